@@ -20,7 +20,7 @@ export const EXIT_DOC: Readonly<Record<keyof typeof EXIT, string>> = {
   ok: "success",
   internal: "a bug, or the command failed",
   usage: "the command line, the format of a file or the request is wrong",
-  notFound: "no such key or bucket",
+  notFound: "no such key, bucket or mirror",
   conflict: "rejected: conflicts with what is stored",
   unavailable: "too few replicas, or a limit was reached; nothing was applied",
   unknown: "no response in time; a write may have been applied",
@@ -95,7 +95,7 @@ function exitCodeOfProblem(error: KvError): number {
   if (error.outcome === "unknown" || status === 504 || status === 502 || status === 408) {
     return EXIT.unknown;
   }
-  if (status >= 500 || status === 429) return EXIT.unavailable;
+  if (status >= 500 || status === 429 || status === 424) return EXIT.unavailable;
   if (status === 404) return EXIT.notFound;
   return [409, 410, 412, 422, 428].includes(status) ? EXIT.conflict : EXIT.usage;
 }

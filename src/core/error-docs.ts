@@ -91,6 +91,26 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     title: "The bucket was removed",
     doc: "A node may still store the removed bucket's data, which would reappear under the same name. Choose another name, or wait. The name becomes available one to two hours after the removal, provided that all nodes are up, tombstone garbage collection is enabled (`--forget-after-ms`), and any upgrade from release 0.1.0 is finalised.",
   },
+  "bucket-read-only": {
+    title: "The bucket is a read-only mirror",
+    doc: "This site is the target of a mirror, is being demoted, or has diverged from its peer. Send writes to the site that the detail names. If that site is lost, `kv mirror promote BUCKET --force` makes a target writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
+  },
+  "bucket-not-ready": {
+    title: "The mirror's initial copy is incomplete",
+    doc: "This site is still copying the bucket from its peer, so existing keys would appear absent. Use the site that the detail names until `kv mirror status` shows the state `active`.",
+  },
+  "mirror-not-found": {
+    title: "The bucket has no mirror",
+    doc: "List this site's mirrors with `GET /v1/mirrors` or `kv mirror status`. A mirror must be added at both sites with `kv mirror add`.",
+  },
+  "mirror-refused": {
+    title: "The request conflicts with the state of a mirror",
+    doc: "The detail gives the cause. For example, the action is not possible in the mirror's current role or state, the bucket has a different mode at each site, or a bucket that you want to remove still has a mirror. Check `kv mirror status` at both sites.",
+  },
+  "mirror-peer-failed": {
+    title: "The request to the mirror's other site failed",
+    doc: "The detail names each URL and why it failed. Check that this site's nodes can reach the peer's client port, that `--mirror-tokens` has a reader's token for that URL, and that `--mirror-ca` has the peer's CA. Then retry.",
+  },
   "too-many-buckets": {
     title: "The cluster has reached its bucket limit",
     doc: "A cluster has at most 4,096 buckets. Remove an unused bucket, or put several tenants in one bucket with a key prefix for each.",

@@ -28,6 +28,7 @@ import { markForSalvage, openDatabase, directoryError } from "./io/level/databas
 import { showLevelStats } from "./io/level/level-stats.ts";
 import type { LevelStorage } from "./io/level/level-storage.ts";
 import { connectionsWithin } from "./io/files/open-files.ts";
+import { HttpMirrorLink } from "./io/mirror/http-mirror-link.ts";
 import { openSecret } from "./io/open-secret.ts";
 import { PeerTransport } from "./io/peer/peer-transport.ts";
 import { processView } from "./io/process-view.ts";
@@ -63,6 +64,7 @@ interface Outside {
   /** undefined if the node does not use TLS. */
   readonly certificates: Certificates | undefined;
   readonly users: KnownUsers | undefined;
+  readonly mirrorLink: HttpMirrorLink;
   readonly dev: DevNodes;
 }
 
@@ -82,7 +84,7 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
   const isCoordinator = given.role === "coordinator";
   const config = isCoordinator ? { ...given, id: passingId(given.id, systemRng()) } : given;
   const outside = { ...(await outsideOf(config)), dev };
-  const { certificates, telemetry, traffic, users } = outside;
+  const { certificates, mirrorLink, telemetry, traffic, users } = outside;
   const ended = deferred();
   const open = isCoordinator ? openCoordinator : openMember;
   const { storage, node } = await open(config, outside, (error) => {
@@ -109,6 +111,7 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
   // The storage may fail while the node waits.
   await Promise.race([startupChecked(node), ended.promise]);
   const api = await openApi(config, { node, view }, outside).catch(async (error: unknown) => {
+    mirrorLink.close();
     // Without a clean close, the next start would treat this run as a crash.
     await node.close();
     await storage?.close();
@@ -117,13 +120,14 @@ export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<
   node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node)));
   certificates?.watch();
   users?.watch();
+  mirrorLink.watch();
   traffic.start();
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
   const stop = async (): Promise<void> => {
     draining = true;
     telemetry.log.info({}, "node is draining");
     await drained(config, { api, node }, telemetry);
-    for (const followed of [certificates, users, traffic]) followed?.close();
+    for (const followed of [certificates, users, mirrorLink, traffic]) followed?.close();
     await node.close();
     await storage?.close();
     await telemetry.tracer?.close();
@@ -165,11 +169,12 @@ async function outsideOf(config: Config): Promise<Omit<Outside, "dev">> {
   const following = { clock: systemClock, telemetry, secret };
   const users =
     config.users === undefined ? undefined : await KnownUsers.open(config.users, following);
+  const mirrorLink = await HttpMirrorLink.open(config, { ...following, certificates });
   const traffic = new TrafficLog({
     clock: suspendAwareClock(systemClock),
     requests: telemetry.requests,
   });
-  return { diagnostics, secret, telemetry, traffic, certificates, users };
+  return { diagnostics, secret, telemetry, traffic, certificates, users, mirrorLink };
 }
 
 /** Warns about settings that are meant only for a transition, because they weaken security if left on. */
@@ -215,6 +220,7 @@ async function openApi(
       traffic,
       users,
       console: config.console === "on" ? await Console.open(telemetry.log) : undefined,
+      mirrors: node.mirrors,
       operations: node.operations,
       process: () => processOf(config, node),
       change: (change, timeoutMs) => node.change(change, timeoutMs),
@@ -257,6 +263,7 @@ async function openCoordinator(config: Config, outside: Outside): Promise<Opened
     telemetry,
     clusterConfig: firstClusterConfig(config.peers),
     transport: transportOf(config, { clock, rng }, outside),
+    mirrorLink: outside.mirrorLink,
     secret,
   });
   return { node, storage: undefined };
@@ -279,6 +286,7 @@ async function openMember(
       telemetry,
       clusterConfig: firstClusterConfig(config.peers),
       transport: transportOf(config, { clock: systemClock, rng }, outside),
+      mirrorLink: outside.mirrorLink,
       secret: outside.secret,
       onStorageError,
     });

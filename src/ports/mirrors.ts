@@ -5,6 +5,7 @@ import type { KvRecord } from "../core/version/record.ts";
 /** Limits on the messages between two sites. A response may hold one `siblings` record of the maximum size. */
 export const MIRROR_REQUEST_BYTES_MAX = 16 * 1024;
 export const MIRROR_RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
+export const MIRROR_CONTENT_TYPE = "application/octet-stream";
 
 export interface MirrorPeer {
   readonly bucket: BucketName;

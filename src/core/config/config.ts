@@ -93,6 +93,8 @@ export const OPTIONS = {
     placeholder: "none|clients|all",
   }),
   users: file(),
+  mirrorTokens: file(),
+  mirrorCa: file(),
   console: option({ default: "on", parse: oneOf("on", "off"), placeholder: "on|off" }),
   corsOrigins: option<readonly string[]>({
     default: [],

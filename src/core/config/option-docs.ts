@@ -27,6 +27,10 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
     "who may connect without TLS while a cluster enables or disables it: clients, or all (clients and peers). Until it is none again, an active attacker can downgrade connections to plaintext",
   users:
     "JSON file of users and their permissions, created by `kv user add` and reloaded when it changes; without it, all requests are allowed",
+  mirrorTokens:
+    "JSON file of the tokens with which this node reads mirrored buckets at other sites; reloaded when it changes",
+  mirrorCa:
+    "CA certificates (PEM, one or more) used to verify the other sites of mirrors; reloaded when it changes; default: the CAs that Node.js trusts",
   console:
     "off: do not serve the console at / or the playground. Their pages load without authentication, but fetch their data like any other client",
   corsOrigins:

@@ -162,7 +162,7 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
   const trials: readonly (readonly [keyof Files, string, () => unknown])[] = [
     ["tlsCert", "contains no PEM certificate", () => new X509Certificate(cert)],
     ["tlsKey", "contains no unencrypted PEM private key", () => createPrivateKey(key)],
-    ["tlsCa", "contains no PEM certificate, or a corrupt one", () => ca && checkEach(ca)],
+    ["tlsCa", "contains no PEM certificate, or a corrupt one", () => ca && checkCaBundle(ca)],
     ["tlsKey", "cannot be used with --tls-cert", () => createSecureContext({ cert, key, ca })],
   ];
   for (const [name, rejection, attempt] of trials) {
@@ -175,7 +175,7 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
 }
 
 /** Parses every certificate. OpenSSL would stop at the first corrupt one and trust only those before it. */
-function checkEach(pem: string): void {
+export function checkCaBundle(pem: string): void {
   const certificates = pem.split(/(?=-----BEGIN )/).filter((part) => CERTIFICATE.test(part));
   for (const one of certificates.length === 0 ? [pem] : certificates) new X509Certificate(one);
 }

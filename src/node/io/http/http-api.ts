@@ -62,6 +62,7 @@ export interface HttpApiOptions extends Pick<
 interface HttpApiModules {
   readonly operations: Operations;
   readonly change: RouteModules["change"];
+  readonly mirrors: RouteModules["mirrors"];
   readonly dev: DevNodes;
   readonly diagnostics: RouteModules["diagnostics"];
   readonly view: NodeView;
@@ -405,9 +406,9 @@ function checkCluster({ request }: Exchange, view: NodeView): void {
   throw new KvError("starting-or-draining", detail, { reason: "other-cluster" });
 }
 
-/** Health probes, scrapes and the console's files would drown out the API. */
+/** Health probes, scrapes, the polls of mirrors and the console's files would drown out the API. */
 function isTraced({ path }: Route): boolean {
-  return path.startsWith("/v1/");
+  return path.startsWith("/v1/") && !path.endsWith("/replication");
 }
 
 function isHere(route: Route, modules: RouteModules): boolean {

@@ -3,6 +3,7 @@ import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-pro
 import { checkModeCompatibility } from "../../../../src/core/buckets/mode-compatibility.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
+import { KvError } from "../../../../src/core/errors.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
@@ -20,6 +21,7 @@ import { TrafficLog } from "../../../../src/node/io/traffic/traffic-log.ts";
 import type { SystemTelemetry } from "../../../../src/node/io/telemetry.ts";
 import type { DevNodes } from "../../../../src/ports/dev-nodes.ts";
 import type { MemberView, NodeView } from "../../../../src/ports/node-view.ts";
+import type { Mirrors } from "../../../../src/ports/mirrors.ts";
 import type { Operations } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { processView } from "../../../../src/node/io/process-view.ts";
@@ -56,10 +58,22 @@ export const PROGRAMS = ["n1", "n2", "n3"].map((id, i) => ({
   identity: undefined,
 }));
 
+const noMirror = () => Promise.reject(new KvError("mirror-not-found", "the bucket has no mirror"));
+const NO_MIRRORS: Mirrors = {
+  latest: () => [],
+  list: () => Promise.resolve([]),
+  status: noMirror,
+  apply: noMirror,
+  remove: noMirror,
+  compare: noMirror,
+  serve: noMirror,
+};
+
 /** Opens the HTTP API of n1, one of three members, on a free port with stubbed operations. */
 export function openApi(given: {
   readonly options?: Partial<HttpApiOptions>;
   readonly operations?: Partial<Operations>;
+  readonly mirrors?: Partial<Mirrors>;
   readonly view?: Partial<NodeView>;
   readonly telemetry?: RecordingTelemetry;
   readonly scrape?: SystemTelemetry["scrape"];
@@ -153,6 +167,7 @@ export function openApi(given: {
           return given.clusterConfig?.() ?? given.view?.clusterConfig ?? FIRST;
         },
       },
+      mirrors: { ...NO_MIRRORS, ...given.mirrors },
       dev: given.dev ?? ofDev(),
       diagnostics: given.diagnostics ?? new Diagnostics({}),
       process: () => processView({ host: "127.0.0.1", port: 7080 }, undefined),

@@ -43,6 +43,8 @@ export interface Parameters {
   readonly reverse: boolean;
   readonly limit: number | undefined;
   readonly cursor: string | undefined;
+  /** For a mirror's differences: the last key of the previous page, as base64url. */
+  readonly after: string | undefined;
   /** Include each key's value. */
   readonly values: boolean;
   readonly metadata: boolean;
@@ -78,6 +80,7 @@ const NONE: Parameters = {
   reverse: false,
   limit: undefined,
   cursor: undefined,
+  after: undefined,
   values: false,
   metadata: false,
   dead: false,
@@ -99,6 +102,7 @@ type RequestKind =
   | "list"
   | "batch"
   | "measurement"
+  | "differences"
   | "plain";
 const ALLOWED: Readonly<Record<RequestKind, readonly string[]>> = {
   read: ["r", "timeout", "version", "wait"],
@@ -126,6 +130,7 @@ const ALLOWED: Readonly<Record<RequestKind, readonly string[]>> = {
     "r",
     "timeout",
   ],
+  differences: ["after", "timeout"],
   plain: [],
 };
 /**
@@ -194,6 +199,7 @@ export function parseQuery(query: string, kind: RequestKind): Parameters {
     reverse: parseSwitch("reverse", values.get("reverse")),
     limit: parseLimit(values.get("limit")),
     cursor: values.get("cursor"),
+    after: values.get("after"),
     values: parseSwitch("values", values.get("values")),
     metadata: parseSwitch("metadata", values.get("metadata")),
     dead: parseFlag("dead", values.get("dead")),

@@ -7,11 +7,13 @@ import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { propertiesJson } from "../../../../core/layout/config-json.ts";
 import { mayUse } from "../../../../core/access/users.ts";
 import type { User } from "../../../../core/access/users.ts";
+import { clusterUsage } from "../../../../core/usage/cluster-usage.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
 import type { ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
 import { respondJson } from "./node-routes.ts";
+import type { NodeRouteModules } from "./node-routes.ts";
 
 const ONE = "/v1/buckets/";
 
@@ -81,4 +83,15 @@ function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
   if (properties === undefined) throw bucketNotFound(name);
   // An unset quota is omitted, because clients send these properties back, also to releases that have no quotas.
   return { name, ...propertiesJson(properties), quotaBytes: properties.quotaBytes };
+}
+
+/** `GET /v1/usage`: the estimated size of the buckets that the user may access. It needs no quorum. */
+export async function showUsage(exchange: Exchange, { view }: NodeRouteModules): Promise<void> {
+  const { timeoutMs } = parseConfigRequest(exchange);
+  exchange.respondOverBudget();
+  const responses = await view.usage(timeoutMs);
+  const names = [...view.clusterConfig.buckets.keys()].filter((name) =>
+    mayUse(exchange.access.user, name),
+  );
+  respondJson(exchange, clusterUsage(names.toSorted(), responses));
 }

@@ -1,5 +1,5 @@
 import { handleBatch } from "./batch-route.ts";
-import { handleBucket, handleBuckets } from "./bucket-routes.ts";
+import { handleBucket, handleBuckets, showUsage } from "./bucket-routes.ts";
 import { handleChanges } from "./changes-route.ts";
 import type { ChangesRouteModules } from "./changes-route.ts";
 import { profileHandler, showActivity, showDebugState } from "./debug-routes.ts";
@@ -12,29 +12,31 @@ import { handleKey } from "./key-routes.ts";
 import type { KeyRouteModules } from "./key-routes.ts";
 import { handleList } from "./list-route.ts";
 import { handleMember, handleMembers } from "./member-routes.ts";
+import { handleMirror, handleReplication, showDifferences, showMirrors } from "./mirror-routes.ts";
+import type { MirrorRouteModules } from "./mirror-routes.ts";
 import { livez, metrics, readyz, showCluster, showError } from "./node-routes.ts";
 import type { NodeRouteModules } from "./node-routes.ts";
 import { showNodes } from "./nodes-route.ts";
 import type { NodesRouteModules } from "./nodes-route.ts";
-import { isListTarget } from "../request/target.ts";
+import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import { handleRepair } from "./repair-route.ts";
 import { showRouting } from "./routing-route.ts";
 import { handleUpgrade } from "./upgrade-route.ts";
-import { showUsage } from "./usage-route.ts";
 
 export type RouteModules = ChangesRouteModules &
   DebugRouteModules &
   DevRouteModules &
   ConfigRouteModules &
   KeyRouteModules &
+  MirrorRouteModules &
   NodeRouteModules &
   NodesRouteModules;
 
 type Method = "GET" | "HEAD" | "PUT" | "DELETE" | "POST" | "PATCH";
 
 export interface Route {
-  /** The path as in docs/openapi.yaml. Requests are matched by the prefix before the first "{". */
+  /** The path as in docs/openapi.yaml. Requests are matched by the text before the first "{" and after the last "}". */
   readonly path: string;
   readonly methods: readonly Method[];
   readonly handle: (exchange: Exchange, modules: RouteModules) => Promise<void> | void;
@@ -62,6 +64,10 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/buckets", methods: READ, handle: handleBuckets },
   { path: "/v1/members/{id}", methods: ["PUT", "DELETE"], handle: handleMember },
   { path: "/v1/members", methods: READ, handle: handleMembers },
+  { path: "/v1/mirrors/{bucket}/replication", methods: ["POST"], handle: handleReplication },
+  { path: "/v1/mirrors/{bucket}/differences", methods: ["GET"], handle: showDifferences },
+  { path: "/v1/mirrors/{bucket}", methods: [...READ, "POST", "DELETE"], handle: handleMirror },
+  { path: "/v1/mirrors", methods: READ, handle: showMirrors },
   { path: "/v1/plan", methods: ["GET", "HEAD", "POST", "DELETE"], handle: handlePlan },
   { path: "/v1/plan/limit", methods: [...READ, "PUT"], handle: handleTransferLimit },
   { path: "/v1/upgrade/{release}", methods: ["PUT"], handle: handleUpgrade },
@@ -90,6 +96,7 @@ const BY_PATH = new Map(ROUTES.map((route) => [route.path, route]));
 const PREFIXES = ROUTES.filter((route) => route !== LIST && route.path.includes("{")).map(
   (route) => ({
     prefix: route.path.slice(0, route.path.indexOf("{")),
+    suffix: route.path.slice(route.path.lastIndexOf("}") + 1),
     route,
   }),
 );
@@ -97,8 +104,10 @@ const PREFIXES = ROUTES.filter((route) => route !== LIST && route.path.includes(
 /** The route of a request target. The route itself checks whether the rest of the target is well formed. */
 export function routeOf(url: string): Route | undefined {
   // A plain loop: every request passes here.
-  for (const { prefix, route } of PREFIXES) {
-    if (url.startsWith(prefix)) return isListTarget(url) ? LIST : route;
+  for (const { prefix, suffix, route } of PREFIXES) {
+    if (!url.startsWith(prefix)) continue;
+    if (suffix === "") return isListTarget(url) ? LIST : route;
+    if (splitTarget(url).path.slice(prefix.length).endsWith(suffix)) return route;
   }
   const queryAt = url.indexOf("?");
   return BY_PATH.get(queryAt < 0 ? url : url.slice(0, queryAt));

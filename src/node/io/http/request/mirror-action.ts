@@ -1,0 +1,74 @@
+import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
+import { excerpt, KvError } from "../../../../core/errors.ts";
+import type { MirrorAction } from "../../../../core/mirror/status.ts";
+
+interface FieldType {
+  readonly expected: string;
+  readonly accepts: (value: unknown) => boolean;
+}
+
+type FieldTypes = Readonly<Record<string, FieldType>>;
+
+const FLAG = optional({
+  expected: "true or false",
+  accepts: (value) => typeof value === "boolean",
+});
+const COUNT: FieldType = {
+  expected: "a non-negative integer",
+  accepts: (value) => Number.isSafeInteger(value) && Number(value) >= 0,
+};
+const URLS: FieldType = {
+  expected: "a list of URLs",
+  accepts: (value) => Array.isArray(value) && value.every((url) => typeof url === "string"),
+};
+const ACTIONS: ReadonlyMap<string, FieldTypes> = new Map(
+  Object.entries<FieldTypes>({
+    add: {
+      direction: {
+        expected: "'to' or 'from'",
+        accepts: (value) => value === "to" || value === "from",
+      },
+      peerUrls: URLS,
+      twoWay: FLAG,
+      retainedBytesMax: optional(COUNT),
+      replace: FLAG,
+    },
+    set: { peerUrls: optional(URLS), retainedBytesMax: optional(COUNT) },
+    pause: {},
+    resume: {},
+    promote: { force: FLAG },
+    "cancel-promotion": {},
+    freeze: {},
+    reseed: { revision: COUNT },
+  } satisfies Record<MirrorAction["action"], FieldTypes>),
+);
+
+/**
+ * Checks the fields and their types. Errors quote no value, because a URL may contain credentials.
+ * @throws KvError `request-invalid`
+ */
+export function checkMirrorAction(json: unknown): asserts json is MirrorAction {
+  const fields = fieldsOf(json) ?? new Map<string, unknown>();
+  const action = textIn(fields, "action") ?? "";
+  const types = ACTIONS.get(action);
+  if (types === undefined)
+    throw invalid(
+      `the body must be an object whose 'action' is one of ${[...ACTIONS.keys()].join(", ")}`,
+    );
+  for (const name of fields.keys()) {
+    if (name === "action" || Object.hasOwn(types, name)) continue;
+    const known = Object.keys(types).join(", ") || "no other fields";
+    throw invalid(`the field ${excerpt(name)} is not accepted: '${action}' takes ${known}`);
+  }
+  for (const [name, { accepts, expected }] of Object.entries(types)) {
+    if (!accepts(fields.get(name))) throw invalid(`'${name}' must be ${expected}`);
+  }
+}
+
+function optional({ expected, accepts }: FieldType): FieldType {
+  return { expected, accepts: (value) => value === undefined || accepts(value) };
+}
+
+function invalid(detail: string): KvError {
+  return new KvError("request-invalid", detail);
+}

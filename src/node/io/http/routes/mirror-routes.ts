@@ -1,0 +1,143 @@
+import { mayUse } from "../../../../core/access/users.ts";
+import type { Role } from "../../../../core/access/users.ts";
+import { base64, base64url, fromBase64url } from "../../../../core/encoding/bytes.ts";
+import { KvError } from "../../../../core/errors.ts";
+import { msOfTimestamp } from "../../../../core/hlc.ts";
+import { parseBucketName, parseKey } from "../../../../core/ids.ts";
+import type { BucketName, Key } from "../../../../core/ids.ts";
+import { traceFields } from "../../../../core/trace-context.ts";
+import type { KvRecord } from "../../../../core/version/record.ts";
+import { MIRROR_CONTENT_TYPE, MIRROR_REQUEST_BYTES_MAX } from "../../../../ports/mirrors.ts";
+import type { MirrorDifference, Mirrors } from "../../../../ports/mirrors.ts";
+import type { LogFields, Telemetry } from "../../../../ports/telemetry.ts";
+import type { Exchange } from "../exchange.ts";
+import { readBody } from "../request/body.ts";
+import { checkConditionals } from "../request/conditions.ts";
+import { checkDigests } from "../request/digests.ts";
+import { checkMirrorAction } from "../request/mirror-action.ts";
+import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
+import { splitTarget } from "../request/target.ts";
+import { listBody } from "../response/list-body.ts";
+import { parseConfigRequest, readJson } from "./config-request.ts";
+import { respondJson } from "./node-routes.ts";
+
+const PREFIX = "/v1/mirrors/";
+
+export interface MirrorRouteModules {
+  readonly mirrors: Omit<Mirrors, "latest">;
+  readonly telemetry: Pick<Telemetry, "log">;
+}
+
+/** `GET /v1/mirrors` */
+export async function showMirrors(
+  exchange: Exchange,
+  { mirrors }: MirrorRouteModules,
+): Promise<void> {
+  parseConfigRequest(exchange);
+  exchange.respondOverBudget();
+  const all = await mirrors.list();
+  const { access } = exchange;
+  access.recheck();
+  respondJson(exchange, {
+    mirrors: all.filter(({ bucket }) => mayUse(access.user, parseBucketName(bucket))),
+  });
+}
+
+/** `GET | POST | DELETE /v1/mirrors/{bucket}` */
+export async function handleMirror(exchange: Exchange, modules: MirrorRouteModules): Promise<void> {
+  const { mirrors } = modules;
+  const { method } = exchange.request;
+  const isRead = method === "GET" || method === "HEAD";
+  const { bucket, query } = authorizedTarget(exchange, isRead ? "reader" : "operator");
+  parseQuery(query, "document");
+  if (isRead) return respondJson(exchange, await mirrors.status(bucket));
+  checkConditionals(exchange.request, "write");
+  if (method === "DELETE") {
+    await mirrors.remove(bucket);
+    logChange(exchange, modules, { bucket, change: { action: "remove" } });
+    return exchange.respond(204, []);
+  }
+  const action = await readJson(exchange, "request-invalid");
+  checkMirrorAction(action);
+  const status = await mirrors.apply(bucket, action);
+  // Only the stored URLs are certain to contain no credentials.
+  logChange(exchange, modules, { bucket, change: { ...action, peerUrls: status.peerUrls } });
+  respondJson(exchange, status);
+}
+
+/** `GET /v1/mirrors/{bucket}/differences?after=` */
+export async function showDifferences(
+  exchange: Exchange,
+  { mirrors }: MirrorRouteModules,
+): Promise<void> {
+  const { bucket, query } = authorizedTarget(exchange, "operator", "/differences");
+  const after = parseAfter(parseQuery(query, "differences").after);
+  exchange.checkCapacity();
+  const { compared, differences, next } = await mirrors.compare(bucket, after);
+  const rest = { compared, next: next === undefined ? null : base64url(next) };
+  const body = await listBody("differences", differences, differenceJson, rest);
+  exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
+}
+
+/** `POST /v1/mirrors/{bucket}/replication`: a request of the other site. */
+export async function handleReplication(
+  exchange: Exchange,
+  { mirrors }: MirrorRouteModules,
+): Promise<void> {
+  const { bucket, query } = authorizedTarget(exchange, "reader", "/replication");
+  parseQuery(query, "plain");
+  const request = await readBody(exchange, { bytesMax: MIRROR_REQUEST_BYTES_MAX });
+  checkDigests(exchange.request, request);
+  exchange.access.charge(1);
+  exchange.checkCapacity();
+  const body = await mirrors.serve(bucket, request);
+  // This POST only reads, so it gets the checks that `respond` makes for a GET.
+  exchange.access.recheck();
+  exchange.checkCapacity();
+  exchange.respond(200, ["Content-Type", MIRROR_CONTENT_TYPE, "Cache-Control", "no-store"], body);
+}
+
+function authorizedTarget(
+  { access, request }: Exchange,
+  role: Role,
+  suffix = "",
+): { readonly bucket: BucketName; readonly query: string } {
+  const { path, query } = splitTarget(request.url ?? "");
+  const bucket = parseBucketName(path.slice(PREFIX.length, path.length - suffix.length));
+  access.authorize({ role, bucket });
+  checkKvHeaders(request);
+  return { bucket, query };
+}
+
+function parseAfter(text: string | undefined): Key | undefined {
+  if (text === undefined) return undefined;
+  const bytes = fromBase64url(text);
+  if (bytes !== undefined) return parseKey(bytes);
+  throw new KvError("parameter-invalid", "after must be a key in unpadded base64url");
+}
+
+function logChange(
+  { access, requestId, span, traceparent }: Exchange,
+  { telemetry }: MirrorRouteModules,
+  fields: LogFields,
+): void {
+  const request = { user: access.user.name, requestId, ...traceFields(span, traceparent) };
+  telemetry.log.info({ audit: "mirror-changed", ...request, ...fields }, "a user changed a mirror");
+}
+
+function differenceJson({ key, local, peer }: MirrorDifference): object {
+  return { keyBase64: base64(key), local: versionsJson(local), peer: versionsJson(peer) };
+}
+
+function versionsJson(record: KvRecord | undefined): readonly object[] {
+  return (record?.versions ?? []).map(({ stamp, writeId, content, expiresAt }) => ({
+    timestamp: stamp,
+    writtenAtMs: msOfTimestamp(stamp),
+    writeId,
+    deleted: content === undefined,
+    valueBase64: content && base64(content.value),
+    contentType: content?.contentType,
+    contentEncoding: content?.contentEncoding,
+    expiresAtMs: expiresAt,
+  }));
+}

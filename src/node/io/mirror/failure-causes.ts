@@ -1,0 +1,53 @@
+import { utf8Text } from "../../../core/encoding/bytes.ts";
+import { fieldsOf, textIn } from "../../../core/encoding/json-fields.ts";
+import { messageOf } from "../../../core/errors.ts";
+import { tlsFailureOf } from "../../../core/tls-failure.ts";
+
+const CAUSE_LENGTH_MAX = 300;
+
+/** Explains a response that is not a replication response. The body of another service is never quoted. */
+export function responseCause(status: number, body: Uint8Array, hasToken: boolean): string {
+  if (status >= 300 && status < 400)
+    return `HTTP ${status}; redirects are not followed, so use the final URL`;
+  const fields = problemFields(body);
+  const [code, detail] = ["code", "detail"].map((name) => fields && textIn(fields, name));
+  if (code === undefined || detail === undefined)
+    return `HTTP ${status}, not a response of the Quorate API; check that the URL leads to the peer's client port`;
+  switch (code) {
+    case "unauthenticated":
+      return hasToken
+        ? `the peer rejected the token from --mirror-tokens: ${detail}`
+        : "the peer requires a token, but --mirror-tokens has none for this URL and bucket";
+    case "forbidden":
+      return `the peer denied access: ${detail}`;
+    case "route-not-found":
+      return "the peer does not support mirrors; upgrade it to release 0.7.0 or later";
+    case "mirror-not-found":
+      return "the peer has no mirror of this bucket; run 'kv mirror add' there";
+    default:
+      return `the peer responded with ${code}: ${detail}`;
+  }
+}
+
+/** One printable line without the token, which a server may have echoed. */
+export function printableCause(error: unknown, token: string | undefined): string {
+  const cause = errorCause(error);
+  const redacted = token === undefined ? cause : cause.replaceAll(token, "[redacted]");
+  return redacted.replaceAll(/\p{C}+/gu, " ").slice(0, CAUSE_LENGTH_MAX);
+}
+
+function errorCause(error: unknown): string {
+  // A host name with several addresses fails with an empty message.
+  if (error instanceof AggregateError) return errorCause(error.errors[0]);
+  const failure = error instanceof Error ? tlsFailureOf(error) : undefined;
+  if (failure?.kind !== "untrusted") return failure?.detail ?? messageOf(error);
+  return `the peer's certificate is not trusted (check --mirror-ca and the host name): ${failure.detail}`;
+}
+
+function problemFields(body: Uint8Array): ReadonlyMap<string, unknown> | undefined {
+  try {
+    return fieldsOf(JSON.parse(utf8Text(body) ?? ""));
+  } catch {
+    return undefined;
+  }
+}

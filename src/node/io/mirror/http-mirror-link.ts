@@ -1,0 +1,176 @@
+import { Client } from "undici";
+import { tokenFor } from "../../../core/access/mirror-tokens.ts";
+import { concatBytes } from "../../../core/encoding/bytes.ts";
+import { KvError } from "../../../core/errors.ts";
+import type { BucketName } from "../../../core/ids.ts";
+import type { Clock, Timer } from "../../../ports/clock.ts";
+import { MIRROR_CONTENT_TYPE, MIRROR_RESPONSE_BYTES_MAX } from "../../../ports/mirrors.ts";
+import type { MirrorLink, MirrorPeer } from "../../../ports/mirrors.ts";
+import type { Telemetry } from "../../../ports/telemetry.ts";
+import type { Certificates } from "../certificates.ts";
+import type { WatchedFiles } from "../files/watched-files.ts";
+import { printableCause, responseCause } from "./failure-causes.ts";
+import { readCredentials, watchedCredentials } from "./mirror-credentials.ts";
+import type { MirrorCredentials, MirrorFiles } from "./mirror-credentials.ts";
+
+/** Two for each of the 64 mirrors that a node may run. */
+const IDLE_CONNECTIONS_MAX = 128;
+/** Beyond this many buckets, all preferred URLs are reset. */
+const PREFERRED_URLS_MAX = 1_024;
+const ERROR_BYTES_MAX = 64 * 1024;
+/** Ends a response that trickles. The largest one takes this long at 1 Mbit/s. */
+const RESPONSE_MS_MAX = 600_000;
+const STOPPING = "this node is stopping";
+
+interface LinkModules {
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  /** The node's certificate is also its client certificate, if the peer requests one. */
+  readonly certificates?: Pick<Certificates, "credentials"> | undefined;
+}
+
+/** Not a pool of undici's, because that cannot abort one request while it connects. */
+interface Connection {
+  readonly client: Client;
+  readonly url: string;
+  readonly ca: string | undefined;
+  readonly cert: string | undefined;
+}
+
+interface Attempt {
+  readonly bucket: BucketName;
+  readonly body: Uint8Array;
+  readonly token: string | undefined;
+  readonly timeoutMs: number;
+}
+
+/** Sends replication requests to the client ports of other sites. */
+export class HttpMirrorLink implements MirrorLink {
+  readonly #modules: LinkModules;
+  readonly #watched: WatchedFiles<MirrorCredentials> | undefined;
+  readonly #preferredUrls = new Map<BucketName, string>();
+  readonly #busy = new Set<Connection>();
+  /** The least recently used comes first. */
+  readonly #idle: Connection[] = [];
+  #credentials: MirrorCredentials;
+  #isClosed = false;
+
+  private constructor(files: MirrorFiles, credentials: MirrorCredentials, modules: LinkModules) {
+    this.#modules = modules;
+    this.#credentials = credentials;
+    const renew = (renewed: MirrorCredentials): void => void (this.#credentials = renewed);
+    this.#watched = watchedCredentials(files, credentials, renew, modules);
+  }
+
+  /** @throws KvError `option-invalid` */
+  static async open(files: MirrorFiles, modules: LinkModules): Promise<HttpMirrorLink> {
+    return new HttpMirrorLink(files, await readCredentials(files), modules);
+  }
+
+  watch(): void {
+    this.#watched?.watch();
+  }
+
+  /** Aborts the requests in flight, and rejects later ones. */
+  close(): void {
+    this.#isClosed = true;
+    this.#watched?.close();
+    for (const { client } of [...this.#busy, ...this.#idle.splice(0)])
+      void client.destroy(new Error(STOPPING));
+  }
+
+  /** Any failure leads to the next URL, because even the users and the release can differ between nodes. */
+  async request(
+    { bucket, urls }: MirrorPeer,
+    body: Uint8Array,
+    timeoutMs: number,
+  ): Promise<Uint8Array> {
+    const first = Math.max(0, urls.indexOf(this.#preferredUrls.get(bucket) ?? ""));
+    const urlsByCause = new Map<string, readonly string[]>();
+    for (const url of [...urls.slice(first), ...urls.slice(0, first)]) {
+      const token = tokenFor(this.#credentials.tokens, url, bucket);
+      try {
+        const response = await this.#attempt(url, { bucket, body, token, timeoutMs });
+        if (this.#preferredUrls.size >= PREFERRED_URLS_MAX) this.#preferredUrls.clear();
+        this.#preferredUrls.set(bucket, url);
+        return response;
+      } catch (error) {
+        const cause = printableCause(error, token);
+        urlsByCause.set(cause, [...(urlsByCause.get(cause) ?? []), url]);
+      }
+    }
+    const causes = [...urlsByCause].map(([cause, failed]) => `${failed.join(", ")}: ${cause}`);
+    throw new KvError("mirror-peer-failed", causes.join("; "));
+  }
+
+  async #attempt(url: string, attempt: Attempt): Promise<Uint8Array> {
+    if (this.#isClosed) throw new Error(STOPPING);
+    const connection = this.#acquire(url);
+    const { client } = connection;
+    const abortAfter = (ms: number, cause: string): Timer =>
+      this.#modules.clock.after(ms, () => void client.destroy(new Error(`${cause} ${ms} ms`)));
+    const deadline = abortAfter(RESPONSE_MS_MAX, "the response took more than");
+    let silence = abortAfter(attempt.timeoutMs, "no response within");
+    try {
+      return await post(client, attempt, () => {
+        silence.cancel();
+        silence = abortAfter(attempt.timeoutMs, "the response stalled for");
+      });
+    } finally {
+      silence.cancel();
+      deadline.cancel();
+      this.#busy.delete(connection);
+      if (!client.destroyed) this.#idle.push(connection);
+      if (this.#idle.length > IDLE_CONNECTIONS_MAX) void this.#idle.shift()?.client.destroy();
+    }
+  }
+
+  #acquire(url: string): Connection {
+    const { ca } = this.#credentials;
+    const { cert, key } = this.#modules.certificates?.credentials ?? {};
+    const at = this.#idle.findLastIndex(
+      (idle) => idle.url === url && idle.ca === ca && idle.cert === cert,
+    );
+    const [reused] = at < 0 ? [] : this.#idle.splice(at, 1);
+    const connection = reused ?? {
+      url,
+      ca,
+      cert,
+      client: new Client(url, { connect: { ca, cert, key } }),
+    };
+    this.#busy.add(connection);
+    return connection;
+  }
+}
+
+async function post(
+  client: Client,
+  { bucket, body, token }: Attempt,
+  onProgress: () => void,
+): Promise<Uint8Array> {
+  const response = await client.request({
+    method: "POST",
+    path: `/v1/mirrors/${bucket}/replication`,
+    headers: {
+      "content-type": MIRROR_CONTENT_TYPE,
+      ...(token !== undefined && { authorization: `Bearer ${token}` }),
+    },
+    body,
+  });
+  onProgress();
+  const { statusCode, headers } = response;
+  const isSuccess = statusCode === 200 && headers["content-type"] === MIRROR_CONTENT_TYPE;
+  const bytesMax = isSuccess ? MIRROR_RESPONSE_BYTES_MAX : ERROR_BYTES_MAX;
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of response.body as AsyncIterable<Uint8Array>) {
+    length += chunk.length;
+    if (length > bytesMax) break;
+    chunks.push(chunk);
+    onProgress();
+  }
+  if (!isSuccess)
+    throw new Error(responseCause(statusCode, concatBytes(chunks), token !== undefined));
+  if (length > bytesMax) throw new Error(`the response has more than ${bytesMax} bytes`);
+  return concatBytes(chunks);
+}
