@@ -30,7 +30,7 @@ export function clockSuite(name: string, makeHarness: () => ClockHarness): void 
 
     test("after() fires once, asynchronously and not before the delay", async () => {
       const { clock, settled } = makeHarness();
-      const begun = clock.now();
+      const startedAt = clock.now();
       let calls = 0;
       const fired = new Promise<number>((resolve) => {
         clock.after(10, () => {
@@ -40,7 +40,7 @@ export function clockSuite(name: string, makeHarness: () => ClockHarness): void 
       });
       expect(calls).toBe(0);
       // System timers have a resolution of 1 ms.
-      expect((await settled(fired)) - begun).toBeGreaterThanOrEqual(9);
+      expect((await settled(fired)) - startedAt).toBeGreaterThanOrEqual(9);
       await settled(sleep(clock, 20));
       expect(calls).toBe(1);
     });

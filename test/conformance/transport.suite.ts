@@ -268,14 +268,14 @@ export function transportSuite(
     test("an expired request ends as unknown without affecting others, and its late response is dropped", async () => {
       await startBoth(hold);
       const late = sendRequest("late", LIMITS.peerSilenceMs / 8);
-      const patient = sendRequest("patient");
+      const longRequest = sendRequest("patient");
       await world.until("both have arrived", () => held.length === 2);
       await waitForReply(late);
       expect(late).toEqual([{ kind: "unknown", reason: "deadline" }]);
-      expect(patient).toEqual([]);
+      expect(longRequest).toEqual([]);
       for (const { answer } of held) answer((writer) => writer.u8(1));
-      await waitForReply(patient);
-      expect(patient[0]?.kind).toBe("payload");
+      await waitForReply(longRequest);
+      expect(longRequest[0]?.kind).toBe("payload");
       expect(late).toHaveLength(1);
     });
 

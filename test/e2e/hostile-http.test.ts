@@ -28,7 +28,7 @@ const GET = `GET /v1/kv/default/k HTTP/1.1\r\n${HOST}`;
 const from = (...texts: string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
 const byte = fc.integer({ min: 0, max: 255 }).map((it) => String.fromCharCode(it));
 const bytes = (max: number) => fc.string({ unit: byte, maxLength: max });
-const manner = fc.oneof(
+const sendMode = fc.oneof(
   { weight: 3, arbitrary: fc.constant("end" as const) },
   { weight: 1, arbitrary: fc.constant("hold" as const) },
 );
@@ -261,13 +261,13 @@ const KINDS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   oddPaths: oddPaths.map(getOf),
 };
 
-const strikes = fc.oneof(
+const malformedInputs = fc.oneof(
   ...Object.entries(KINDS).map(([kind, arbitrary]) => ({
     weight: 4,
     arbitrary: fc.record<MalformedInput>({
       kind: fc.constant(kind),
       bytes: arbitrary,
-      sendMode: manner,
+      sendMode,
     }),
   })),
   {
@@ -321,23 +321,23 @@ function problemsOf(one: InputResult): readonly string[] {
   if (one.kind === "dotPaths" && !answers.every(isRefusal)) {
     problems.push("a path with dots was read as another one");
   }
-  const { bytes, received: answer } = one;
-  const seen = { ...one, bytes: bytes.slice(0, 500), answer: answer.slice(0, 500) };
+  const { bytes, received } = one;
+  const seen = { ...one, bytes: bytes.slice(0, 500), received: received.slice(0, 500) };
   return problems.map((it) => `${it}: ${JSON.stringify(seen)}`);
 }
 
 test(`${CASES} malformed requests each get a well-formed response or a closed connection, and leak no sockets or memory`, async () => {
   await expectServing();
   const before = { sockets: openSocketCount(node().pid), heap: await heapUsedBytes(url) };
-  const cases = generateCases(strikes, CASES);
+  const cases = generateCases(malformedInputs, CASES);
   const all: InputResult[] = [];
   for (let batch = 0; batch < BATCHES; batch += 1) {
     const some = cases.filter((_, index) => index % BATCHES === batch);
-    const struck = await sendMalformedInputs(some, port);
-    expect(struck.flatMap(problemsOf)).toEqual([]);
+    const inputResults = await sendMalformedInputs(some, port);
+    expect(inputResults.flatMap(problemsOf)).toEqual([]);
     await expectServing();
     await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node().pid));
-    all.push(...struck);
+    all.push(...inputResults);
   }
   expect(all).toHaveLength(CASES);
   const statusesOf = (one: InputResult) => parseResponses(one).map(({ status }) => status);

@@ -114,13 +114,13 @@ function invalidHandshakes(): fc.Arbitrary<MalformedInput> {
           .replace("\r\n\r\n", `\r\nContent-Length: ${length}\r\n\r\nvalue`),
       ),
   };
-  const manner = fc.oneof(
+  const sendMode = fc.oneof(
     { weight: 15, arbitrary: fc.constant("end" as const) },
     { weight: 1, arbitrary: fc.constant("hold" as const) },
   );
   return fc.oneof(
     ...Object.entries(kinds).map(([kind, arbitrary]) =>
-      fc.record<MalformedInput>({ kind: fc.constant(kind), bytes: arbitrary, sendMode: manner }),
+      fc.record<MalformedInput>({ kind: fc.constant(kind), bytes: arbitrary, sendMode }),
     ),
   );
 }
@@ -138,13 +138,13 @@ async function withoutN3(action: () => Promise<void>): Promise<void> {
 test(`${HANDSHAKE_CASES} unauthenticated peer connections are all rejected and closed, and leak no sockets or memory`, () =>
   withoutN3(async () => {
     const before = { sockets: openSocketCount(node.pid), heap: await heapUsedBytes(node.url) };
-    const struck = await sendMalformedInputs(
+    const inputResults = await sendMalformedInputs(
       generateCases(invalidHandshakes(), HANDSHAKE_CASES),
       peer.port,
     );
-    expect(struck).toHaveLength(HANDSHAKE_CASES);
-    expect(struck.filter(({ received }) => / 101 /.test(received))).toEqual([]);
-    const odd = struck.filter(
+    expect(inputResults).toHaveLength(HANDSHAKE_CASES);
+    expect(inputResults.filter(({ received }) => / 101 /.test(received))).toEqual([]);
+    const odd = inputResults.filter(
       ({ received }) => !/^($|HTTP\/1\.1 (200|400|403|408|431) )/.test(received),
     );
     expect(odd).toEqual([]);
@@ -154,7 +154,7 @@ test(`${HANDSHAKE_CASES} unauthenticated peer connections are all rejected and c
     );
     const statuses = ({ received }: { received: string }) =>
       [...received.matchAll(/^HTTP\/1\.1 (\d+)/gm)].map(([, status]) => status);
-    for (const line of tally(struck, statuses)) console.info(line);
+    for (const line of tally(inputResults, statuses)) console.info(line);
   }));
 
 function framed(body: Uint8Array, { length = body.byteLength, sum = crc32(body) } = {}): Buffer {
@@ -164,14 +164,18 @@ function framed(body: Uint8Array, { length = body.byteLength, sum = crc32(body) 
   return Buffer.concat([header, body]);
 }
 
-const flippedBytes = (whole: Uint8Array, changes: readonly (readonly [number, number])[]): Buffer =>
-  Buffer.from(flipped(Buffer.from(whole).toString("latin1"), changes), "latin1");
+const flippedBytes = (
+  validBytes: Uint8Array,
+  changes: readonly (readonly [number, number])[],
+): Buffer => Buffer.from(flipped(Buffer.from(validBytes).toString("latin1"), changes), "latin1");
 
 /** Encoded peer requests of every kind, with bits flipped. */
 const flippedFrames = fc
   .tuple(fc.nat(0xffffffff), message)
   .map(([correlation, it]) => frame(correlation, requestBytes(it)))
-  .chain((whole) => flips(whole.byteLength).map((changes) => flippedBytes(whole, changes)));
+  .chain((validBytes) =>
+    flips(validBytes.byteLength).map((changes) => flippedBytes(validBytes, changes)),
+  );
 /** Bits are flipped before the checksum is computed, so only the decoder can detect the corruption. */
 const flippedBodies = fc
   .tuple(fc.nat(0xffffffff), message)
@@ -180,7 +184,7 @@ const flippedBodies = fc
     const around = { ...envelope, epoch };
     return frame(correlation, requestBytes({ envelope: around, request }));
   })
-  .map((whole) => whole.subarray(FRAME_HEADER_BYTES))
+  .map((validBytes) => validBytes.subarray(FRAME_HEADER_BYTES))
   .chain((body) => flips(body.byteLength).map((changes) => framed(flippedBytes(body, changes))));
 
 /** Corrupt frames that a faulty member might send after a valid handshake. */

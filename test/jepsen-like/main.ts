@@ -20,7 +20,7 @@ import { WORKLOADS } from "../../src/harness/workload/workloads.ts";
 
 const RUNS = "jepsen-runs";
 
-function whole({ least, most }: { least: number; most: number }): (text: string) => number {
+function integerParser({ least, most }: { least: number; most: number }): (text: string) => number {
   return (text) => {
     const number = Number(text);
     if (Number.isSafeInteger(number) && number >= least && number <= most) return number;
@@ -38,9 +38,11 @@ function oneOf<T>(known: ReadonlyMap<string, T>): (text: string) => string {
 function faultNames(text: string): readonly string[] {
   if (text === "none") return [];
   const names = text.split(",");
-  const strange = names.find((name) => !FAULTS.has(name));
-  if (strange === undefined) return names;
-  throw new InvalidArgumentError(`'${strange}' is not one of ${[...FAULTS.keys()].join(", ")}.`);
+  const unknownFault = names.find((name) => !FAULTS.has(name));
+  if (unknownFault === undefined) return names;
+  throw new InvalidArgumentError(
+    `'${unknownFault}' is not one of ${[...FAULTS.keys()].join(", ")}.`,
+  );
 }
 
 function through(text: string): string {
@@ -96,11 +98,26 @@ program
   .option("--faults <NAMES>", "faults to inject, separated by commas, or none", faultNames, [
     "partition",
   ])
-  .option("--nodes <COUNT>", "nodes of the cluster", whole({ least: 1, most: 9 }), 3)
-  .option("--n <COUNT>", "replicas of a key", whole({ least: 1, most: 7 }), 3)
-  .option("--r <COUNT>", "replicas that must respond to a read", whole({ least: 1, most: 7 }), 2)
-  .option("--w <COUNT>", "replicas that must acknowledge a write", whole({ least: 1, most: 7 }), 2)
-  .option("--time <SECONDS>", "how long to inject faults", whole({ least: 1, most: 86_400 }), 60)
+  .option("--nodes <COUNT>", "nodes of the cluster", integerParser({ least: 1, most: 9 }), 3)
+  .option("--n <COUNT>", "replicas of a key", integerParser({ least: 1, most: 7 }), 3)
+  .option(
+    "--r <COUNT>",
+    "replicas that must respond to a read",
+    integerParser({ least: 1, most: 7 }),
+    2,
+  )
+  .option(
+    "--w <COUNT>",
+    "replicas that must acknowledge a write",
+    integerParser({ least: 1, most: 7 }),
+    2,
+  )
+  .option(
+    "--time <SECONDS>",
+    "how long to inject faults",
+    integerParser({ least: 1, most: 86_400 }),
+    60,
+  )
   .option("--seed <TEXT>", "seed of the faults and the clients", "1")
   .option("--through <WHAT>", "where clients send requests: nodes or nginx", through, "nodes")
   .option(
@@ -117,7 +134,7 @@ program
   .option(
     "--coordinators <COUNT>",
     "coordinator-only nodes, which start and stop during the run",
-    whole({ least: 1, most: 9 }),
+    integerParser({ least: 1, most: 9 }),
   )
   .option("--follow", "mirror the bucket from its change feed, and compare the mirror at the end")
   .option("--mutant <NAME>", "run this mutant, a build with a deliberate bug")
@@ -143,7 +160,7 @@ program
   .description("run kv test run against Quorate, etcd and Redis under the same partitions")
   .option("--seed <TEXT>", "seed of the partitions", "1")
   .option("--no-faults", "run each workload for 3 s without partitions")
-  .option("--jobs <COUNT>", "clusters that run at a time", whole({ least: 1, most: 9 }), 4)
+  .option("--jobs <COUNT>", "clusters that run at a time", integerParser({ least: 1, most: 9 }), 4)
   .option("--out <FOLDER>", "parent directory for the files of each run", RUNS)
   .action(async (selectors: readonly string[], options: CompareOptions) => {
     process.exitCode = (await compareStores(selectTests(selectors), options)) ? 0 : 1;

@@ -4,11 +4,11 @@ import { expect, test } from "vitest";
 
 const FILES_MAX = 20;
 
-/** An import from one place to another. */
-interface Step {
+/** An import from one module to another. */
+interface Dependency {
   readonly from: string;
   readonly to: string;
-  readonly sentence: string;
+  readonly description: string;
 }
 
 function filesOf(folder: string): readonly string[] {
@@ -17,58 +17,62 @@ function filesOf(folder: string): readonly string[] {
     .map(({ parentPath, name }) => join(parentPath, name));
 }
 
-/** `src/core/errors.ts` is a place of its own, and all below `src/core/version` is one; so is each adapter in `io`. */
-function placeOf(file: string): string {
+/** A module is a file such as `src/core/errors.ts`, a folder such as `src/core/version`, or an adapter in `io`. */
+function moduleOf(file: string): string {
   const depth = file.startsWith("src/node/io/") ? 4 : 3;
   return file.split("/").slice(0, depth).join("/");
 }
 
-function stepsOf(file: string): readonly Step[] {
+function dependenciesOf(file: string): readonly Dependency[] {
   return [...readFileSync(file, "utf8").matchAll(/(?:from |import |import\()"(\.[^"]+)"/g)]
     .map(([, path = ""]) => join(dirname(file), path))
     .map((imported) => ({
-      from: placeOf(file),
-      to: placeOf(imported),
+      from: moduleOf(file),
+      to: moduleOf(imported),
       sentence: `${file} imports ${imported}`,
     }))
     .filter(({ from, to }) => from !== to);
 }
 
-/** The fewest steps from one place to another; undefined: none lead there. */
-function wayBetween(from: string, to: string, steps: readonly Step[]): readonly Step[] | undefined {
-  const ways = new Map<string, readonly Step[]>([[from, []]]);
-  // This includes the places that are added meanwhile.
-  for (const [place, way] of ways) {
-    for (const step of steps) {
-      if (step.from === place && !ways.has(step.to)) ways.set(step.to, [...way, step]);
+/** The shortest chain of imports between two modules, or undefined if there is none. */
+function shortestPath(
+  from: string,
+  to: string,
+  edges: readonly Dependency[],
+): readonly Dependency[] | undefined {
+  const paths = new Map<string, readonly Dependency[]>([[from, []]]);
+  // Breadth-first search: a Map iterator also visits entries that are added during the loop.
+  for (const [current, path] of paths) {
+    for (const edge of edges) {
+      if (edge.from === current && !paths.has(edge.to)) paths.set(edge.to, [...path, edge]);
     }
   }
-  return ways.get(to);
+  return paths.get(to);
 }
 
-test("the folders of src import each other in one direction", () => {
-  const alike = new Map<string, Step[]>();
-  for (const step of filesOf("src").flatMap(stepsOf)) {
-    const places = `${step.from} ${step.to}`;
-    alike.set(places, [...(alike.get(places) ?? []), step]);
+test("the modules of src have no import cycle", () => {
+  const byModulePair = new Map<string, Dependency[]>();
+  for (const edge of filesOf("src").flatMap(dependenciesOf)) {
+    const pair = `${edge.from} ${edge.to}`;
+    byModulePair.set(pair, [...(byModulePair.get(pair) ?? []), edge]);
   }
-  // The rarest first: in a loop it is probably the one that goes the wrong way.
-  const steps = [...alike.values()]
+  // Report the dependency with the fewest imports, since it most likely caused the cycle.
+  const edges = [...byModulePair.values()]
     .toSorted((a, b) => a.length - b.length)
     .flatMap((one) => one.slice(0, 1));
-  const loops = steps.flatMap((step) => {
-    const back = wayBetween(step.to, step.from, steps);
-    const ways = back?.map(({ sentence }) => sentence).join(", and ");
-    return ways === undefined ? [] : [`${step.sentence}, which leads back: ${ways}`];
+  const cycles = edges.flatMap((edge) => {
+    const returnPath = shortestPath(edge.to, edge.from, edges);
+    const chain = returnPath?.map(({ description }) => description).join(", and ");
+    return chain === undefined ? [] : [`${edge.description}, which forms a cycle: ${chain}`];
   });
-  expect(loops.slice(0, 1)).toEqual([]);
+  expect(cycles.slice(0, 1)).toEqual([]);
 });
 
-test(`no folder has more than ${FILES_MAX} files side by side`, () => {
+test(`no folder directly contains more than ${FILES_MAX} files`, () => {
   const counts = new Map<string, number>();
   for (const file of ["src", "test", "bench"].flatMap(filesOf)) {
     counts.set(dirname(file), (counts.get(dirname(file)) ?? 0) + 1);
   }
-  const crowded = [...counts].filter(([, count]) => count > FILES_MAX);
-  expect(crowded.map(([folder, count]) => `${folder} has ${count} files`)).toEqual([]);
+  const oversized = [...counts].filter(([, count]) => count > FILES_MAX);
+  expect(oversized.map(([folder, count]) => `${folder} has ${count} files`)).toEqual([]);
 });

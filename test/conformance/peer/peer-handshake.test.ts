@@ -107,8 +107,17 @@ describe("the handshake fails with a reason when", () => {
       onLaterEpoch: () => void (laterEpochCalls += 1),
       finality: () => ({ release: "0.5.0", identity: "b".repeat(16) }),
     });
-    const said = { release: "0.5.0", features: [], since: 0, identity: "a".repeat(16), ...fields };
-    await using dialler = await openPeer(one, members, { epoch: 2, introduction: () => said });
+    const handshakeData = {
+      release: "0.5.0",
+      features: [],
+      since: 0,
+      identity: "a".repeat(16),
+      ...fields,
+    };
+    await using dialler = await openPeer(one, members, {
+      epoch: 2,
+      introduction: () => handshakeData,
+    });
     const kind = () => refusalKindOf(reasonOf(dialler.transport, TWO));
     await until("it is refused", () => kind() === "other-cluster");
     expect(laterEpochCalls).toBe(expectedCalls);
@@ -245,21 +254,21 @@ describe("challenge-response authentication", () => {
       await connected(dialler.transport, TWO);
       expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
     }
-    const said = proxy.sentBytes();
-    const upgradeAt = said.indexOf("GET /peer", 1);
-    const framesAt = said.indexOf("\r\n\r\n", upgradeAt) + 4;
+    const handshakeData = proxy.sentBytes();
+    const upgradeAt = handshakeData.indexOf("GET /peer", 1);
+    const framesAt = handshakeData.indexOf("\r\n\r\n", upgradeAt) + 4;
     expect(upgradeAt).toBeGreaterThan(0);
     expect(framesAt).toBeGreaterThan(upgradeAt);
-    const offer = said.subarray(0, upgradeAt);
-    const upgrade = said.subarray(upgradeAt, framesAt);
-    for (const recorded of [[upgrade], [offer, upgrade], [said]]) {
+    const offer = handshakeData.subarray(0, upgradeAt);
+    const upgrade = handshakeData.subarray(upgradeAt, framesAt);
+    for (const recorded of [[upgrade], [offer, upgrade], [handshakeData]]) {
       using raw = await RawDialler.open(two.address);
       for (const part of recorded) {
         raw.socket.write(part);
         if (part === offer) await until("it is challenged", () => raw.received.includes("200 OK"));
       }
       await until("it is refused", () => raw.received.includes("403 Forbidden"));
-      raw.socket.write(said.subarray(framesAt));
+      raw.socket.write(handshakeData.subarray(framesAt));
       await until("the connection is closed", () => raw.closed);
       expect(raw.received.includes("101 Switching")).toBe(false);
     }

@@ -459,13 +459,13 @@ describe("connections", () => {
   test("rejections of a peer for changing reasons are logged at most once per second", async () => {
     const { members, two } = await pair();
     await using listener = await openPeer(two, members);
-    const begun = tickClock.now();
+    const startedAt = tickClock.now();
     for (let i = 0; i < 20; i++) {
       using raw = await RawDialler.open(two.address);
-      const said = { ...hello(ONE, TWO, members), "kv-peer-cluster": `cluster-${i}` };
-      expect((await raw.upgrade(said, "no proof")).status).toBe(403);
+      const handshakeHeaders = { ...hello(ONE, TWO, members), "kv-peer-cluster": `cluster-${i}` };
+      expect((await raw.upgrade(handshakeHeaders, "no proof")).status).toBe(403);
     }
-    const seconds = Math.ceil((tickClock.now() - begun) / 1_000);
+    const seconds = Math.ceil((tickClock.now() - startedAt) / 1_000);
     const refusals = listener.telemetry.lines.filter(({ message }) => message === "peer refused");
     expect(refusals.length).toBeLessThanOrEqual(seconds);
   });

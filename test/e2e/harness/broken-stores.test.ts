@@ -1,4 +1,4 @@
-// Every workload against every broken store. A run passes if and only if it does not use the broken operation.
+// Runs every workload against every broken store. A run passes if and only if it does not use the broken operation.
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -12,8 +12,8 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { MemoryStore } from "../../unit/harness/workload/memory-store.ts";
 import type { Bug } from "../../unit/harness/workload/memory-store.ts";
 
-/** A bug of the memory store, or the methods that replace its sound ones. */
-type Defect = Bug | ((sound: Required<Connection>) => Partial<Connection>);
+/** A bug of the memory store, or the methods that override its correct ones. */
+type Defect = Bug | ((correct: Required<Connection>) => Partial<Connection>);
 
 const LETTERS = { true: ".", false: "F", unknown: "U" } as const;
 const fail = (): Promise<never> => Promise.reject(new Error("status 500"));
@@ -21,7 +21,7 @@ const READ_ONLY = { put: fail, compareAndSet: fail, increment: fail, acquire: fa
 
 /** The columns are register, cas, set, counter and lock. F: failed. U: undecided. A dot: passed. */
 const TABLE: readonly (readonly [verdicts: string, store: string, defect: Defect])[] = [
-  [". . . . .", "sound", () => ({})],
+  [". . . . .", "correct", () => ({})],
   ["U U U U U", "everything fails", () => ({ ...READ_ONLY, get: fail })],
   ["U U U U U", "turns read-only", turnsReadOnly],
   ["U U U U .", "get fails", () => ({ get: fail })],
@@ -31,21 +31,21 @@ const TABLE: readonly (readonly [verdicts: string, store: string, defect: Defect
   [". U . . .", "cas fails", () => ({ compareAndSet: fail })],
   [
     ". F . . .",
-    "cas refuses",
+    "cas never swaps",
     (it) => ({ compareAndSet: async (key) => ({ swapped: false, found: await it.get(key) }) }),
   ],
   [". F . . .", "cas is lost", () => ({ compareAndSet: () => Promise.resolve({ swapped: true }) })],
-  [". F . . .", "cas is blind", blindSwap],
+  [". F . . .", "cas ignores its condition", blindSwap],
   [". . . U .", "increment fails", () => ({ increment: fail })],
   [". . . F .", "increment is lost", "lost increment"],
   [". . . F .", "increment is doubled", "double increment"],
-  [". . . . U", "acquire refuses", () => ({ acquire: () => Promise.resolve(undefined) })],
+  [". . . . U", "acquire never grants", () => ({ acquire: () => Promise.resolve(undefined) })],
   [". . . . F", "two holders", "two holders"],
   [". . . . F", "token is reused", "reused token"],
   [". . . . F", "lease is short", (it) => ({ acquire: (key, owner) => it.acquire(key, owner, 5) })],
   [
     ". . . . U",
-    "lease is endless",
+    "lease never expires",
     (it) => ({ acquire: (key, owner) => it.acquire(key, owner, Infinity) }),
   ],
   [
@@ -58,7 +58,7 @@ const TABLE: readonly (readonly [verdicts: string, store: string, defect: Defect
   ],
   [". . . . U", "release fails", () => ({ release: fail })],
   [". . . . F", "release is ignored", () => ({ release: () => Promise.resolve(true) })],
-  [". . . . F", "anyone releases", "unchecked owner"],
+  [". . . . F", "release ignores the owner", "unchecked owner"],
 ];
 /** The runs mostly wait for leases and time limits, so several stores share a test. */
 const STORES_AT_ONCE = 8;
@@ -66,18 +66,23 @@ const GROUPS = TABLE.flatMap((_, i) =>
   i % STORES_AT_ONCE === 0 ? [{ rows: TABLE.slice(i, i + STORES_AT_ONCE) }] : [],
 );
 
-test.for(GROUPS)("no workload passes on an operation that is broken (%#)", async ({ rows }) => {
-  const parent = temporaryFolder();
-  const found = rows.map(async ([expected, store, defect]) => {
-    const verdicts = [...TEST_WORKLOADS.values()].map((workload, column) => {
-      // Long enough for a lease to expire. A run that should pass keeps the default.
-      const limit = expected.split(" ")[column] === "." ? {} : { overtimeMsMax: 3_000 };
-      return run(workload, defect, { ...limit, folder: mkdtempSync(join(parent, "run-")) });
+test.for(GROUPS)(
+  "a workload passes only if it does not use the store's broken operation (group %#)",
+  async ({ rows }) => {
+    const parent = temporaryFolder();
+    const found = rows.map(async ([expected, store, defect]) => {
+      const verdicts = [...TEST_WORKLOADS.values()].map((workload, column) => {
+        // Long enough for a lease to expire. A run that should pass keeps the default.
+        const limit = expected.split(" ")[column] === "." ? {} : { overtimeMsMax: 3_000 };
+        return run(workload, defect, { ...limit, folder: mkdtempSync(join(parent, "run-")) });
+      });
+      return `${(await Promise.all(verdicts)).join(" ")} ${store}`;
     });
-    return `${(await Promise.all(verdicts)).join(" ")} ${store}`;
-  });
-  expect(await Promise.all(found)).toEqual(rows.map(([verdicts, store]) => `${verdicts} ${store}`));
-});
+    expect(await Promise.all(found)).toEqual(
+      rows.map(([verdicts, store]) => `${verdicts} ${store}`),
+    );
+  },
+);
 
 async function run(
   workload: Workload,
@@ -89,8 +94,8 @@ async function run(
     typeof defect === "string" ? defect : undefined,
   );
   memory.isReliable = true;
-  const sound = memory.connection("n1") as Required<Connection>;
-  const connections = [{ ...sound, ...(typeof defect === "string" ? {} : defect(sound)) }];
+  const correct = memory.connection("n1") as Required<Connection>;
+  const connections = [{ ...correct, ...(typeof defect === "string" ? {} : defect(correct)) }];
   const store = { connections, cleanUp: fail, close: fail };
   const load = { workload, seconds: 2, clients: 10, seed: "1", endpoints: [] };
   const ending = await runTest(
@@ -106,10 +111,10 @@ async function run(
   return LETTERS[verdictOf(report)];
 }
 
-function turnsReadOnly(sound: Required<Connection>): Partial<Connection> {
+function turnsReadOnly(correct: Required<Connection>): Partial<Connection> {
   const until = performance.now() + 1_000;
-  const current = (): typeof sound =>
-    performance.now() < until ? sound : { ...sound, ...READ_ONLY };
+  const current = (): typeof correct =>
+    performance.now() < until ? correct : { ...correct, ...READ_ONLY };
   return {
     put: (...all) => current().put(...all),
     compareAndSet: (...all) => current().compareAndSet(...all),
@@ -118,12 +123,12 @@ function turnsReadOnly(sound: Required<Connection>): Partial<Connection> {
   };
 }
 
-function blindSwap(sound: Connection): Partial<Connection> {
+function blindSwap(correct: Connection): Partial<Connection> {
   return {
     async compareAndSet(key, _expected, value) {
       // Without latency no write would come between a client's read and its swap.
       await new Promise((resolve) => setTimeout(resolve, 10));
-      await sound.put(key, value);
+      await correct.put(key, value);
       return { swapped: true };
     },
   };

@@ -4,7 +4,7 @@ import type { Target } from "../../../src/harness/driver/driver.ts";
 import { quorateDriver } from "../../../src/harness/drivers/quorate.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 
-test("the Quorate driver works in a bucket of its own, and leaves an existing one alone (N=1)", async () => {
+test("the Quorate driver creates, uses and removes its own bucket, and refuses an existing one (N=1)", async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = new KvClient({ endpoints: cluster.urls });
   const target: Target = {

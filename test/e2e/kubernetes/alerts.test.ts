@@ -59,22 +59,27 @@ function seriesOf(
 }
 
 describe.skipIf(!needsConda("kubernetes-helm") || !needs("promtool"))(
-  "four releases in one Prometheus",
+  "alerts for four Helm releases that share one Prometheus",
   () => {
     test.each([
       {
-        name: "one missing member keeps paging",
+        name: "KvMemberMissing keeps firing while one member is missing",
         gone: [2],
         gauge: "0",
         pages: ['{alertname="KvMemberMissing",namespace="a",peer="shop-quorate-2"}'],
       },
       {
-        name: "a release without any member keeps paging",
+        name: "KvClusterMissing keeps firing while all members of a release are missing",
         gone: ORDINALS,
         gauge: "0",
         pages: ['{alertname="KvClusterMissing",namespace="a",service="shop-quorate-peers"}'],
       },
-      { name: "a decommissioned member does not page", gone: [2], gauge: "NaN", pages: [] },
+      {
+        name: "no paging alert fires for a decommissioned member",
+        gone: [2],
+        gauge: "NaN",
+        pages: [],
+      },
     ])("$name", ({ gone, gauge, pages }) => {
       const scenario = {
         interval: "1m",

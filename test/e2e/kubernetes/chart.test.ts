@@ -17,7 +17,7 @@ const MEMBERS = "pods --selector=app.kubernetes.io/component=member";
 const COORDINATORS = "pods --selector=app.kubernetes.io/component=coordinator";
 /** Fails on an unknown field, and on a pod template that Pod Security would reject. */
 const STRICT = ["--validate=strict", "--warnings-as-errors"];
-const EVERYTHING = [
+const ALL_FEATURES = [
   "--set=coordinators.enabled=true,backup.enabled=true,resourceQuota.enabled=true,limitRange.enabled=true",
   "--set=tls.existingSecret=tls,tls.clients=verified,users.existingSecret=users",
   "--set=extraEnv[0].name=OTEL_SERVICE_NAME,extraEnv[0].value=shop,image.pullSecrets[0].name=registry",
@@ -32,14 +32,14 @@ afterAll(async () => {
   if (canRun) await plane.stop();
 });
 
-describe.skipIf(!canRun)("a release", () => {
+describe.skipIf(!canRun)("a Helm release", () => {
   test("installs, upgrades and rolls back under Pod Security 'restricted', and keeps its secret", async () => {
     const namespace = await Namespace.create(plane, "life", WORKERS);
     const secret = (): Promise<unknown> => namespace.get("secret quorate", ".data.secret");
     const image = (): Promise<unknown> => namespace.get("statefulset quorate", "..image");
 
-    await namespace.helm("install", "quorate", CHART, ...EVERYTHING, "--set=image.tag=old");
-    const rendered = await namespace.helm("template", "other", CHART, ...EVERYTHING);
+    await namespace.helm("install", "quorate", CHART, ...ALL_FEATURES, "--set=image.tag=old");
+    const rendered = await namespace.helm("template", "other", CHART, ...ALL_FEATURES);
     const validate = ["create", "--namespace=default", "--dry-run=server", "--filename=-"];
     await plane.kubectl([
       "label",
@@ -48,15 +48,15 @@ describe.skipIf(!canRun)("a release", () => {
     ]);
     await plane.kubectl([...validate, ...STRICT], rendered);
     await plane.kubectl([...validate, ...STRICT], await namespace.helm("get", "hooks", "quorate"));
-    expect(await placed(namespace, MEMBERS, 3)).toEqual(["w1", "w2", "w3"]);
-    await placed(namespace, COORDINATORS, 2);
+    expect(await waitForScheduled(namespace, MEMBERS, 3)).toEqual(["w1", "w2", "w3"]);
+    await waitForScheduled(namespace, COORDINATORS, 2);
     const generated = await secret();
     expect(generated).toEqual([expect.stringMatching(/^.{88}$/)]);
 
-    await namespace.helm("upgrade", "quorate", CHART, ...EVERYTHING, "--set=image.tag=new");
+    await namespace.helm("upgrade", "quorate", CHART, ...ALL_FEATURES, "--set=image.tag=new");
     expect([await image(), await secret()]).toEqual([["quorate:new"], generated]);
 
-    // No pod runs here, so the hook's outcome is reported by hand. pods.test.ts runs it.
+    // No pod runs here, so the test sets the hook's status. pods.test.ts runs the real hook.
     await Promise.all([
       namespace.helm("rollback", "quorate", "1"),
       plane.eventually(() => namespace.setStatus("quorate-check-members", "Succeeded", false)),
@@ -74,14 +74,14 @@ describe.skipIf(!canRun)("a release", () => {
     await expect(namespace.helm("upgrade", "quorate", CHART)).rejects.toThrow("restore it");
   });
 
-  test("refuses a second eviction, of members and of coordinators", async () => {
+  test("has disruption budgets that block the eviction of a second member or coordinator", async () => {
     const namespace = await Namespace.create(plane, "evictions", WORKERS);
     await namespace.helm("install", "quorate", CHART, "--set=coordinators.enabled=true");
     for (const [pods, count, budget] of [
       [MEMBERS, 3, "quorate"],
       [COORDINATORS, 2, "quorate-coordinators"],
     ] as const) {
-      await placed(namespace, pods, count);
+      await waitForScheduled(namespace, pods, count);
       const names = await namespace.get(pods, ".items[*].metadata.name");
       await Promise.all(names.map((name) => namespace.setStatus(name, "Running", true)));
       const healthy = `--for=jsonpath={.status.currentHealthy}=${count}`;
@@ -96,22 +96,24 @@ describe.skipIf(!canRun)("the scheduler", () => {
   test("places 3 members on 2 workers beside a tainted control plane", async () => {
     const namespace = await Namespace.create(plane, "two", [...WORKERS.slice(1), CONTROL_PLANE]);
     await namespace.helm("install", "quorate", CHART);
-    expect(new Set(await placed(namespace, MEMBERS, 3))).toEqual(new Set(["w2", "w3"]));
+    expect(new Set(await waitForScheduled(namespace, MEMBERS, 3))).toEqual(new Set(["w2", "w3"]));
   });
 
   test("places 4 members on 3 workers beside a tainted control plane", async () => {
     const namespace = await Namespace.create(plane, "four", [...WORKERS, CONTROL_PLANE]);
     await namespace.helm("install", "quorate", CHART, "--set=replicas=4");
-    expect(new Set(await placed(namespace, MEMBERS, 4))).toEqual(new Set(["w1", "w2", "w3"]));
+    expect(new Set(await waitForScheduled(namespace, MEMBERS, 4))).toEqual(
+      new Set(["w1", "w2", "w3"]),
+    );
   });
 
-  test("with spread.minZones=3, holds a member back until there is a third zone", async () => {
+  test("with spread.minZones=3, leaves a member pending until there is a third zone", async () => {
     const machines = ["a1", "a2", "a3", "b1"].map((name) => ({ name, zone: name.charAt(0) }));
     const namespace = await Namespace.create(plane, "zones", machines);
     await namespace.helm("install", "quorate", CHART, "--set=spread.minZones=3");
-    await heldBack(namespace);
+    await expectThirdMemberPending(namespace);
     await namespace.addMachines([{ name: "c1", zone: "c" }]);
-    const zones = (await placed(namespace, MEMBERS, 3)).map((name) => name.charAt(0));
+    const zones = (await waitForScheduled(namespace, MEMBERS, 3)).map((name) => name.charAt(0));
     expect(zones).toEqual(["a", "b", "c"]);
   });
 
@@ -119,12 +121,12 @@ describe.skipIf(!canRun)("the scheduler", () => {
     const namespace = await Namespace.create(plane, "taint", [...WORKERS.slice(1), CONTROL_PLANE]);
     const install = ["upgrade", "--install", "quorate", CHART, "--set=spread.minMachines=3"];
     await namespace.helm(...install);
-    await heldBack(namespace);
+    await expectThirdMemberPending(namespace);
     await namespace.kubectl("create", "priorityclass", "storage", "--value=1000");
     const toleration = `tolerations[0].key=${CONTROL_PLANE.taint},tolerations[0].operator=Exists`;
     await namespace.helm(...install, `--set=${toleration},priorityClassName=storage`);
     await namespace.kubectl("delete", "pods", "--field-selector=spec.nodeName=");
-    expect(await placed(namespace, MEMBERS, 3)).toEqual(["control-plane", "w2", "w3"]);
+    expect(await waitForScheduled(namespace, MEMBERS, 3)).toEqual(["control-plane", "w2", "w3"]);
     expect(await namespace.get(MEMBERS, "..priority")).toContain("1000");
   });
 });
@@ -133,7 +135,7 @@ describe.skipIf(!canRun)("the plain manifests", () => {
   const files = ["deploy/kubernetes/quorate.yaml", "deploy/kubernetes/coordinators.yaml"];
 
   test.skipIf(!needsCommit(RELEASE_0_5_0))(
-    "apply over those of 0.5.0, and the Services still select the running pods",
+    "can be applied over the 0.5.0 manifests without changing the selectors",
     async () => {
       const namespace = await Namespace.create(plane, "former", WORKERS);
       const former = join(temporaryFolder(), "former.yaml");
@@ -142,7 +144,7 @@ describe.skipIf(!canRun)("the plain manifests", () => {
       );
       writeFileSync(former, texts.join("---\n"));
       await namespace.kubectl("apply", `--filename=${former}`);
-      await placed(namespace, "pods", 5);
+      await waitForScheduled(namespace, "pods", 5);
       const selectors = (): Promise<unknown> =>
         namespace.get(
           "services,poddisruptionbudgets --field-selector=metadata.name=quorate",
@@ -152,13 +154,17 @@ describe.skipIf(!canRun)("the plain manifests", () => {
       const paths = files.map((file) => join(PROJECT, file));
       await namespace.kubectl("apply", ...STRICT, `--filename=${paths.join(",")}`);
       expect(await selectors()).toEqual(before);
-      await placed(namespace, COORDINATORS, 1);
+      await waitForScheduled(namespace, COORDINATORS, 1);
     },
   );
 });
 
 /** Waits until `count` of the pods are scheduled. @returns their machines, sorted. */
-function placed(namespace: Namespace, pods: string, count: number): Promise<readonly string[]> {
+function waitForScheduled(
+  namespace: Namespace,
+  pods: string,
+  count: number,
+): Promise<readonly string[]> {
   return plane.eventually(async () => {
     const machines = await namespace.get(pods, ".items[*].spec.nodeName");
     expect(machines).toHaveLength(count);
@@ -166,8 +172,8 @@ function placed(namespace: Namespace, pods: string, count: number): Promise<read
   });
 }
 
-async function heldBack(namespace: Namespace): Promise<void> {
-  await placed(namespace, MEMBERS, 2);
+async function expectThirdMemberPending(namespace: Namespace): Promise<void> {
+  await waitForScheduled(namespace, MEMBERS, 2);
   await plane.eventually(async () => {
     expect((await namespace.get(MEMBERS, "..message")).join(" ")).toContain("topology spread");
   });

@@ -21,7 +21,7 @@ const VALUES = [
   "--set-string=extraEnv[0].name=KV_REQUEST_TIMEOUT_MAX_MS,extraEnv[0].value=4000",
 ];
 
-// The tests follow one release through its life, so each depends on those before it.
+// The tests share one Helm release, so each depends on those before it.
 describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and users", () => {
   let folder: string;
   let plane: ControlPlane;
@@ -65,7 +65,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     expect(outcome, kubelet.logs("quorate-test")).toMatch(/Phase:\s+Succeeded/);
   });
 
-  test("the CronJob writes a backup and deletes those beyond `backup.keep`, and abandoned partial files", async () => {
+  test("the CronJob writes a backup, keeps only `backup.keep` backups, and deletes abandoned partial files", async () => {
     const backups = kubelet.folderOfClaim("quorate-backup");
     const backUp = async (job: string): Promise<readonly string[]> => {
       await namespace.kubectl("create", "job", job, "--from=cronjob/quorate-backup");
@@ -106,7 +106,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     });
   });
 
-  test("a replaced pod starts with the longer list of peers, which names no zones", async () => {
+  test("a pod replaced after a scale-up and zone assignment rejoins, although its peer list has no zones", async () => {
     await exec("plan", "make", "--zone=quorate-0=a,quorate-1=b,quorate-2=c,quorate-3=a", "--wait");
     await healthy();
     await namespace.kubectl("delete", "pod", "quorate-0");

@@ -16,7 +16,7 @@ const canRun =
   needsConda("kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd");
 
 const [RESTART = ""] = documentedScripts("operate/kubernetes.md", "Upgrade and roll back");
-const ALL = ["quorate-2", "quorate-1", "quorate-0"];
+const ALL_PODS = ["quorate-2", "quorate-1", "quorate-0"];
 
 let plane: ControlPlane;
 let namespace: Namespace;
@@ -46,19 +46,19 @@ describe.skipIf(!canRun)("the documented rolling restart of a Helm release", () 
     expect(await restart()).toEqual(["quorate-2"]);
   });
 
-  test("turns users on", async () => {
+  test("replaces every pod to enable authentication", async () => {
     await upgrade("users.existingSecret=users");
-    expect(await restart()).toEqual(ALL);
+    expect(await restart()).toEqual(ALL_PODS);
     expect(await exec("status", "--output=json")).not.toContain('"users": null');
   });
 
-  test("turns client certificates on", async () => {
+  test("replaces every pod to require client certificates", async () => {
     await upgrade("tls.clients=verified");
-    expect(await restart()).toEqual(ALL);
+    expect(await restart()).toEqual(ALL_PODS);
     expect((await exec("status", "--output=json")).match(/"clients": "verified"/g)).toHaveLength(3);
   });
 
-  test("replaces nothing if the pods are up to date, or if a bucket cannot spare one", async () => {
+  test("replaces no pod if all are up to date, or if a bucket needs all its replicas", async () => {
     expect(await restart()).toEqual([]);
     await exec("bucket", "create", "fragile", "--w=3");
     expect(await restart("--all", 1)).toEqual([]);
@@ -81,7 +81,7 @@ describe.skipIf(!canRun)("the output of `helm template`, applied as Argo CD does
     expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
   });
 
-  test("gets a replaced secret back from a member by the documented command", async () => {
+  test("recovers an overwritten secret from a member with the documented command", async () => {
     const secret = await namespace.get("secret quorate", ".data.secret");
     await namespace.kubectl("patch", "secret/quorate", '--patch={"stringData":{"secret":"new"}}');
     const [restore = ""] = documentedScripts("operate/kubernetes.md", "The cluster secret");
@@ -97,7 +97,7 @@ describe.skipIf(!canRun)("the output of `helm template`, applied as Argo CD does
 
   test("is upgraded from the previous release by the documented rolling restart", async () => {
     expect(await exec("version")).toContain(FORMER_VERSION);
-    expect(await restart()).toEqual(ALL);
+    expect(await restart()).toEqual(ALL_PODS);
     expect(await exec("version")).not.toContain(FORMER_VERSION);
   });
 });

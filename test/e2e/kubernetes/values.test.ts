@@ -35,7 +35,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the chart without a cluster", (
     ["coordinators.enabled=true,coordinators.replicas=11", "exceeds coordinators.autoscaling"],
     ["coordinators.enabled=true,coordinators.resources.requests.cpu=null", "a percentage of that"],
     ["extraEnv[0].name=KV_PEERS", "cannot set KV_PEERS"],
-  ])("refuses %s", (values, message) => {
+  ])("rejects the values %s", (values, message) => {
     expect(() => render(values)).toThrow(message);
   });
 
@@ -46,7 +46,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the chart without a cluster", (
     expect(render("existingSecret=own")).not.toMatch(/^kind: (?:Job|Role)$/m);
   });
 
-  test("is switched on and off by the condition of a parent chart", () => {
+  test("is enabled or disabled by a parent chart's dependency condition", () => {
     const parent = temporaryFolder();
     cpSync(CHART, join(parent, "charts", "quorate"), { recursive: true });
     const dependencies = [{ name: "quorate", version: "*", condition: "quorate.enabled" }];
@@ -79,7 +79,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the chart without a cluster", (
     expect(() => run("helm", "template", "a".repeat(21), CHART)).toThrow("name is too long");
   });
 
-  test("has every rule of deploy/prometheus, for the job of its ServiceMonitor", () => {
+  test("renders every rule of deploy/prometheus with the ServiceMonitor's job label", () => {
     const values =
       "serviceMonitor.enabled=true,serviceMonitor.job=shop,prometheusRule.enabled=true";
     const text = render(`${values},prometheusRule.runbookBaseUrl=https://example.com/`);

@@ -19,8 +19,8 @@ describe.skipIf(!RENEWS || !needs("chromium"))("npm run pictures", () => {
     await using dev = await DevRun.open();
     const browser = await openBrowser();
     try {
-      const begun = performance.now();
-      for (let nth = 0; performance.now() - begun < LOAD_MS; nth += 1) {
+      const startedAt = performance.now();
+      for (let nth = 0; performance.now() - startedAt < LOAD_MS; nth += 1) {
         const url = `${dev.url(nth % 2)}/v1/kv/default/user/${nth % 500}`;
         await fetch(url, {
           method: nth % 4 === 0 ? "PUT" : "GET",

@@ -38,7 +38,7 @@ test.each([
 });
 
 test.each(["OTLP", "ZIPKIN"])(
-  "a hanging %s collector costs spans, but holds up no request and no shutdown",
+  "if the %s collector hangs, spans are dropped and neither requests nor shutdown block",
   async (kind) => {
     await using collector = await openCollector("hangs");
     await using cluster = await oneNode({
@@ -54,7 +54,7 @@ test.each(["OTLP", "ZIPKIN"])(
   },
 );
 
-test("a dead collector is reported in one log line", async () => {
+test("an unreachable collector is logged only once", async () => {
   const [port] = await freePorts(1);
   await using cluster = await oneNode({
     OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${port}`,
@@ -88,7 +88,7 @@ test("the SDK is loaded only if tracing is on", async () => {
   expect(await loadsSdk("on", on)).toBe(true);
 });
 
-test("with a protocol that it does not support, a node logs why and serves without tracing", async () => {
+test("with an unsupported protocol, a node logs the reason and serves without tracing", async () => {
   await using collector = await openCollector();
   await using cluster = await oneNode({
     OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,

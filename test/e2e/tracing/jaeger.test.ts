@@ -13,9 +13,9 @@ import { freePorts } from "../../support/processes/free-ports.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
 
-/** In docs/operate/tracing.md. `npm run pictures` renews it. */
+/** The screenshot in docs/operate/tracing.md. `npm run pictures` regenerates it. */
 const PICTURE = "docs/images/trace.png";
-const RENEWS = process.env["RENEW_PICTURES"] === "true";
+const UPDATES_PICTURE = process.env["RENEW_PICTURES"] === "true";
 const FSYNC_DELAY_MS = 40;
 const WARM_UP_WRITES = 30;
 
@@ -59,7 +59,7 @@ async function openJaeger(): Promise<AsyncDisposable & { ui: string; zipkin: str
 describe.skipIf(!needsConda("jaeger") || !needsFsyncFaults() || !needs("chromium"))(
   "Jaeger",
   () => {
-    test("shows one PUT over three nodes, and the fsync of the slow one", async () => {
+    test("shows a PUT as one trace across three nodes, including the slow node's fsync", async () => {
       await using jaeger = await openJaeger();
       await waitFor("Jaeger", () => fetch(jaeger.ui).catch(() => undefined));
       await using cluster = await startCluster({
@@ -95,7 +95,7 @@ describe.skipIf(!needsConda("jaeger") || !needsFsyncFaults() || !needs("chromium
       const browser = await openBrowser();
       try {
         const page = await browser.newPage({ viewport: { width: 1560, height: 810 } });
-        // Jaeger's page loads its icon font from the internet. Do without the icons.
+        // Jaeger's page loads its icon font from the internet. Block those requests.
         await page.route(
           (url) => url.origin !== jaeger.ui,
           (route) => route.abort(),
@@ -103,7 +103,8 @@ describe.skipIf(!needsConda("jaeger") || !needsFsyncFaults() || !needs("chromium
         await page.goto(`${jaeger.ui}/trace/${traceID}`);
         await page.getByText("write on n3").first().waitFor();
         await page.addStyleTag({ content: ".anticon { visibility: hidden }" });
-        if (RENEWS) await page.screenshot({ path: join(PROJECT, PICTURE), animations: "disabled" });
+        if (UPDATES_PICTURE)
+          await page.screenshot({ path: join(PROJECT, PICTURE), animations: "disabled" });
       } finally {
         await browser.close();
       }

@@ -9,10 +9,10 @@ import { startCluster, waitConnected } from "../../support/processes/cluster.ts"
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
-const MARKER = "hunter2";
-const CALLER = "b7ad6b7169203331";
+const SENSITIVE = "hunter2";
+const CALLER_SPAN = "b7ad6b7169203331";
 const STATE = `ot=th:8,vendor=${"x".repeat(256)}`;
-const PUT = { method: "PUT", body: `${MARKER}-value` };
+const PUT = { method: "PUT", body: `${SENSITIVE}-value` };
 
 let collector: Collector;
 let cluster: Cluster;
@@ -37,7 +37,7 @@ beforeAll(async () => {
   for (const mode of ["siblings", "strong"]) {
     const headers = { "content-type": "application/json" };
     const init = { method: "PUT", headers, body: JSON.stringify({ mode }) };
-    await send(at("n1", `buckets/${mode}`), init);
+    await send(urlOf("n1", `buckets/${mode}`), init);
   }
   cluster.node("c1").start();
   await cluster.node("c1").waitReady();
@@ -49,7 +49,7 @@ afterAll(async () => {
   await collector[Symbol.asyncDispose]();
 });
 
-function at(node: string, path: string): string {
+function urlOf(node: string, path: string): string {
   return `${cluster.node(node).url}/v1/${path}`;
 }
 
@@ -57,18 +57,18 @@ function at(node: string, path: string): string {
 async function send(url: string, init: RequestInit = {}, flags = "01"): Promise<string> {
   const traceId = randomBytes(16).toString("hex");
   const headers = new Headers(init.headers);
-  headers.set("traceparent", `00-${traceId}-${CALLER}-${flags}`);
+  headers.set("traceparent", `00-${traceId}-${CALLER_SPAN}-${flags}`);
   headers.set("tracestate", STATE);
   const response = await fetch(url, { ...init, headers });
   expect(response.status, await response.text()).toBeLessThan(500);
   return traceId;
 }
 
-/** Each span of the trace as the names on its path from the caller's span, followed by its node. */
+/** Formats each span of the trace as `ancestor > parent > span @node`. */
 function pathsOf(traceId: string): readonly string[] {
   const spans = collector.spans().filter((span) => span.traceId === traceId);
   const pathOf = ({ name, parentSpanId }: CollectedSpan): string => {
-    if (parentSpanId === CALLER) return name;
+    if (parentSpanId === CALLER_SPAN) return name;
     const parent = spans.find(({ spanId }) => spanId === parentSpanId);
     return `${parent === undefined ? "?" : pathOf(parent)} > ${name}`;
   };
@@ -92,7 +92,7 @@ test.each([
   ["node:http", () => ({ ...PUT, body: new Blob([PUT.body]).stream(), duplex: "half" }) as const],
 ])("a PUT on %s is traced from the caller to each replica's queue and fsync", async (_, init) => {
   await expectPaths(
-    await send(at("n1", `kv/default/${MARKER}`), init()),
+    await send(urlOf("n1", `kv/default/${SENSITIVE}`), init()),
     `${WRITE} > timestamp query phase > timestamp query on n1 @n1`,
     `${WRITE} > write phase > write on n1 > fsync @n1`,
     `${WRITE} > write phase > write on n2 > serve write > commit queue @n2`,
@@ -108,18 +108,18 @@ test.each([
   async (bucket, phase) => {
     const forwarded = "^PUT .* > forward on n\\d > serve forward";
     await expectPaths(
-      await send(at("c1", `kv/${bucket}/${MARKER}`), PUT),
+      await send(urlOf("c1", `kv/${bucket}/${SENSITIVE}`), PUT),
       /^PUT .* > coordinate write @c1/,
       new RegExp(`${forwarded} > ${phase} phase > ${phase} on n\\d > serve ${phase} > fsync`),
     );
   },
 );
 
-test("a listing with values is traced, with the reads of values too large to be listed", async () => {
+test("the trace of a listing includes the separate reads of large values", async () => {
   const body = "x".repeat(LISTED_RECORD_BYTES_MAX + 1);
-  await send(at("n1", `kv/default/${MARKER}-listed`), { method: "PUT", body });
+  await send(urlOf("n1", `kv/default/${SENSITIVE}-listed`), { method: "PUT", body });
   await expectPaths(
-    await send(at("n2", `kv/default/?prefix=${MARKER}&values`)),
+    await send(urlOf("n2", `kv/default/?prefix=${SENSITIVE}&values`)),
     /^GET \/v1\/kv\/\{bucket\}\/ > coordinate list > list phase > list on n\d > serve list/,
     /^GET .* > coordinate read > read phase/,
   );
@@ -131,26 +131,26 @@ async function traceBatch(
 ): Promise<{ request: CollectedSpan; operations: readonly CollectedSpan[] }> {
   const operations = Array.from({ length: 100 }, (_, i) => ({
     ...operation,
-    key: `${MARKER}${i}`,
+    key: `${SENSITIVE}${i}`,
   }));
   const headers = { "content-type": "application/json" };
   const body = JSON.stringify({ operations });
-  const traceId = await send(at("n1", "batch"), { method: "POST", headers, body });
+  const traceId = await send(urlOf("n1", "batch"), { method: "POST", headers, body });
   const childrenOf = (parent: string): readonly CollectedSpan[] =>
     collector.spans().filter((span) => span.traceId === traceId && span.parentSpanId === parent);
-  const request = await waitFor("the request's span", () => childrenOf(CALLER)[0]);
+  const request = await waitFor("the request's span", () => childrenOf(CALLER_SPAN)[0]);
   return { request, operations: childrenOf(request.spanId) };
 }
 
-test("the keys of a batch that run as a group share one span", async () => {
+test("batch operations that run as a group share one span", async () => {
   const { operations } = await traceBatch({ op: "get", bucket: "default" });
   expect(operations).toMatchObject([
     { name: "coordinate read", attributes: { "db.operation.batch.size": 100 } },
   ]);
 });
 
-test("a batch of 100 single operations has spans for 64, and counts the rest", async () => {
-  const { request } = await traceBatch({ op: "put", bucket: "siblings", value: MARKER });
+test("a batch of 100 ungrouped operations reports the 36 spans above the limit of 64 as omitted", async () => {
+  const { request } = await traceBatch({ op: "put", bucket: "siblings", value: SENSITIVE });
   expect(request.attributes).toMatchObject({
     "quorate.omitted_spans": 36,
     "http.response.status_code": 207,
@@ -159,18 +159,18 @@ test("a batch of 100 single operations has spans for 64, and counts the rest", a
 
 test("a request that the caller did not sample has no spans, but its log line has the trace id", async () => {
   const traceId = await waitFor("a slow write", async () => {
-    const sent = await send(at("n2", "kv/default/unsampled"), PUT, "00");
-    return cluster.node("n2").log().includes(`"traceId":"${sent}","spanId":"${CALLER}"`)
+    const sent = await send(urlOf("n2", "kv/default/unsampled"), PUT, "00");
+    return cluster.node("n2").log().includes(`"traceId":"${sent}","spanId":"${CALLER_SPAN}"`)
       ? sent
       : undefined;
   });
-  await expectPaths(await send(at("n2", "kv/default/sampled"), PUT), `${WRITE} @n2`);
+  await expectPaths(await send(urlOf("n2", "kv/default/sampled"), PUT), `${WRITE} @n2`);
   expect(pathsOf(traceId)).toEqual([]);
 });
 
 test("the log line of a sampled request names its span", async () => {
   const spanId = await waitFor("a slow write", async () => {
-    const sent = await send(at("n3", "kv/default/logged"), PUT);
+    const sent = await send(urlOf("n3", "kv/default/logged"), PUT);
     return new RegExp(`"traceId":"${sent}","spanId":"(\\w+)","durationMs"`).exec(
       cluster.node("n3").log(),
     )?.[1];
@@ -181,14 +181,14 @@ test("the log line of a sampled request names its span", async () => {
   expect(span.name).toBe("coordinate write");
 });
 
-test("a hedged request is marked", async () => {
+test("the span of a hedged request has '(hedged)' in its name", async () => {
   const hedged = /read phase > read on n\d \(hedged\) > serve read/;
   // The coordinator prefers either peer, so pause them in turn.
   let turn = 0;
   const path = await waitFor("a hedged request", async () => {
     const paused = cluster.node(`n${2 + (turn++ % 2)}`);
     paused.pause();
-    const traceId = await send(at("n1", `kv/default/${MARKER}-${turn}`)).finally(() =>
+    const traceId = await send(urlOf("n1", `kv/default/${SENSITIVE}-${turn}`)).finally(() =>
       paused.resume(),
     );
     await expectPaths(traceId, /^GET .* > serve (read|digest) /);
@@ -199,27 +199,27 @@ test("a hedged request is marked", async () => {
 
 test("read repair is traced to the stale replica's fsync", async () => {
   await cluster.node("n3").stop();
-  await send(at("n1", `kv/default/${MARKER}-stale`), PUT);
+  await send(urlOf("n1", `kv/default/${SENSITIVE}-stale`), PUT);
   // The coordinator loses its hint, and anti-entropy is off, so only the read repairs the key.
   await cluster.node("n1").kill();
   await cluster.recoverNodes();
-  const traceId = await send(at("n1", `kv/default/${MARKER}-stale?r=3`));
+  const traceId = await send(urlOf("n1", `kv/default/${SENSITIVE}-stale?r=3`));
   await expectPaths(
     traceId,
     /^GET .* > read repair phase > read repair on n3 > serve repair > fsync @n3/,
   );
 });
 
-test("every span so far has the caller's tracestate", () => {
+test("every span from the tests above has the caller's tracestate", () => {
   expect(new Set(collector.spans().map(({ traceState }) => traceState))).toEqual(new Set([STATE]));
 });
 
-test("no export so far contains a key or a value", () => {
+test("no export from the tests above contains a key or a value", () => {
   expect(collector.spans().length).toBeGreaterThan(100);
-  for (const { body } of collector.exports) expect(String(body)).not.toContain(MARKER);
+  for (const { body } of collector.exports) expect(String(body)).not.toContain(SENSITIVE);
 });
 
-describe.skipIf(!needsFormer())("beside a node of release 0.6.0", () => {
+describe.skipIf(!needsFormer())("in a cluster with one 0.6.0 node", () => {
   test("a trace continues to and from that node, without its tracestate", async () => {
     const [former, current] = [formerRelease(FORMER).main, kvMain(undefined)];
     await using mixed = await startCluster({
@@ -245,7 +245,7 @@ describe.skipIf(!needsFormer())("beside a node of release 0.6.0", () => {
   });
 });
 
-describe.skipIf(!needsFormer())("beside a node of release 0.5.0", () => {
+describe.skipIf(!needsFormer())("in a cluster with one 0.5.0 node", () => {
   test("a traced write reaches that node without a trace context", async () => {
     const [former, current] = [formerRelease(RELEASE_0_5_0).main, kvMain(undefined)];
     await using mixed = await startCluster({

@@ -25,9 +25,9 @@ import type { RunOptions } from "./run-options.ts";
 const REQUEST_TIMEOUT_MAX_MS = 5_000;
 /** The minimum, so that a short run writes and compacts tables. */
 const STORAGE_MEMORY_BYTES = 16 * 1024 * 1024;
-const WHOLE_MS_MAX = 60_000;
-const WHOLE_POLL_MS = 100;
-const ASK_TIMEOUT_MS = 1_000;
+const HEALTHY_MS_MAX = 60_000;
+const HEALTH_POLL_MS = 100;
+const STATUS_TIMEOUT_MS = 1_000;
 
 /** The nodes of a run, their network and disks, and the client endpoints. */
 export interface Deployment extends AsyncDisposable {
@@ -118,7 +118,7 @@ async function open(
   const endpoints = nodes.map(({ id, url }) => endpointOf(id, url));
   const passing = await CoordinatorChurn.start(all.slice(ids.length));
   closeWith(() => passing.stop());
-  const asked = [
+  const clientEndpoints = [
     ...endpoints.slice(0, members.length),
     ...passing.nodes.map(({ id, url }) => endpointOf(id, url)),
   ];
@@ -140,11 +140,11 @@ async function open(
         await addMember(node, endpoints.slice(0, members.length));
         unjoinedNodes.delete(node);
       }
-      if (options.through === "nodes") asked.push(...endpoints.slice(members.length));
+      if (options.through === "nodes") clientEndpoints.push(...endpoints.slice(members.length));
     },
     isHealthy: (opts?: { withinMs?: number }) => isHealthy(nodes, endpoints, opts),
   };
-  if (options.through === "nodes") return { ...own, clientEndpoints: asked };
+  if (options.through === "nodes") return { ...own, clientEndpoints };
   const upstreams = nodes.slice(0, options.nodes).map(({ url }) => new URL(url).host);
   const front = await startFront(NGINX, { upstreams });
   closeWith(() => front.stop());
@@ -176,13 +176,13 @@ async function openLinks(
 async function isHealthy(
   nodes: readonly ClusterNode[],
   endpoints: readonly Endpoint[],
-  { withinMs = WHOLE_MS_MAX }: { withinMs?: number } = {},
+  { withinMs = HEALTHY_MS_MAX }: { withinMs?: number } = {},
 ): Promise<boolean> {
   for (const until = performance.now() + withinMs; performance.now() < until;) {
     const states = await Promise.all(
       nodes.map(async ({ url }, i) => {
         const status = await endpoints[i]?.client
-          .cluster(url, { timeoutMs: ASK_TIMEOUT_MS })
+          .cluster(url, { timeoutMs: STATUS_TIMEOUT_MS })
           .catch(() => undefined);
         return (
           status?.state === "ready" &&
@@ -193,7 +193,7 @@ async function isHealthy(
       }),
     );
     if (states.every(Boolean)) return true;
-    await sleep(WHOLE_POLL_MS);
+    await sleep(HEALTH_POLL_MS);
   }
   return false;
 }

@@ -98,7 +98,7 @@ export interface Shard {
   readonly count: number;
 }
 
-const WHOLE: Shard = { index: 1, count: 1 };
+const SINGLE_SHARD: Shard = { index: 1, count: 1 };
 
 /**
  * Performs the runs of a matrix, or of one shard, sequentially. Faults that the machine cannot
@@ -109,7 +109,7 @@ export async function runMatrix(
   {
     out,
     seed,
-    shard = WHOLE,
+    shard = SINGLE_SHARD,
   }: { readonly out: string; readonly seed: string; readonly shard?: Shard },
 ): Promise<boolean> {
   const doctor = checkRequirements();

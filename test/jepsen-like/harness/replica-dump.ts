@@ -49,8 +49,8 @@ export async function dumpReplica(
       const list = layout.preferenceList(partitionOfRecordKey(address), n);
       if (!list.some((id) => id === node)) continue;
       const stored = await level.get(address);
-      const isApart = stored !== undefined && isMetadataEntry(stored);
-      const bytes = isApart ? await level.get(valueKey(address)) : stored;
+      const isValueSeparated = stored !== undefined && isMetadataEntry(stored);
+      const bytes = isValueSeparated ? await level.get(valueKey(address)) : stored;
       records.set(key, bytes === undefined ? ABSENT : recordOf(key, { address, bytes }));
     }
   } finally {

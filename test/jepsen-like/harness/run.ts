@@ -28,7 +28,7 @@ export const TIMEOUT_MS = 2_000;
  * How long the clients continue after the faults have ended and the cluster has reported that it is
  * healthy.
  */
-const CALM_MS = 5_000;
+const QUIESCENT_MS = 5_000;
 /** Corrupt records are repaired a few seconds after they are found. */
 const SOUND_MS_MAX = 60_000;
 const SOUND_POLL_MS = 500;
@@ -125,10 +125,10 @@ export async function runOnce(
     await sleep(options.time * 1_000);
     await nemesis.stop();
     await joined();
-    recovered = await mend(deployment);
+    recovered = await recoverCluster(deployment);
     if (recovered) await deployment.settle();
     const from = recorder.now();
-    if (recovered) await sleep(CALM_MS);
+    if (recovered) await sleep(QUIESCENT_MS);
     if (recovered) calm = { from, to: recorder.now() };
   } finally {
     await load.stop();
@@ -200,7 +200,7 @@ function recordExits(nodes: Deployment["nodes"], recorder: Recorder): readonly R
 }
 
 /** Ends the remaining faults and restarts the nodes that have exited. */
-async function mend(deployment: Deployment): Promise<boolean> {
+async function recoverCluster(deployment: Deployment): Promise<boolean> {
   const { links, nodes, clocks } = deployment;
   links?.heal();
   for (const node of nodes) {

@@ -17,10 +17,10 @@ const STARVED_MS = 10;
 const STARVED_PAUSE_MS = 190;
 /** The sizes of wall clock jumps. Some are within the allowed clock skew, and some exceed it. */
 const CLOCK_JUMPS_MS = [200, 400, 2_000, 60_000, 3_600_000] as const;
-const ROLL_PATIENCE_MS = 3_000;
+const ROLL_WAIT_MS = 3_000;
 const SLOW_FSYNC_MS = 50;
 /** A fault that needs all nodes in sync waits this long for that, and otherwise does nothing. */
-const WHOLE_MS_MAX = 5_000;
+const IN_SYNC_MS_MAX = 5_000;
 const LOG_TAIL = 4_000;
 /** What a full disk has left: nothing at all, or less than the watermark of a node. */
 const LEAVE_BYTES = [0, 4 * 1024 * 1024] as const;
@@ -81,7 +81,7 @@ async function onALostDisk(
 ): Promise<ActiveFault> {
   const [node] = someNodes(context, "one");
   if (node === undefined || context.w < 2) return { what: `${what}: W is too small`, end() {} };
-  if (!(await context.isHealthy({ withinMs: WHOLE_MS_MAX })))
+  if (!(await context.isHealthy({ withinMs: IN_SYNC_MS_MAX })))
     return { what: `${what}: skipped, not all nodes are in sync`, end() {} };
   await node.kill();
   await lose(node.data);
@@ -99,7 +99,7 @@ async function onALostDisk(
  * abort on keys that are out of order. That would count as a second lost disk if another fault had
  * been injected meanwhile.
  */
-async function mendRot(
+async function recoverFromCorruption(
   { isHealthy, verifyAndRepair }: FaultContext,
   node: ClusterNode,
 ): Promise<void> {
@@ -120,7 +120,7 @@ async function restartEach(nodes: readonly ClusterNode[]): Promise<void> {
   for (const node of nodes) {
     await node.stop();
     node.start();
-    await node.waitReady(ROLL_PATIENCE_MS).catch(() => undefined);
+    await node.waitReady(ROLL_WAIT_MS).catch(() => undefined);
   }
 }
 
@@ -181,7 +181,7 @@ export const NODE_FAULTS: readonly Fault[] = [
       const [node] = fault.down ?? [];
       if (node === undefined) return fault;
       node.mayExit = true;
-      return { ...fault, down: [], recovered: () => mendRot(context, node) };
+      return { ...fault, down: [], recovered: () => recoverFromCorruption(context, node) };
     },
   },
   {

@@ -66,9 +66,9 @@ export async function runFault(fault: Fault, urls: readonly string[]): Promise<F
   await using clients = await startClients(urls, operations);
   using stalls = new Stalls();
   await sleep(WARM_UP_MS + SECONDS_BEFORE * SECOND_MS);
-  const begun = performance.now();
+  const startedAt = performance.now();
   await fault.begin();
-  await sleep(fault.ms - (performance.now() - begun));
+  await sleep(fault.ms - (performance.now() - startedAt));
   const ended = performance.now();
   await fault.end();
   await sleep(AFTER_MS);
@@ -88,10 +88,12 @@ export async function runFault(fault: Fault, urls: readonly string[]): Promise<F
     broken: checkAll(history, checkersFor(history)).flatMap(({ violations }) =>
       violations.map(({ sentence }) => sentence),
     ),
-    before: Math.min(secondFrom(begun - SECOND_MS), secondFrom(begun - 2 * SECOND_MS)),
+    before: Math.min(secondFrom(startedAt - SECOND_MS), secondFrom(startedAt - 2 * SECOND_MS)),
     lastSecond: secondFrom(ended - SECOND_MS),
     slow,
-    slowOnceKnown: slow.filter(({ call }) => call > begun + DETECTION_MS && call + SLOW_MS < ended),
+    slowOnceKnown: slow.filter(
+      ({ call }) => call > startedAt + DETECTION_MS && call + SLOW_MS < ended,
+    ),
   };
 }
 
@@ -111,7 +113,7 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
     add: (operation: Parameters<typeof isOfCollection>[0]) =>
       void (isOfCollection(operation) || seen.push(operation)),
   };
-  const asking = Array.from({ length: CLIENTS }, (_, nth) => {
+  const clientLoops = Array.from({ length: CLIENTS }, (_, nth) => {
     const url = urls[nth % urls.length] ?? "";
     const client = new KvClient({ endpoints: [url], attemptsMax: 1, connectionsMax: 1 });
     const rng = new SeededRng(`fault/${nth}`);
@@ -128,17 +130,17 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
   const keys = Array.from({ length: KEYS }, (_, nth) => `${run}/${nth}`);
   const queue = keys.values();
   await Promise.all(
-    asking.map(async ({ session }) => {
+    clientLoops.map(async ({ session }) => {
       for (const key of queue) await session.put(key);
     }),
   );
   let isStopped = false;
   const running = Promise.all(
-    asking.map(async ({ rng, session }) => {
+    clientLoops.map(async ({ rng, session }) => {
       while (!isStopped) {
         const key = keys[rng.below(KEYS)] ?? "";
-        const told = rng.fraction() < 0.5 ? await session.get(key) : await session.put(key);
-        if (told === undefined || told === false) await sleep(REFUSED_PAUSE_MS);
+        const result = rng.fraction() < 0.5 ? await session.get(key) : await session.put(key);
+        if (result === undefined || result === false) await sleep(REFUSED_PAUSE_MS);
       }
     }),
   );
@@ -150,7 +152,7 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
     stop,
     async [Symbol.asyncDispose]() {
       await stop();
-      await Promise.all(asking.map(({ client }) => client.close()));
+      await Promise.all(clientLoops.map(({ client }) => client.close()));
     },
   };
 }

@@ -12,7 +12,7 @@ const BRIEF_SECONDS_MAX = 3;
 const BRIEF_PAUSE_MS = 50;
 const ANSWER_MS_MAX = 5_000;
 /** By then subscribers have received the last expiry. */
-const TOLD_MS_MAX = 30_000;
+const DELIVERY_MS_MAX = 30_000;
 
 /** The result of subscribing to the run's bucket. */
 export interface SubscriptionResult {
@@ -59,7 +59,7 @@ export class Subscriber implements Disposable {
     this.#ended.abort();
     await this.#working;
     let wrong: readonly string[] = [];
-    for (const until = performance.now() + TOLD_MS_MAX; performance.now() < until;) {
+    for (const until = performance.now() + DELIVERY_MS_MAX; performance.now() < until;) {
       await this.#hearRest();
       wrong = differences(this.#copy, await this.#held());
       if (wrong.length === 0) break;
@@ -78,26 +78,26 @@ export class Subscriber implements Disposable {
     while (!this.#ended.signal.aborted) {
       const stay = AbortSignal.timeout(Math.ceil(STAY_MS_MAX * rng.fraction()));
       const signal = AbortSignal.any([stay, this.#ended.signal]);
-      const asked = { since: this.#cursor, values: true, signal } as const;
+      const request = { since: this.#cursor, values: true, signal } as const;
       try {
-        for await (const change of this.#next().client.changes(bucket, asked)) {
+        for await (const change of this.#next().client.changes(bucket, request)) {
           this.#take([change], change.cursor);
         }
       } catch (error) {
         if (signal.aborted) continue;
         if (!(error instanceof KvError)) throw error;
-        if (hasCode(error, "cursor-too-old")) this.#beginAnew();
+        if (hasCode(error, "cursor-too-old")) this.#reset();
         await sleep(REFUSED_PAUSE_MS);
       }
     }
   }
 
   async #hearRest(): Promise<void> {
-    const asked = { values: true, timeoutMs: ANSWER_MS_MAX } as const;
+    const request = { values: true, timeoutMs: ANSWER_MS_MAX } as const;
     for (let isCurrent = false; !isCurrent;) {
       const { client } = this.#next();
       const page = await client.changesPage(this.#modules.bucket, {
-        ...asked,
+        ...request,
         since: this.#cursor,
       });
       this.#take(page.changes, page.cursor);
@@ -124,7 +124,7 @@ export class Subscriber implements Disposable {
     this.#cursor = cursor ?? this.#cursor;
   }
 
-  #beginAnew(): void {
+  #reset(): void {
     this.#copy.clear();
     this.#cursor = undefined;
   }

@@ -56,7 +56,7 @@ export interface Plan {
 }
 
 /** What a response reports about a version. */
-interface Told {
+interface ReportedVersion {
   readonly identity: string | undefined;
   readonly stamp: number | undefined;
   readonly expiresAt: number | undefined;
@@ -70,7 +70,7 @@ interface Told {
   readonly found?: Present | undefined;
 }
 
-const NOTHING_TOLD: Told = {
+const NO_VERSION: ReportedVersion = {
   identity: undefined,
   stamp: undefined,
   expiresAt: undefined,
@@ -98,9 +98,12 @@ export function attempt(
   if (operations === undefined) throw new Error("the machine takes requests");
   const { time, scenario, trace, sometimes } = world;
   const wallMs = machine.clock.wallMs();
-  const begun = time.now();
+  const startedAt = time.now();
   const call = world.instant();
-  trace.note(begun, `client ${client} ${plan.kind} ${plan.key} ${plan.writeId} ${plan.attempt}`);
+  trace.note(
+    startedAt,
+    `client ${client} ${plan.kind} ${plan.key} ${plan.writeId} ${plan.attempt}`,
+  );
   const version = plan.kind === "get" ? undefined : identityOf(written(plan));
   if (scenario.strong !== undefined && version !== undefined) {
     const writeId = parseWriteId(plan.writeId);
@@ -108,32 +111,36 @@ export function attempt(
   }
   return new Promise((resolve) => {
     let over = false;
-    const end = (outcome: Operation["outcome"], told: Told | undefined, error?: string): void => {
+    const end = (
+      outcome: Operation["outcome"],
+      reported: ReportedVersion | undefined,
+      error?: string,
+    ): void => {
       if (over) return;
       over = true;
       giveUp.cancel();
-      if (token !== undefined) token.text = told?.session ?? token.text;
-      trace.note(time.now(), `client ${client} ${outcome} ${told?.identity ?? ""}`);
-      if (plan.kind !== "get") noteSkew(world, told?.stamp, wallMs);
+      if (token !== undefined) token.text = reported?.session ?? token.text;
+      trace.note(time.now(), `client ${client} ${outcome} ${reported?.identity ?? ""}`);
+      if (plan.kind !== "get") noteSkew(world, reported?.stamp, wallMs);
       const operation: Operation = {
         client,
         key: plan.key,
         kind: plan.kind,
         call,
-        end: outcome === "unknown" && told?.found === undefined ? undefined : world.instant(),
+        end: outcome === "unknown" && reported?.found === undefined ? undefined : world.instant(),
         outcome,
-        version: version ?? told?.identity,
-        stamp: told?.stamp,
-        expiresAt: told?.expiresAt,
+        version: version ?? reported?.identity,
+        stamp: reported?.stamp,
+        expiresAt: reported?.expiresAt,
         expires: plan.ttlSeconds !== undefined || hasUsualExpiry(scenario) || undefined,
-        expired: told?.expired ?? false,
+        expired: reported?.expired ?? false,
         n: scenario.n,
-        ...sizesOf(scenario, plan, told),
+        ...sizesOf(scenario, plan, reported),
         durability: plan.durability,
         inSession: token === undefined ? undefined : true,
-        causality: causalityOf(world, plan, told),
+        causality: causalityOf(world, plan, reported),
         condition: plan.condition,
-        found: told?.found,
+        found: reported?.found,
         node: machine.id,
         error,
       };
@@ -142,7 +149,7 @@ export function attempt(
     };
     const giveUp = time.after(plan.timeoutMs + RESPONSE_GRACE_MS, () => {
       sometimes.note("a client got no response");
-      if (machine.steadySince(begun)) {
+      if (machine.steadySince(startedAt)) {
         world.liveness.violation(
           plan.key,
           [],
@@ -154,8 +161,8 @@ export function attempt(
     });
     world.liveness.examine();
     perform(world, { plan, operations, session: token?.text }).then(
-      (told) => {
-        end("ok", told);
+      (reported) => {
+        end("ok", reported);
       },
       (error: unknown) => {
         if (!(error instanceof KvError) || error.code === "internal") {
@@ -170,7 +177,7 @@ export function attempt(
         const stamp = isStrong(scenario) ? undefined : error.data.stamp;
         const isUnmet = error.code === "condition-unmet";
         const found = isUnmet ? world.etags.presentOf(plan.key, etag) : undefined;
-        end(error.outcome, { ...NOTHING_TOLD, stamp, session, found }, error.code);
+        end(error.outcome, { ...NO_VERSION, stamp, session, found }, error.code);
       },
     );
   });
@@ -191,9 +198,9 @@ export function seenSibling(version: Version): SeenSibling {
 function sizesOf(
   scenario: Scenario,
   { kind, r, w }: Plan,
-  told: Told | undefined,
+  reported: ReportedVersion | undefined,
 ): Pick<Operation, "r" | "w"> {
-  const { needed } = told ?? {};
+  const { needed } = reported ?? {};
   if (kind === "get") return { r: needed ?? r, w };
   const sizes = { n: scenario.n, r, w: needed ?? w };
   return { r: changesSizes(scenario) ? weakestR(sizes) : r, w: sizes.w };
@@ -202,11 +209,11 @@ function sizesOf(
 function causalityOf(
   { scenario }: World,
   { context: sent }: Plan,
-  told: Told | undefined,
+  reported: ReportedVersion | undefined,
 ): Causality | undefined {
   if (scenario.siblings === undefined) return undefined;
   const { blindWrites, siblingsMax } = scenario.siblings;
-  const { context, siblings = [] } = told ?? {};
+  const { context, siblings = [] } = reported ?? {};
   return { blindWrites, siblingsMax, sent, context, siblings };
 }
 
@@ -233,13 +240,13 @@ function noteGuard(world: World, { key }: Plan, { message }: KvError): void {
 }
 
 async function perform(
-  { scenario, etags, collectedVersions: forgotten, sometimes }: World,
+  { scenario, etags, collectedVersions, sometimes }: World,
   {
     plan,
     operations,
     session,
   }: { plan: Plan; operations: KeyOperations; session: string | undefined },
-): Promise<Told> {
+): Promise<ReportedVersion> {
   const isRegister = isStrong(scenario);
   const isSized = !isRegister && plan.sizedByBucket !== true && scenario.changesN !== true;
   const target = {
@@ -255,9 +262,9 @@ async function perform(
     if (read.expired) sometimes.note("a read found an expired version");
     if (context !== undefined) {
       const seen = siblings.map(seenSibling);
-      return { ...NOTHING_TOLD, context, siblings: seen, needed };
+      return { ...NO_VERSION, context, siblings: seen, needed };
     }
-    const { version, expired } = forgotten.observedVersion(plan.key, read);
+    const { version, expired } = collectedVersions.observedVersion(plan.key, read);
     const { stamp, expiresAt } = version ?? {};
     const shown = { identity: identityOf(version), stamp, expired };
     return {

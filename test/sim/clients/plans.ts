@@ -5,7 +5,7 @@ import type { Scenario } from "../scenario/scenario.ts";
 
 const TIMEOUTS_MS = [100, 500, 2_000, 2_000] as const;
 /** The timeout of clients that must get a response. */
-const PATIENT_MS = 2_000;
+const LONG_TIMEOUT_MS = 2_000;
 /** Short enough that versions expire during a run. */
 const TTL_SECONDS_MAX = 3;
 const CHURN: readonly Plan["kind"][] = ["put", "get", "delete", "get"];
@@ -44,7 +44,7 @@ function registerPlan(scenario: Scenario, { number, rng, ttlRng }: Client, id: s
     // Half of the clients leave R and W to the bucket.
     sizedByBucket: (changesSizes(scenario) && !weak && number % 2 === 0) || undefined,
     durability: rng.fraction() < asyncShare ? "async" : "sync",
-    timeoutMs: scenario.loneFaults === true ? PATIENT_MS : timeoutMs(rng),
+    timeoutMs: scenario.loneFaults === true ? LONG_TIMEOUT_MS : timeoutMs(rng),
     attempt: 1,
     context: undefined,
   };

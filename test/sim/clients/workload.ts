@@ -237,8 +237,8 @@ export class Workload {
     last: SupervisedMachine | undefined,
   ): Promise<SupervisedMachine> {
     for (;;) {
-      const asked = this.isDone ? this.#world.now.members : this.#world.machines;
-      const ready = asked.filter((machine) => machine.isServing);
+      const candidates = this.isDone ? this.#world.now.members : this.#world.machines;
+      const ready = candidates.filter((machine) => machine.isServing);
       const others = ready.filter((machine) => machine !== last);
       const choices = others.length > 0 ? others : ready;
       const machine = choices[rng.below(Math.max(1, choices.length))];

@@ -78,10 +78,14 @@ export class Locks implements Clients {
 
   findings(): readonly Finding<StrongAttempt>[] {
     this.#countStates();
-    return checkLocks(this.attempts, { earlyMs: EARLY_MS, lateMs: LATE_MS, calm: [this.#calm] });
+    return checkLocks(this.attempts, {
+      earlyMs: EARLY_MS,
+      lateMs: LATE_MS,
+      calm: [this.#quiescentPeriod],
+    });
   }
 
-  get #calm(): QuiescentPeriod {
+  get #quiescentPeriod(): QuiescentPeriod {
     const { faults, joiners, buggify, knobs } = this.#world.scenario;
     const isStable =
       faults.every((kind) => CLOCK_FAULTS.includes(kind)) &&

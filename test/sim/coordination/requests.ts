@@ -29,11 +29,11 @@ export interface Caller {
 }
 
 /** What a history records of a request. */
-type Asked<A extends StrongAttempt> = Omit<A, "client" | "call" | "end" | "outcome">;
+type RequestFields<A extends StrongAttempt> = Omit<A, "client" | "call" | "end" | "outcome">;
 
 /** One write, which may take several attempts. */
 export interface Write<A extends StrongAttempt> {
-  readonly asked: Asked<A> & { readonly writeId: string };
+  readonly asked: RequestFields<A> & { readonly writeId: string };
   /** @param hasLeft whether the client has given up on this attempt */
   readonly request: (attempt: number, hasLeft: () => boolean) => Partial<WriteRequest>;
   readonly succeeded?: (result: WriteResult) => Partial<A>;
@@ -41,7 +41,7 @@ export interface Write<A extends StrongAttempt> {
 }
 
 interface Exchange<A extends StrongAttempt> extends Pick<Write<A>, "failed"> {
-  readonly asked: Asked<A>;
+  readonly asked: RequestFields<A>;
   readonly timeoutMs: number;
   /** How long the request takes to reach its node. */
   readonly delayMs?: number;
@@ -66,7 +66,7 @@ export class Requests<A extends StrongAttempt> {
 
   async get(
     caller: Caller,
-    asked: Asked<A>,
+    asked: RequestFields<A>,
     shown: (version: Version) => Partial<A> = () => ({}),
   ): Promise<A> {
     const timeoutMs = pickOf(caller.rng, TIMEOUTS_MS);
@@ -158,15 +158,15 @@ export class Requests<A extends StrongAttempt> {
     const { asked, timeoutMs, perform, failed } = exchange;
     const { operations } = machine;
     if (operations === undefined) return Promise.resolve(undefined);
-    const begun = time.now();
+    const startedAt = time.now();
     let hasLeft = false;
     liveness.examine();
     return new Promise((resolve) => {
       const giveUp = time.after(timeoutMs + RESPONSE_GRACE_MS, () => {
         hasLeft = true;
         sometimes.note("a client got no response");
-        if (machine.steadySince(begun)) {
-          const sentence = `${asked.kind} through ${machine.id}, called at ${begun}, had no response ${RESPONSE_GRACE_MS} ms after its deadline.`;
+        if (machine.steadySince(startedAt)) {
+          const sentence = `${asked.kind} through ${machine.id}, called at ${startedAt}, had no response ${RESPONSE_GRACE_MS} ms after its deadline.`;
           liveness.violation(asked.key, [], () => sentence);
         }
         resolve(undefined);

@@ -8,7 +8,7 @@ const MEASURED_MS = 5 * HEARTBEAT_MS;
 /** Schedules in which wall clocks are wrong. */
 export const CLOCKS: readonly Schedule[] = [
   {
-    name: "a coordinator whose clock is behind does not revive what has expired",
+    name: "a coordinator whose clock is behind does not return an expired value",
     catches: ["expiry-by-local-clock"],
     play: async () => {
       const stage = await Stage.open({ wallOffsetsMs: [-10_000, 0, 0] });
@@ -24,7 +24,7 @@ export const CLOCKS: readonly Schedule[] = [
   },
   {
     // D is not a replica of the key, so it learns A's clock only from A's response.
-    name: "a read that has to fetch records does not revive what a replica's clock calls expired",
+    name: "a read that fetches records in a second round still honours expiry by the first replica's clock",
     catches: ["clock-of-first-replica-forgotten"],
     play: async () => {
       const stage = await Stage.open({ nodes: 4, wallOffsetsMs: [10_000, 0, 0, 0] });
@@ -40,7 +40,7 @@ export const CLOCKS: readonly Schedule[] = [
     },
   },
   {
-    name: "a node whose clock jumped coordinates nothing, stays a replica, and is set right",
+    name: "a node whose clock jumped stops coordinating until it is corrected, but still serves as a replica",
     catches: ["clock-guard-off"],
     play: async () => {
       const stage = await Stage.open({

@@ -22,7 +22,7 @@ const SETTLED_MS = 15_000;
  */
 export const CONFIG_CHANGES: readonly Schedule[] = [
   {
-    name: "a change that a majority accepted stays, though its proposer dies before anybody hears of it",
+    name: "a configuration change that a majority accepted survives if its proposer dies before announcing it",
     catches: ["accepted-document-ignored", "vote-forgotten-at-restart"],
     play: async () => {
       const stage = await openWithVoters();
@@ -33,12 +33,12 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       const after = await retryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(rOf(after) === 3, "B has accepted R=3, so C's change comes on top of it.");
       await cluster.run(a.start());
-      await expectOneDocument(stage);
+      await expectSameConfig(stage);
       return stage.end();
     },
   },
   {
-    name: "a member that lost its disk has no say in what it may have decided before",
+    name: "a member that lost its disk cannot vote on a configuration that it may already have voted on",
     catches: ["vote-of-another-directory"],
     play: async () => {
       const stage = await openWithVoters();
@@ -52,12 +52,12 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       await cluster.run(a.start());
       await retryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(rOf(c.clusterConfig) === 3, "R=3 was decided.");
-      await expectOneDocument(stage);
+      await expectSameConfig(stage);
       return stage.end();
     },
   },
   {
-    name: "a member on its own decides nothing",
+    name: "a partitioned member cannot change the configuration",
     catches: ["document-decided-by-one"],
     play: async () => {
       const stage = await openWithVoters();
@@ -67,12 +67,12 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       stage.expect(alone === undefined, "A majority has to accept a change.");
       await retryBucketChange(stage, b, { r: 3 });
       cluster.heal([a], [b, c]);
-      await expectOneDocument(stage);
+      await expectSameConfig(stage);
       return stage.end();
     },
   },
   {
-    name: "who did not hear of another R and W does not read by the former ones",
+    name: "a member that missed a change of R and W does not read with the old quorum",
     catches: ["acts-without-the-right", "change-counts-at-once"],
     play: async () => {
       const stage = await openWithVoters({ bucket: { r: 1, w: 3 } });
@@ -144,7 +144,7 @@ export async function retryBucketChange(
   return undefined;
 }
 
-async function expectOneDocument(stage: Stage): Promise<void> {
+async function expectSameConfig(stage: Stage): Promise<void> {
   await stage.advance(SETTLED_MS);
   const texts = stage.cluster.nodes.map(({ clusterConfig }) =>
     JSON.stringify(clusterConfigJson(clusterConfig)),

@@ -11,7 +11,7 @@ const BELIEVED_MS = 3_000;
  */
 export const COORDINATORS: readonly Schedule[] = [
   {
-    name: "what a coordinator writes back late does not revive what was deleted and forgotten",
+    name: "a delayed read repair from a coordinator-only node does not resurrect a key after tombstone GC",
     catches: ["coordinator-revives-the-forgotten"],
     play: async () => {
       const stage = await Stage.open({ options: FAST_GC });
@@ -32,7 +32,7 @@ export const COORDINATORS: readonly Schedule[] = [
     },
   },
   {
-    name: "a coordinator that did not hear of another R and W does not read by the former ones",
+    name: "a coordinator-only node that missed a change of R and W does not read with the old quorum",
     catches: ["coordinators-not-waited-for"],
     play: async () => {
       const stage = await openWithVoters({ bucket: { r: 1, w: 3 } });
@@ -51,7 +51,7 @@ export const COORDINATORS: readonly Schedule[] = [
     },
   },
   {
-    name: "a coordinator counts no member that nobody has told what its disk lacks",
+    name: "a coordinator-only node does not count a rolled-back member that no peer has verified",
     catches: ["coordinator-believes-the-unheard"],
     play: async () => {
       const stage = await openWithVoters();

@@ -6,7 +6,7 @@ import { Stage, valueIn } from "./stage.ts";
 export const CRASHES: readonly Schedule[] = [
   {
     // The coordinator is not a replica, so its clock lease is its only record of the first write.
-    name: "a coordinator that forgot what it minted mints as somebody else, and above",
+    name: "after a power loss, a coordinator writes with a new actor id and higher timestamps",
     catches: ["actor-not-renewed", "lease-forgotten"],
     play: async () => {
       const stage = await Stage.open({ nodes: 4 });
@@ -15,7 +15,7 @@ export const CRASHES: readonly Schedule[] = [
       const toOthers = stage.hold({ kind: "write", leg: "request", to: [b.id, c.id] });
       const first = await cluster.run(stage.put(x, key, "first", { timeoutMs: 300 }));
       stage.expect(first.outcome === "unknown", "A alone has it.");
-      const minted = a.record(key)?.version;
+      const createdVersion = a.record(key)?.version;
       toOthers.drop();
       x.losePower();
       x.wallOffsetMs -= 3_600_000;
@@ -27,11 +27,11 @@ export const CRASHES: readonly Schedule[] = [
       const second = await cluster.run(stage.put(x, key, "second"));
       stage.expect(second.outcome === "ok", "B and C take the second.");
       stage.expect(
-        b.record(key)?.version.actor !== minted?.actor,
+        b.record(key)?.version.actor !== createdVersion?.actor,
         `${x.id} lost power, so it mints as another actor.`,
       );
       stage.expect(
-        (second.stamp ?? 0) > (minted?.stamp ?? Infinity),
+        (second.stamp ?? 0) > (createdVersion?.stamp ?? Infinity),
         `${x.id} mints above everything that it minted before.`,
       );
       toA.drop();
@@ -40,7 +40,7 @@ export const CRASHES: readonly Schedule[] = [
     },
   },
   {
-    name: "a write whose fsync fails is in doubt: it may be there after the restart, and then stays",
+    name: "a write whose fsync fails has an unknown outcome, and stays readable if it survives the restart",
     catches: ["storage-error-as-refusal"],
     play: async () => {
       const stage = await Stage.open();
@@ -48,8 +48,8 @@ export const CRASHES: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "1"));
       await stage.advance(100);
       for (const { disk } of cluster.nodes) disk.fail("batch", { applied: true });
-      const told = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
-      stage.expect(told.outcome === "unknown", "Nobody can tell whether 2 is on a disk.");
+      const result = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
+      stage.expect(result.outcome === "unknown", "Nobody can tell whether 2 is on a disk.");
       for (const node of cluster.nodes) {
         node.kill();
         await cluster.run(node.start());
@@ -68,15 +68,15 @@ export const CRASHES: readonly Schedule[] = [
   {
     // Random runs find this only if no peer has recorded the data directory's position. Otherwise
     // the node resyncs from the others before the loss is visible.
-    name: "what two nodes acknowledge after their disks were full survives a loss of power of both",
+    name: "a write that two nodes acknowledge after recovering from full disks survives a power loss on both",
     catches: ["full-disk-not-reopened", "actor-not-renewed-after-full-disk"],
     play: async () => {
       const stage = await Stage.open({ options: { diskFreeBytesMin: 1_048_576 } });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "1"));
       for (const { disk } of [b, c]) disk.capacityBytes -= disk.freeBytes - 10;
-      const told = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
-      stage.expect(told.outcome === "unknown", "Two disks had no room for it.");
+      const result = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
+      stage.expect(result.outcome === "unknown", "Two disks had no room for it.");
       for (const { disk } of [b, c]) disk.capacityBytes += 2 ** 30;
       await stage.advance(5_000);
       const later = await cluster.run(stage.put(b, key, "3", { w: 3 }));

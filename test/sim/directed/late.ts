@@ -24,7 +24,7 @@ export const LATE: readonly Schedule[] = [
     },
   },
   {
-    name: "a coordinator that was paused between learning and writing supersedes nobody",
+    name: "a coordinator paused past its deadline in the timestamp query phase does not overwrite a newer write",
     catches: ["deadline-ignored"],
     play: async () => {
       const stage = await Stage.open();
@@ -40,8 +40,8 @@ export const LATE: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "meanwhile", { w: 2 }));
       await stage.advance(40);
       a.clock.resume();
-      const told = await cluster.run(stale);
-      stage.expect(told.outcome !== "ok", "Its deadline had passed before it came to write.");
+      const result = await cluster.run(stale);
+      stage.expect(result.outcome !== "ok", "Its deadline had passed before it came to write.");
       // Long enough for the write to arrive, if it was sent despite its deadline.
       await stage.advance(100);
       const read = await cluster.run(stage.get(c, key));
@@ -66,8 +66,8 @@ export const LATE: readonly Schedule[] = [
       const first = stage.put(a, other, "occupies the disk of B", { w: 3, timeoutMs: 5_000 });
       await stage.advance(50);
       cluster.silence([c]);
-      const told = await cluster.run(stage.put(a, key, "too late", { timeoutMs: 300 }));
-      stage.expect(told.outcome === "unknown", "B may have done it, for all that A knows.");
+      const result = await cluster.run(stage.put(a, key, "too late", { timeoutMs: 300 }));
+      stage.expect(result.outcome === "unknown", "B may have done it, for all that A knows.");
       await stage.advance(100);
       goOn();
       await stage.advance(1_000);
@@ -83,7 +83,7 @@ export const LATE: readonly Schedule[] = [
   {
     // The coordinator is not a replica. A missed the newer write and is slow, so a hedged request
     // goes to C.
-    name: "a read that asks a spare asks another replica, not the silent one again",
+    name: "a hedged read goes to another replica, not to the slow one again",
     catches: ["spare-counts-one-node-twice"],
     play: async () => {
       const stage = await Stage.open({ nodes: 4 });

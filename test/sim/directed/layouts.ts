@@ -14,7 +14,7 @@ const SOON_MS = 50;
 /** Schedules in which the layout changes, or nodes disagree about it. */
 export const LAYOUTS: readonly Schedule[] = [
   {
-    name: "a read returns nothing that too few of the next replicas hold",
+    name: "during a rebalance, a read returns a value only once enough replicas of the new layout have it",
     catches: ["write-back-of-usual-size"],
     play: async () => {
       const stage = await Stage.open({ options: { requestTimeoutMaxMs: 1_000 } });
@@ -40,7 +40,7 @@ export const LAYOUTS: readonly Schedule[] = [
     },
   },
   {
-    name: "a write is not acknowledged by too few of the next replicas",
+    name: "during a rebalance, a write is acknowledged only once enough replicas of the new layout have it",
     catches: ["writes-of-usual-size"],
     play: async () => {
       const stage = await Stage.open({ options: { requestTimeoutMaxMs: 1_000 } });
@@ -61,7 +61,7 @@ export const LAYOUTS: readonly Schedule[] = [
     },
   },
   {
-    name: "a read asks more than a replica that missed a write and one that has not copied it yet",
+    name: "during a rebalance, a stale replica and a joining replica do not form a read quorum",
     catches: ["reads-of-usual-size"],
     play: async () => {
       const stage = await Stage.open({ options: { requestTimeoutMaxMs: 1_000 } });
@@ -94,7 +94,7 @@ export const LAYOUTS: readonly Schedule[] = [
   {
     // D was started with zones that put D itself in the place of B or C, so two replicas of its layout are not always
     // two of the three.
-    name: "a node of another layout finds no quorum",
+    name: "a node with a different layout cannot reach a write quorum",
     catches: ["epoch-ignored"],
     play: async () => {
       const stage = await Stage.open({ nodes: 4, bucket: { n: 3, r: 2, w: 2 } });

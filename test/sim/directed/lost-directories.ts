@@ -31,7 +31,7 @@ async function expectCopied(stage: Stage, value: string): Promise<void> {
 /** Schedules in which a data directory or a record has lost writes that its node acknowledged. */
 export const LOST_DIRECTORIES: readonly Schedule[] = [
   {
-    name: "a wiped replica vouches for nothing before it was copied from enough others",
+    name: "a wiped replica does not count towards a read quorum until it has resynced",
     catches: ["resynchronising-node-answers"],
     play: async () => {
       const stage = await Stage.open({ options: SHORT });
@@ -45,8 +45,8 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(a.start());
       await cluster.time.runUntil(() => a.isConnectedTo(c) && c.isConnectedTo(a));
       await stage.advance(2_000);
-      const told = await cluster.run(stage.get(c, key));
-      stage.expect(told.outcome !== "ok", "Of those who answer nobody has to know of 2.");
+      const result = await cluster.run(stage.get(c, key));
+      stage.expect(result.outcome !== "ok", "Of those who answer nobody has to know of 2.");
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
       await stage.until(() => a.isInSync, "Everybody is there, so A becomes whole by itself.");
@@ -55,7 +55,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     },
   },
   {
-    name: "a directory that was rolled back is found out by what its peers remember",
+    name: "peers detect a rolled-back data directory, and its node resyncs",
     catches: ["rolled-back-directory-believed"],
     play: async () => {
       const stage = await Stage.open({ options: SHORT });
@@ -73,7 +73,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     },
   },
   {
-    name: "what peers remember of a directory outlives their own restart",
+    name: "peers detect a rolled-back data directory even after they have restarted",
     catches: ["peer-memory-forgotten"],
     play: async () => {
       const stage = await Stage.open({ options: SHORT });
@@ -91,7 +91,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     },
   },
   {
-    name: "a salvaged directory vouches for nothing before it was copied from enough others",
+    name: "a node with a salvaged data directory resyncs the record that it lost",
     catches: ["salvage-without-resync"],
     play: async () => {
       const stage = await Stage.open({ options: SHORT });
@@ -113,7 +113,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
   },
   {
     // B loses the newer of two writes, and then the older one arrives there. A has the older one alone.
-    name: "what arrives at a replica whose record is damaged is not read there",
+    name: "a replica with a corrupt record does not serve an older write that arrives later",
     catches: ["quarantine-counts"],
     play: async () => {
       const stage = await Stage.open({ options: { recordCacheBytes: 0 } });
@@ -140,7 +140,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
   {
     // A can dial C, but C cannot dial A. So C responds to A's requests, but cannot report A's
     // directory history.
-    name: "a rolled-back node counts no answer of a peer that could not say yet what it remembers",
+    name: "a rolled-back node does not count a peer that has not yet verified its data directory",
     catches: ["peers-counted-before-their-word"],
     play: async () => {
       const stage = await Stage.open({ options: SHORT });
@@ -155,8 +155,8 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       cluster.network.cut(c.id, a.id);
       await cluster.run(a.start());
       await stage.advance(5_000);
-      const told = await cluster.run(stage.get(a, key));
-      stage.expect(told.outcome !== "ok", "C may know that A lacks something, and does.");
+      const result = await cluster.run(stage.get(a, key));
+      stage.expect(result.outcome !== "ok", "C may know that A lacks something, and does.");
       cluster.network.heal(c.id, a.id);
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
@@ -166,7 +166,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     },
   },
   {
-    name: "a record that rots while its write is still under way is not repaired from those who lack it",
+    name: "a record corrupted during its write is not repaired from replicas that lack the write",
     catches: ["repair-before-writes-ended"],
     play: async () => {
       const stage = await Stage.open({ options: { recordCacheBytes: 0 } });
@@ -182,8 +182,8 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await stage.advance(10);
       a.corruptRecord(key);
       await cluster.run(stage.get(c, key, { r: 3, timeoutMs: 300 }));
-      const told = await cluster.run(writing);
-      stage.expect(told.outcome === "ok", "A had acknowledged it, and now B has.");
+      const result = await cluster.run(writing);
+      stage.expect(result.outcome === "ok", "A had acknowledged it, and now B has.");
       b.disk.pause = () => Promise.resolve();
       toC.drop();
       cluster.cut([b], [a, c]);
@@ -197,7 +197,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     },
   },
   {
-    name: "a damaged record is not repaired from one of two others",
+    name: "a corrupt record is not repaired while only one of the two other replicas is reachable",
     catches: ["repair-from-one"],
     play: async () => {
       const stage = await Stage.open({ options: { ...SHORT, recordCacheBytes: 0 } });

@@ -17,7 +17,7 @@ const LOOK_MS = 1_000;
 /** Schedules in which a rebalance moves data that only some replicas store. */
 export const PLANS: readonly Schedule[] = [
   {
-    name: "where N falls the replicas that stay copy what the others alone have acknowledged",
+    name: "when N decreases, the remaining replicas copy the writes that only the other replicas acknowledged",
     catches: ["n-falls-without-a-copy"],
     play: async () => {
       const stage = await openWithVoters({ bucket: { r: 3, w: 1 } });

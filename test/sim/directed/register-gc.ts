@@ -99,7 +99,7 @@ export const REGISTER_GC: readonly Schedule[] = [
       a.kill();
       b.clock.wallOffsetMs -= 3_600_000;
       await stage.advance(100);
-      const next = await cluster.run(stage.put(b, key, "anew"));
+      const next = await cluster.run(stage.put(b, key, "recreated"));
       stage.expect((next.stamp ?? 0) > stamp, "A fencing token only grows.");
       await cluster.run(a.start());
       return stage.end();

@@ -53,12 +53,12 @@ async function playTwoThatFollow(
 /** Schedules of proposals for one key of a strong bucket. */
 export const REGISTERS: readonly Schedule[] = [
   {
-    name: "of two writes that follow upon one version one takes place, although the later one has the lower ballot",
+    name: "only one of two writes conditional on the same version succeeds if the later one has the lower ballot",
     catches: ["lower-ballot-promised"],
     play: () => playTwoThatFollow(),
   },
   {
-    name: "of two writes that follow upon one version one takes place, although C lost power between them",
+    name: "only one of two writes conditional on the same version succeeds if their shared acceptor loses power",
     catches: ["promise-not-synced"],
     play: () =>
       playTwoThatFollow(async (stage) => {
@@ -73,7 +73,7 @@ export const REGISTERS: readonly Schedule[] = [
       }),
   },
   {
-    name: "a replica that lost its directory gives nobody a majority before it has copied what it lacks",
+    name: "a wiped replica does not count towards a majority until it has resynced",
     catches: ["lost-directory-votes"],
     play: async () => {
       const stage = await Stage.open({ bucket: BUCKET });

@@ -7,7 +7,7 @@ import { expectGone, FAST_GC } from "./tombstone-gc.ts";
 export const REPAIR: readonly Schedule[] = [
   {
     // A has 2, B and C have 1; a read of {A, B} may return 2 only when a read of {B, C} will too.
-    name: "a version that one replica holds is not read before another one holds it",
+    name: "a read does not return a version held by one replica until read repair has copied it",
     catches: ["no-write-back", "write-back-waits-for-one"],
     play: async () => {
       const stage = await Stage.open();
@@ -32,7 +32,7 @@ export const REPAIR: readonly Schedule[] = [
   {
     // B has applied the write-back, but its acknowledgement is still in flight. A read must wait
     // for it.
-    name: "a version is not read while its second holder has not acknowledged it",
+    name: "a read waits for the acknowledgement of its read repair",
     catches: ["no-write-back", "write-back-waits-for-one"],
     play: async () => {
       const stage = await Stage.open();
@@ -61,7 +61,7 @@ export const REPAIR: readonly Schedule[] = [
   {
     // A has a tombstone, B has nothing, and C has an older value. The outcome of both writes is
     // unknown.
-    name: "a tombstone is not taken for absence",
+    name: "a read distinguishes a tombstone from a missing record, and repairs it",
     catches: ["digest-takes-tombstones-for-absence"],
     play: async () => {
       const stage = await Stage.open();

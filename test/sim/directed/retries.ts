@@ -11,7 +11,7 @@ export const RETRIES: readonly Schedule[] = [
   {
     // No replica in the query quorum has seen the first attempt, so the second may become a new
     // version.
-    name: "a retry through another node while the first attempt is under way is a version of its own",
+    name: "a delayed first attempt does not overwrite a write that followed its retry",
     catches: ["replica-keeps-the-older"],
     play: async () => {
       const stage = await Stage.open();
@@ -36,7 +36,7 @@ export const RETRIES: readonly Schedule[] = [
     },
   },
   {
-    name: "a retry of an acknowledged write that is superseded by now has no second effect",
+    name: "a retry of an acknowledged write does not overwrite a later write",
     catches: ["write-id-ignored"],
     play: async () => {
       const stage = await Stage.open();
@@ -55,7 +55,7 @@ export const RETRIES: readonly Schedule[] = [
   },
   {
     // Only A has the first attempt. B learns of it from A, and must make sure that W replicas hold it.
-    name: "a retry that one replica knows is acknowledged when W replicas hold it",
+    name: "a retry of a write that reached one replica is acknowledged only once W replicas have it",
     catches: ["known-write-not-replicated"],
     play: async () => {
       const stage = await Stage.open();
@@ -74,8 +74,11 @@ export const RETRIES: readonly Schedule[] = [
       // A has the write.
       await cluster.run(stage.get(c, key));
       repairs.release();
-      const told = await cluster.run(again);
-      stage.expect(told.outcome === "ok" && told.stamp === first.stamp, "It is the same version.");
+      const result = await cluster.run(again);
+      stage.expect(
+        result.outcome === "ok" && result.stamp === first.stamp,
+        "It is the same version.",
+      );
       stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "again", "Now W hold it.");
       return stage.end();
     },

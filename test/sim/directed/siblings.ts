@@ -19,13 +19,13 @@ function open(
 const BESIDE = { blindWrites: "sibling" } as const;
 
 /** A creates a version that B and C acknowledge, and loses power before its own disk has it. */
-async function mintAndForget(stage: Stage, value: string): Promise<void> {
+async function writeThenLosePower(stage: Stage, value: string): Promise<void> {
   const { a, b, c, key, cluster } = stage;
   // With a fresh clock lease, A assigns timestamps without writing to disk.
   await cluster.run(stage.put(a, `${key} of another batch`, "before"));
   a.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
-  const told = await cluster.run(stage.put(a, key, value));
-  stage.expect(told.outcome === "ok", "B and C acknowledge it.");
+  const result = await cluster.run(stage.put(a, key, value));
+  stage.expect(result.outcome === "ok", "B and C acknowledge it.");
   stage.expect(
     [b, c].every((node) => node.siblings(key)?.siblings.length === 1),
     "They have it.",
@@ -43,12 +43,12 @@ export const SIBLINGS: readonly Schedule[] = [
   {
     // Riak's kv679_dataloss: versions that a node creates after data loss must not be mistaken for
     // the lost ones.
-    name: "siblings: a replica that lost its copy of a key mints as somebody new",
+    name: "siblings: a replica that lost its copy of a key writes with a new actor id",
     catches: ["actor-not-renewed", "dots-counted-by-the-record"],
     play: async () => {
       const stage = await open(BESIDE);
       const { cluster, a, b, c, key } = stage;
-      await mintAndForget(stage, "bob");
+      await writeThenLosePower(stage, "bob");
       await cluster.run(stage.put(a, key, "jon"));
       const own = await cluster.run(stage.get(a, key, { r: 1 }));
       stage.expect(valuesIn(own) === "jon", "All that A holds is its own.");
@@ -60,12 +60,12 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     // kv679_dataloss_fb and _fb2: others hold older and newer versions, and hand them over in a hostile order.
-    name: "siblings: what a forgetful replica mints, handed over late and last, hides nothing",
+    name: "siblings: a delayed write from a replica that lost data supersedes no concurrent version",
     catches: ["dots-counted-by-the-record"],
     play: async () => {
       const stage = await open(BESIDE);
       const { cluster, a, b, c, key } = stage;
-      await mintAndForget(stage, "bob");
+      await writeThenLosePower(stage, "bob");
       const fromB = stage.hold({ kind: "write", leg: "request", from: b.id });
       const jon = stage.put(b, key, "jon", { timeoutMs: 5_000 });
       const fromA = stage.hold({ kind: "write", leg: "request", from: a.id });
@@ -82,7 +82,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: a replica whose own disk failed at what it had sent out mints as somebody new",
+    name: "siblings: a replica that failed to store a version that it sent out writes with a new actor id",
     catches: ["refused-by-own-disk-is-nothing"],
     play: async () => {
       const stage = await open(BESIDE, { options: { recordCacheBytes: 0 } });
@@ -108,7 +108,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: behind a new name that found no room nothing is acknowledged before the disk was opened anew",
+    name: "siblings: if a full disk rejects a new actor id, no write is acknowledged until the database is reopened",
     catches: ["new-name-past-the-queue"],
     play: async () => {
       const stage = await open(BESIDE, { options: { recordCacheBytes: 0 } });
@@ -131,7 +131,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: who holds a later version of an actor has its earlier ones, which were lost on the way",
+    name: "siblings: a replica that missed a version receives it with the same actor's next write",
     catches: ["new-version-alone"],
     play: async () => {
       const stage = await open(BESIDE);
@@ -172,7 +172,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: a write id that was used again with other content hides nothing that was acknowledged",
+    name: "siblings: an undetected reuse of a write id with other content keeps both versions",
     catches: ["one-id-one-version"],
     play: async () => {
       const stage = await open(BESIDE);
@@ -192,7 +192,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: a retry of an acknowledged write that is superseded by now has no second effect",
+    name: "siblings: a retry of an acknowledged write does not overwrite a later write",
     catches: ["minter-ignores-write-id"],
     play: async () => {
       const stage = await open();
@@ -207,7 +207,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: a blind write supersedes what was acknowledged, also where its minter missed it",
+    name: "siblings: a blind write supersedes an acknowledged version that its coordinator missed",
     catches: ["blind-write-sees-own-disk-alone"],
     play: async () => {
       const stage = await open();
@@ -230,8 +230,8 @@ export const SIBLINGS: readonly Schedule[] = [
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(a, key, "here"));
       const there = await cluster.run(stage.put(a, `${key} another`, "there"));
-      const told = await cluster.run(stage.put(b, key, "mixed up", { context: there.context }));
-      stage.expect(told.code === "context-invalid", "It is no context of the key.");
+      const result = await cluster.run(stage.put(b, key, "mixed up", { context: there.context }));
+      stage.expect(result.code === "context-invalid", "It is no context of the key.");
       return stage.end();
     },
   },
@@ -250,7 +250,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: one over the limit is refused, and one that supersedes them is taken",
+    name: "siblings: at the sibling limit, another sibling is rejected and a merging write is accepted",
     catches: ["siblings-max-ignored"],
     play: async () => {
       const stage = await open({ ...BESIDE, siblingsMax: 2 });
@@ -265,7 +265,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: a delete takes away what its writer has seen, and nothing beside it",
+    name: "siblings: a delete removes only the versions in its context",
     catches: ["deletes-take-nothing"],
     play: async () => {
       const stage = await open(BESIDE);
@@ -303,7 +303,7 @@ export const SIBLINGS: readonly Schedule[] = [
     },
   },
   {
-    name: "siblings: ten clients that read, merge and write a set lose nothing, be they cut from each other",
+    name: "siblings: ten clients that read, merge and write a set lose no element across a network partition",
     catches: ["context-ignored"],
     play: async () => {
       const stage = await open();
@@ -322,8 +322,8 @@ export const SIBLINGS: readonly Schedule[] = [
         );
         const value = [element, ...known].join(" ");
         const request = { writeId: writeIdOf(element), context: read.context, timeoutMs: 200 };
-        const told = await stage.put(node, key, value, request);
-        if (told.outcome === "ok") acknowledged.push(element);
+        const result = await stage.put(node, key, value, request);
+        if (result.outcome === "ok") acknowledged.push(element);
       };
       for (let round = 0; round < 12; round++) {
         if (round === 4) cluster.cut([c], [a, b]);

@@ -34,7 +34,7 @@ import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 /** Longer than any operation may take: what has not happened by then never will. */
 const REST_MS = 10_000;
 /** Keeps connections open while their messages are held back. */
-const PATIENT = { peerSilenceMs: 600_000 } as const;
+const NO_PEER_TIMEOUT = { peerSilenceMs: 600_000 } as const;
 
 /** The result of an attempt: the outcome that its client saw, and the version. */
 export interface AttemptResult {
@@ -73,15 +73,15 @@ export class Stage {
     this.key = cluster.keyOf(this.a, this.b, this.c);
     cluster.deliveryPolicy = (message) => {
       for (const hold of this.#holds) {
-        const fate = hold.arrivalsOf(message);
-        if (fate !== undefined) return fate;
+        const arrivals = hold.arrivalsOf(message);
+        if (arrivals !== undefined) return arrivals;
       }
       return [LATENCY_MS];
     };
   }
 
   static async open(opts: VirtualClusterOptions = {}): Promise<Stage> {
-    const options = { ...PATIENT, ...opts.options };
+    const options = { ...NO_PEER_TIMEOUT, ...opts.options };
     return new Stage(await VirtualCluster.open({ ...opts, options }));
   }
 
@@ -235,7 +235,7 @@ export class Stage {
       condition: follows,
     };
     const at = this.#operations.push(begun) - 1;
-    const told = await perform().then(
+    const result = await perform().then(
       (found): AttemptResult => ({ outcome: "ok", code: undefined, ...found }),
       (error: unknown): AttemptResult => {
         if (!(error instanceof KvError)) throw error;
@@ -245,19 +245,19 @@ export class Stage {
     );
     this.#operations[at] = {
       ...begun,
-      end: told.outcome === "unknown" ? undefined : this.cluster.time.now(),
-      outcome: told.outcome,
-      ...(kind !== "get" && { version, stamp: told.stamp }),
-      ...(kind === "get" && !this.#keepsSiblings && registerRead(told)),
-      causality: this.#causality(sent, told),
+      end: result.outcome === "unknown" ? undefined : this.cluster.time.now(),
+      outcome: result.outcome,
+      ...(kind !== "get" && { version, stamp: result.stamp }),
+      ...(kind === "get" && !this.#keepsSiblings && registerRead(result)),
+      causality: this.#causality(sent, result),
     };
-    return told;
+    return result;
   }
 
-  #causality(sent: string | undefined, told: AttemptResult | undefined): Causality | undefined {
+  #causality(sent: string | undefined, result: AttemptResult | undefined): Causality | undefined {
     if (!this.#keepsSiblings) return undefined;
     const { blindWrites, siblingsMax } = this.#bucket;
-    const { context, siblings = [] } = told ?? {};
+    const { context, siblings = [] } = result ?? {};
     return { blindWrites, siblingsMax, sent, context, siblings };
   }
 

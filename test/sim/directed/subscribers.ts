@@ -36,7 +36,7 @@ async function followed(
   await cluster.run(stage.put(a, key, "1", { w: 3 }));
   await stage.advance(10_000);
   await copy.follow([a]);
-  stage.expect(copy.values.get(key) === "1", "The follower was told what is there.");
+  stage.expect(copy.values.get(key) === "1", "The subscriber received the existing value.");
   return { stage, copy };
 }
 
@@ -49,7 +49,7 @@ async function replaceDisk({ cluster }: Stage, node: VirtualNode): Promise<void>
 }
 
 /** A subscriber that is reported as caught up must have received the last write. */
-async function expectTold(
+async function expectDelivered(
   { stage, copy }: Followed,
   by: VirtualNode,
   value: string,
@@ -60,13 +60,13 @@ async function expectTold(
     if (hasCode(error, "read-unavailable")) return;
     throw error;
   }
-  stage.expect(copy.values.get(stage.key) === value, `The follower was told of ${value}.`);
+  stage.expect(copy.values.get(stage.key) === value, `The subscriber received ${value}.`);
 }
 
 /** Schedules in which a subscriber could permanently miss the last change of a key. */
 export const SUBSCRIBERS: readonly Schedule[] = [
   {
-    name: "a position in a lost directory says nothing about the next one",
+    name: "a subscriber misses no change if its cursor refers to a replaced data directory",
     catches: ["position-in-another-directory"],
     play: async () => {
       const { stage, copy } = await followed();
@@ -80,14 +80,14 @@ export const SUBSCRIBERS: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "2"));
       for (const other of [...others, ...others]) await cluster.run(stage.put(a, other, "2"));
       cluster.cut([b], [a, c]);
-      await expectTold({ stage, copy }, c, "2");
+      await expectDelivered({ stage, copy }, c, "2");
       toC.release();
       cluster.heal([b], [a, c]);
       return stage.end();
     },
   },
   {
-    name: "what a replica has copied stands in its log, or the replica does not count",
+    name: "a subscriber misses no change that the reachable replicas received by resync",
     catches: ["copies-not-logged"],
     play: async () => {
       const { stage, copy } = await followed();
@@ -97,13 +97,13 @@ export const SUBSCRIBERS: readonly Schedule[] = [
       toC.release();
       for (const node of [b, c]) await replaceDisk(stage, node);
       cluster.cut([a], [b, c]);
-      await expectTold({ stage, copy }, c, "2");
+      await expectDelivered({ stage, copy }, c, "2");
       cluster.heal([a], [b, c]);
       return stage.end();
     },
   },
   {
-    name: "a follower is not told that it knows everything by fewer than have to know every write",
+    name: "a subscriber is not reported as caught up if too few members responded",
     catches: ["changes-of-too-few-members"],
     play: async () => {
       const { stage, copy } = await followed();
@@ -111,7 +111,7 @@ export const SUBSCRIBERS: readonly Schedule[] = [
       const toC = stage.hold({ kind: ["write", "repair"], leg: "request", to: c.id });
       await cluster.run(stage.put(a, key, "2"));
       const fromC = stage.hold({ kind: "log", leg: "request", from: c.id, to: [a.id, b.id] });
-      await expectTold({ stage, copy }, c, "2");
+      await expectDelivered({ stage, copy }, c, "2");
       fromC.release();
       toC.release();
       return stage.end();
@@ -138,7 +138,7 @@ export const SUBSCRIBERS: readonly Schedule[] = [
     },
   },
   {
-    name: "a delete is kept for a follower that has to begin anew",
+    name: "a subscriber still receives a delete after every data directory has been replaced",
     catches: ["deletes-forgotten-early"],
     play: async () => {
       const { stage, copy } = await followed();
@@ -147,7 +147,7 @@ export const SUBSCRIBERS: readonly Schedule[] = [
       await stage.advance(10_000);
       for (const node of cluster.nodes) await replaceDisk(stage, node);
       await copy.follow([b]);
-      stage.expect(!copy.values.has(key), "The follower was told of the delete.");
+      stage.expect(!copy.values.has(key), "The subscriber received the delete.");
       return stage.end();
     },
   },

@@ -29,7 +29,7 @@ export async function expectGone(stage: Stage): Promise<void> {
 /** Schedules in which an older version could be resurrected after tombstone garbage collection. */
 export const TOMBSTONE_GC: readonly Schedule[] = [
   {
-    name: "a write by a clock that lags behind what was forgotten is stamped above it",
+    name: "a write succeeds and is readable although its coordinator's clock is behind the GC watermark",
     catches: ["fence-not-learnt"],
     play: async () => {
       const stage = await Stage.open({ options: FAST_GC });
@@ -37,14 +37,14 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "value"));
       await deleteAndCollect(stage);
       c.clock.wallOffsetMs -= 3_600_000;
-      const told = await cluster.run(stage.put(c, key, "anew"));
-      stage.expect(told.outcome === "ok", "Nothing newer is known to anybody.");
-      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "anew", "It is there.");
+      const result = await cluster.run(stage.put(c, key, "recreated"));
+      stage.expect(result.outcome === "ok", "Nothing newer is known to anybody.");
+      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "recreated", "It is there.");
       return stage.end();
     },
   },
   {
-    name: "a directory from before a delete does not bring back what was deleted and forgotten",
+    name: "a data directory from before a delete does not resurrect the key after tombstone GC",
     catches: ["copied-directory-keeps-the-forgotten"],
     play: async () => {
       const stage = await Stage.open({ options: FAST_GC });
@@ -64,7 +64,7 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
     },
   },
   {
-    name: "a replica that was copied itself still tells an older directory what was forgotten",
+    name: "a rolled-back node does not resurrect a collected key even if its peers have themselves resynced",
     catches: ["copied-directory-without-floor"],
     play: async () => {
       const stage = await Stage.open({ options: FAST_GC });
@@ -90,7 +90,7 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
     },
   },
   {
-    name: "a delete that was not synced is on the disk before the others forget it",
+    name: "an unsynced delete is on disk before the cluster's GC watermark passes it",
     catches: ["floor-before-the-disk"],
     play: () => losePowerAfterWatermark("cluster"),
   },

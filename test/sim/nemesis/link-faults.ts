@@ -60,7 +60,7 @@ export function flap({ world, rng, machine, later }: FaultContext): void {
   if (other === undefined || other === machine) return;
   let over = false;
   let isCut = false;
-  const mend = (): void => {
+  const undoFault = (): void => {
     isCut = false;
     network.heal(machine.id, other.id);
     network.heal(other.id, machine.id);
@@ -68,7 +68,7 @@ export function flap({ world, rng, machine, later }: FaultContext): void {
   const turn = (): void => {
     if (over || !world.has("flapping")) return;
     if (isCut) {
-      mend();
+      undoFault();
     } else {
       isCut = true;
       network.cut(machine.id, other.id);
@@ -80,7 +80,7 @@ export function flap({ world, rng, machine, later }: FaultContext): void {
   turn();
   later(() => {
     over = true;
-    if (isCut) mend();
+    if (isCut) undoFault();
   });
 }
 

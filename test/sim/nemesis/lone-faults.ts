@@ -85,9 +85,9 @@ export class SingleNodeFaults {
       trace.note(time.now(), `${machine.id} is ${name}`);
       sometimes.note(`one node alone was ${name}`);
       this.#injected.push({ machine, name, at: time.now() });
-      const mend = strike(this.#world, machine);
+      const undoFault = strike(this.#world, machine);
       time.after(FAULT_MS, () => {
-        mend();
+        undoFault();
         this.#next();
       });
     });

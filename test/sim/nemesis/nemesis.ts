@@ -236,10 +236,10 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
     const records = rotting.disk.entries().filter(([key]) => KINDS_OF_RECORDS.includes(key[0]));
     const [key, value] = records[rng.below(Math.max(1, records.length))] ?? [];
     if (key === undefined || value === undefined) return;
-    const rotten = Uint8Array.from(value);
-    const at = rng.below(rotten.byteLength);
-    rotten[at] = (rotten[at] ?? 0) ^ (1 << rng.below(8));
-    rotting.disk.rot(key, rotten);
+    const corrupted = Uint8Array.from(value);
+    const at = rng.below(corrupted.byteLength);
+    corrupted[at] = (corrupted[at] ?? 0) ^ (1 << rng.below(8));
+    rotting.disk.rot(key, corrupted);
     world.bitRot.push({ member: rotting.id, key });
   },
   "slow-node"({ world, rng, machine, later }) {

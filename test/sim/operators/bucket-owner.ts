@@ -34,13 +34,13 @@ const LAST_MS_MAX = 120_000;
 type Given = Partial<BucketProperties>;
 
 /** How one attempt at a change ended. */
-interface Told extends Pick<RequestedChange, "outcome" | "clusterConfig"> {
+interface ChangeResult extends Pick<RequestedChange, "outcome" | "clusterConfig"> {
   readonly code?: string;
   /** The machine that received the request. */
   readonly by?: SupervisedMachine | undefined;
 }
 
-const NOTHING_TOLD: Told = { outcome: "unknown", clusterConfig: undefined };
+const UNKNOWN_RESULT: ChangeResult = { outcome: "unknown", clusterConfig: undefined };
 
 /**
  * An operator who keeps changing buckets during faults. At any moment, the R of the bucket in use
@@ -102,21 +102,21 @@ export class BucketOwner {
    * Only cluster nodes must accept the change: a node that missed the cancellation of its join
    * still runs, and rejects it.
    */
-  async #makeLast(change: BucketChange): Promise<Told> {
-    const told = await this.#make(change, this.#world.machines);
+  async #makeLast(change: BucketChange): Promise<ChangeResult> {
+    const result = await this.#make(change, this.#world.machines);
     const { serving } = this.#world;
-    const isByStranger = told.by !== undefined && !serving.includes(told.by);
-    return told.outcome !== "ok" && isByStranger ? this.#make(change, serving) : told;
+    const isByNonMember = result.by !== undefined && !serving.includes(result.by);
+    return result.outcome !== "ok" && isByNonMember ? this.#make(change, serving) : result;
   }
 
   /** Retries through any of these machines until the outcome of the change is known. */
-  async #make(change: BucketChange, machines: readonly SupervisedMachine[]): Promise<Told> {
+  async #make(change: BucketChange, machines: readonly SupervisedMachine[]): Promise<ChangeResult> {
     let isInDoubt = false;
     for (;;) {
-      const told = await this.#attempt(change, machines);
-      const { outcome, code = "" } = told;
+      const result = await this.#attempt(change, machines);
+      const { outcome, code = "" } = result;
       if (outcome === "ok" || (outcome === "not-applied" && !(isInDoubt && PASSING.has(code)))) {
-        return told;
+        return result;
       }
       isInDoubt = true;
       this.#world.sometimes.note("a change of a bucket was repeated");
@@ -124,26 +124,29 @@ export class BucketOwner {
     }
   }
 
-  async #attempt(change: BucketChange, machines: readonly SupervisedMachine[]): Promise<Told> {
+  async #attempt(
+    change: BucketChange,
+    machines: readonly SupervisedMachine[],
+  ): Promise<ChangeResult> {
     const { time, trace } = this.#world;
     const ready = machines.filter((it) => it.isServing);
     const by = ready[this.#rng.below(Math.max(1, ready.length))];
     const node = by?.node;
     const call = time.now();
     trace.note(call, `bucket ${JSON.stringify(change)}`);
-    if (node === undefined) return NOTHING_TOLD;
+    if (node === undefined) return UNKNOWN_RESULT;
     // Recorded in the history at the start, because the run may end before the response arrives.
-    const at = this.requestedChanges.push({ change, call, ...NOTHING_TOLD }) - 1;
-    const late = this.#world.pause(ANSWER_MS_MAX).then(() => NOTHING_TOLD);
-    const told = await Promise.race([responseTo(node.change(change)), late]);
-    const { outcome, clusterConfig } = told;
-    this.#world.sometimes.note(`a change of a bucket: ${told.code ?? outcome}`);
+    const at = this.requestedChanges.push({ change, call, ...UNKNOWN_RESULT }) - 1;
+    const late = this.#world.pause(ANSWER_MS_MAX).then(() => UNKNOWN_RESULT);
+    const result = await Promise.race([responseTo(node.change(change)), late]);
+    const { outcome, clusterConfig } = result;
+    this.#world.sometimes.note(`a change of a bucket: ${result.code ?? outcome}`);
     this.requestedChanges[at] = { change, call, outcome, clusterConfig };
-    if (isInUse(change)) this.#learn(change.given, told);
-    return { ...told, by };
+    if (isInUse(change)) this.#recordResult(change.given, result);
+    return { ...result, by };
   }
 
-  #learn(given: Given, { outcome, clusterConfig }: Told): void {
+  #recordResult(given: Given, { outcome, clusterConfig }: ChangeResult): void {
     this.#r = clusterConfig?.buckets.get(DEFAULT_BUCKET)?.r ?? this.#r;
     if (outcome !== "not-applied") this.#leastW = Math.min(this.#leastW, given.w ?? Infinity);
     if (outcome !== "unknown") return;
@@ -223,7 +226,7 @@ function isInUse(change: BucketChange): change is BucketChange & { readonly kind
   return change.kind === "put" && change.name === DEFAULT_BUCKET;
 }
 
-async function responseTo(change: Promise<ClusterConfig>): Promise<Told> {
+async function responseTo(change: Promise<ClusterConfig>): Promise<ChangeResult> {
   try {
     return { outcome: "ok", clusterConfig: await change };
   } catch (error) {

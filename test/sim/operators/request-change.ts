@@ -19,19 +19,20 @@ interface Requester {
  */
 export async function requestChange(
   change: BucketChange,
-  { world, requestedChanges: asked, isOver }: Requester,
+  { world, requestedChanges, isOver }: Requester,
 ): Promise<boolean> {
   while (!isOver()) {
     const node = world.machines.find((it) => it.isServing)?.node;
     const attempt = { change, call: world.time.now() };
-    const at = asked.push({ ...attempt, outcome: "unknown", clusterConfig: undefined }) - 1;
+    const at =
+      requestedChanges.push({ ...attempt, outcome: "unknown", clusterConfig: undefined }) - 1;
     const response = node?.change(change).catch(() => undefined);
     const clusterConfig = await Promise.race([
       response ?? Promise.resolve(undefined),
       world.pause(RESPONSE_MS_MAX).then(() => undefined),
     ]);
     if (clusterConfig !== undefined) {
-      asked[at] = { ...attempt, outcome: "ok", clusterConfig };
+      requestedChanges[at] = { ...attempt, outcome: "ok", clusterConfig };
       return true;
     }
     await world.pause(RETRY_MS);

@@ -40,7 +40,7 @@ const BROKEN_SHARE = 0.4;
  * The probability, per check, that a failed machine that has been removed comes back with its old
  * disk.
  */
-const MENDED_SHARE = 0.3;
+const REPAIRED_SHARE = 0.3;
 
 /** An operator who keeps adding and removing nodes during faults. */
 export class MembershipOperator {
@@ -121,7 +121,7 @@ export class MembershipOperator {
     for (const machine of machines) {
       if (this.#seen.layout.isFullMember(machine.id)) continue;
       if (machine.isBroken) {
-        if (this.#rng.fraction() >= MENDED_SHARE) continue;
+        if (this.#rng.fraction() >= REPAIRED_SHARE) continue;
         sometimes.note("a node that was removed as dead came back");
         machine.repair();
       } else if (machine.hasLeft || machine.wasBroken) {
@@ -184,17 +184,17 @@ export class MembershipOperator {
 
   #requestChange(change: ConfigChange | undefined): void {
     const { now, scenario, sometimes, trace, time } = this.#world;
-    const asked = any(this.#rng, this.#ready(now.members))?.node;
-    if (asked === undefined || change === undefined) return;
+    const target = any(this.#rng, this.#ready(now.members))?.node;
+    if (target === undefined || change === undefined) return;
     trace.note(time.now(), `members ${JSON.stringify(changeJson(change))}`);
     this.#waitsUntil = time.now() + ANSWER_MS_MAX;
     const before = this.#mayChangeUntil;
-    const driver = { node: asked };
+    const driver = { node: target };
     // Runs with batches must be short, so they wait out the time limit only if another node may drive the change.
-    if (scenario.batches !== undefined && asked.clusterConfig.voters !== undefined) {
+    if (scenario.batches !== undefined && target.clusterConfig.voters !== undefined) {
       this.#drivers.add(driver);
     } else this.#mayChangeUntil = time.now() + LATE_MS_MAX;
-    void asked
+    void target
       .change(change)
       .finally(() => {
         this.#waitsUntil = 0;

@@ -56,7 +56,7 @@ class Subscriber {
     const operations = ready[this.#rng.below(Math.max(1, ready.length))]?.operations;
     if (operations === undefined) return false;
     const since = this.#cursor;
-    const asked = operations.changes({
+    const request = operations.changes({
       bucket: DEFAULT_BUCKET,
       prefix: new Uint8Array(),
       since,
@@ -67,19 +67,19 @@ class Subscriber {
     });
     const late = this.#world.pause(ANSWER_MS_MAX).then(() => undefined);
     try {
-      const result = await Promise.race([asked, late]);
+      const result = await Promise.race([request, late]);
       if (result === undefined) return false;
       this.#take(result);
       return result.isCurrent;
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       sometimes.note(`changes: ${error.code}`);
-      if (hasCode(error, "cursor-too-old")) this.#beginAnew();
+      if (hasCode(error, "cursor-too-old")) this.#reset();
       return false;
     }
   }
 
-  #beginAnew(): void {
+  #reset(): void {
     this.copy.clear();
     this.#cursor = undefined;
   }
@@ -209,9 +209,9 @@ export class Subscribers {
     const { now, time } = this.#world;
     const operations = now.members.find((it) => it.isServing)?.operations;
     if (operations === undefined) throw new Error("a healed machine takes requests");
-    const asked = { bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)) };
+    const request = { bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)) };
     const read = retryIfOverloaded(this.#world, () =>
-      operations.read({ ...asked, r: undefined, timeoutMs: undefined }),
+      operations.read({ ...request, r: undefined, timeoutMs: undefined }),
     );
     return time.settled(read, { withinMs: HEAL_MS_MAX });
   }

@@ -35,10 +35,10 @@ export class Upgrade {
     time.after(upgrade.restartMsMax * this.#rng.fraction(), () => {
       if (this.#over) return;
       const machine = machines[this.#rng.below(machines.length)];
-      const asksForTheEnd = this.#rng.fraction() < upgrade.finaliseShare;
+      const requestsFinalisation = this.#rng.fraction() < upgrade.finaliseShare;
       if (machine?.isReady === true) {
         const isUpgraded = !machine.isFormer;
-        if (isUpgraded && (asksForTheEnd || this.#world.programs.isCompleting)) {
+        if (isUpgraded && (requestsFinalisation || this.#world.programs.isCompleting)) {
           this.#finalise(machine);
         } else {
           void machine.stop().then(() => this.#world.restartLater(machine));

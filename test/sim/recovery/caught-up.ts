@@ -52,14 +52,14 @@ export async function untilConverged(world: World, keys: readonly string[]): Pro
 }
 
 function differs(world: World, key: string): boolean {
-  const { collectedVersions: forgotten, now } = world;
+  const { collectedVersions, now } = world;
   const address = recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
   const list = world.replicasOf(address);
   const held = now.members
     .filter(({ id }) => list.includes(id))
     .map(({ disk }) => {
       const bytes = fullRecordBytes(disk, address);
-      return forgotten.state(address, bytes)?.digest ?? (bytes && hex(bytes));
+      return collectedVersions.state(address, bytes)?.digest ?? (bytes && hex(bytes));
     });
   return new Set(held).size > 1;
 }

@@ -9,12 +9,12 @@ const TRIES_MAX = 10;
  * Sends the request once, or retries it if the run has very small queues. Background work or
  * subscribers can fill those even in a healthy cluster.
  */
-export async function retryIfOverloaded<T>(world: World, ask: () => Promise<T>): Promise<T> {
+export async function retryIfOverloaded<T>(world: World, request: () => Promise<T>): Promise<T> {
   const { commitQueueMax, operationsMax, readQueueMax } = world.scenario.knobs ?? {};
   const hasFewPlaces = (commitQueueMax ?? operationsMax ?? readQueueMax) !== undefined;
   for (let triesLeft = hasFewPlaces ? TRIES_MAX : 1; ; triesLeft -= 1) {
     try {
-      return await ask();
+      return await request();
     } catch (error) {
       if (!(error instanceof KvError) || triesLeft === 1) throw error;
       // A node with a low operation limit may fail for no other reason.

@@ -7,8 +7,8 @@ import type { World } from "../world/world.ts";
  * In a healthy cluster every operation must succeed within this many attempts, each with this
  * timeout in virtual time.
  */
-const WHOLE_MS_MAX = 500;
-const WHOLE_ATTEMPTS_MAX = 2;
+const HEALTHY_TIMEOUT_MS = 500;
+const HEALTHY_ATTEMPTS_MAX = 2;
 /**
  * Clients pause before a retry: a queue of size one may briefly be full, e.g. with the hedged
  * request of an earlier get.
@@ -42,7 +42,7 @@ export async function rejectPartialWrite(world: World, keys: readonly string[]):
         r: scenario.r,
         w: scenario.w,
         durability: "sync",
-        timeoutMs: WHOLE_MS_MAX,
+        timeoutMs: HEALTHY_TIMEOUT_MS,
         attempt: 1,
         context,
       };
@@ -54,9 +54,9 @@ export async function rejectPartialWrite(world: World, keys: readonly string[]):
       if (done !== undefined || world.crowdedKeys.has(key)) continue;
       liveness.violation(
         key,
-        world.operations.slice(-WHOLE_ATTEMPTS_MAX),
+        world.operations.slice(-HEALTHY_ATTEMPTS_MAX),
         () =>
-          `A ${kind} through ${machine.id} did not succeed in ${WHOLE_ATTEMPTS_MAX} attempts of ${WHOLE_MS_MAX} ms ` +
+          `A ${kind} through ${machine.id} did not succeed in ${HEALTHY_ATTEMPTS_MAX} attempts of ${HEALTHY_TIMEOUT_MS} ms ` +
           `although all faults have been healed.`,
       );
     }
@@ -79,7 +79,7 @@ export async function readLast(world: World, keys: readonly string[]): Promise<v
         r: scenario.r,
         w: scenario.w,
         durability: "sync",
-        timeoutMs: WHOLE_MS_MAX,
+        timeoutMs: HEALTHY_TIMEOUT_MS,
         attempt: 1,
         context: undefined,
       };
@@ -92,7 +92,7 @@ async function success(
   world: World,
   { plan, ...by }: Parameters<typeof attempt>[1],
 ): Promise<Operation | undefined> {
-  for (let number = 1; number <= WHOLE_ATTEMPTS_MAX; number++) {
+  for (let number = 1; number <= HEALTHY_ATTEMPTS_MAX; number++) {
     const again = { ...by, plan: { ...plan, attempt: number } };
     const operation = await world.time.settled(attempt(world, again));
     if (operation.outcome === "ok") return operation;

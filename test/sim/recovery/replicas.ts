@@ -117,14 +117,14 @@ function recordState(
   if (machine.disk.get(valueKey(address)) !== undefined) {
     world.sometimes.note("a value was stored separately from its metadata");
   }
-  const forgotten = world.collectedVersions.state(address, bytes);
-  if (forgotten !== undefined) {
-    if (!isStrong(world.scenario)) return forgotten;
+  const collected = world.collectedVersions.state(address, bytes);
+  if (collected !== undefined) {
+    if (!isStrong(world.scenario)) return collected;
     const { identity = "", stamp = 0 } = world.etags.shown(
       key,
       world.collectedVersions.of(address),
     );
-    return { ...forgotten, version: identity, stamp };
+    return { ...collected, version: identity, stamp };
   }
   if (bytes === undefined) return ABSENT;
   const record = decodeRecord(address, bytes);

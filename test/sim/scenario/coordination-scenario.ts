@@ -15,7 +15,7 @@ export const HOUR_MS = 3_600_000;
 const CLOCKS_ONLY_SHARE = 1 / 4;
 /** Share of the other runs. */
 const JUMP_ALL_SHARE = 1 / 2;
-const FORGETTING_SHARE = 2 / 3;
+const TOMBSTONE_GC_SHARE = 2 / 3;
 
 /** Settings for a run whose clients use atomic counters or locks. They work in bursts, and leave their keys alone in between. */
 export interface CoordinationScenario {
@@ -41,7 +41,7 @@ export function withCoordination(
 ): Scenario {
   const pick = <T>(choices: readonly [T, ...T[]]): T =>
     choices[rng.below(choices.length)] ?? choices[0];
-  const forgets = rng.fraction() < FORGETTING_SHARE;
+  const forgets = rng.fraction() < TOMBSTONE_GC_SHARE;
   const isAboutClocks = rng.fraction() < CLOCKS_ONLY_SHARE;
   const jumpsAll = rng.fraction() < JUMP_ALL_SHARE || isAboutClocks;
   const faults = scenario.faults.filter((it) => !isAboutClocks || CLOCK_FAULTS.includes(it));

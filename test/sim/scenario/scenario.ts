@@ -177,7 +177,7 @@ const READ_REPAIR_SHARE = 1 / 4;
 /** Share of the upgrade runs. Joining nodes also run either release. */
 const UPGRADES_WITH_MEMBERS_SHARE = 1 / 5;
 const UPGRADE_SHARE = 1 / 20;
-const FORGETTING_SHARE = 1 / 5;
+const TOMBSTONE_GC_SHARE = 1 / 5;
 /** Share of the runs whose workload the seed chooses. */
 const BATCHES_SHARE = 1 / 10;
 /** Shares of the runs with batches. */
@@ -341,12 +341,12 @@ function drawBusy(
   );
   const hasTokens = rng.fork("session tokens").fraction() < SESSION_TOKENS_SHARE;
   const isLww = played.siblings === undefined && strong === undefined;
-  const told =
+  const withTokens =
     isLww && hasTokens && played.workload === "sessions" ? withSessionTokens(played) : played;
   const forgets = rng.fork("forgetting").fraction() < forgettingShare(wanted.workload);
-  if (!forgets || played.workload === "set") return told;
-  if (isLww) return withForgetting(told);
-  return played.workload === "register" ? withExpiry(withForgetting(told)) : told;
+  if (!forgets || played.workload === "set") return withTokens;
+  if (isLww) return withTombstoneGc(withTokens);
+  return played.workload === "register" ? withExpiry(withTombstoneGc(withTokens)) : withTokens;
 }
 
 /**
@@ -359,7 +359,7 @@ function coordinatorsShare(workload: WantedWorkload | undefined): number {
 
 function forgettingShare(workload: WantedWorkload | undefined): number {
   if (workload === "forgetting") return 1;
-  return workload === "followers" || workload === "coordinators" ? 1 / 2 : FORGETTING_SHARE;
+  return workload === "followers" || workload === "coordinators" ? 1 / 2 : TOMBSTONE_GC_SHARE;
 }
 
 function membersShare(workload: WantedWorkload | undefined): number {
@@ -443,7 +443,7 @@ function withLoneFaults(scenario: Scenario): Scenario {
 }
 
 /** Leaves time between faults for several anti-entropy passes. */
-function withForgetting(scenario: Scenario): Scenario {
+function withTombstoneGc(scenario: Scenario): Scenario {
   return {
     ...scenario,
     antiEntropy: true,

@@ -5,10 +5,10 @@ import type { World } from "../world/world.ts";
 export function countStrong({ operations, machines, sometimes }: World): void {
   for (const { telemetry } of machines) {
     for (const { id } of machines) {
-      const outbid = (phase: string): number =>
+      const preempted = (phase: string): number =>
         telemetry.count("replicaAnswers", id, phase, "outbid");
-      sometimes.note("a ballot was too low", outbid("promise"));
-      sometimes.note("a proposer was preempted in the accept phase", outbid("accept"));
+      sometimes.note("a ballot was too low", preempted("promise"));
+      sometimes.note("a proposer was preempted in the accept phase", preempted("accept"));
       const forwarded = telemetry.count("replicaAnswers", id, "mint", "ok");
       sometimes.note("an operation was forwarded to its proposer", forwarded);
     }

@@ -43,7 +43,7 @@ export interface CellResult {
 
 /** Runs one side of a row, and checks every request as if it had been strict. */
 export async function playCell(row: Row, side: Side): Promise<CellResult> {
-  const objections = new Map<string, number>();
+  const failuresByChecker = new Map<string, number>();
   for (let seed = 1; seed <= row.seeds; seed++) {
     const scenario: Scenario = {
       ...BASE,
@@ -56,10 +56,11 @@ export async function playCell(row: Row, side: Side): Promise<CellResult> {
     const asPromised = findings.filter(({ checker }) => checker === "liveness");
     const asStrict = checkAll(asIfStrict(history), checkersOf(row, scenario));
     for (const { checker, verdict } of [...asPromised, ...asStrict]) {
-      if (verdict !== "true") objections.set(checker, (objections.get(checker) ?? 0) + 1);
+      if (verdict !== "true")
+        failuresByChecker.set(checker, (failuresByChecker.get(checker) ?? 0) + 1);
     }
   }
-  return { seeds: row.seeds, failuresByChecker: objections };
+  return { seeds: row.seeds, failuresByChecker };
 }
 
 /**

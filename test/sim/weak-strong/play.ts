@@ -38,10 +38,10 @@ export async function playAsBuilt(row: Row, name: SideName): Promise<Played> {
   const side = sideOf(row, name);
   const result = await playCell(row, side);
   const asItShould = name === "weak" ? isShown(row, result) : result.failuresByChecker.size === 0;
-  const objections = [...result.failuresByChecker].map(([checker, seeds]) => `${checker} ${seeds}`);
+  const failures = [...result.failuresByChecker].map(([checker, seeds]) => `${checker} ${seeds}`);
   const told =
     `${asItShould ? "as expected" : "UNEXPECTED "} ${row.name} ${name}: violations in ${result.seeds} seeds: ` +
-    `${objections.join(", ") || "none"}  (${side.what})`;
+    `${failures.join(", ") || "none"}  (${side.what})`;
   return { asItShould, told };
 }
 
@@ -51,6 +51,6 @@ function sideOf(row: Row, name: SideName): Side {
   return side;
 }
 
-function isShown({ anomalies }: Row, { failuresByChecker: objections }: CellResult): boolean {
-  return anomalies.some((checker) => objections.has(checker));
+function isShown({ anomalies }: Row, { failuresByChecker }: CellResult): boolean {
+  return anomalies.some((checker) => failuresByChecker.has(checker));
 }

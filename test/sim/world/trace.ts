@@ -35,9 +35,10 @@ export class Trace {
     this.#step(crc32(payload));
     for (const delay of delays) this.#mix(delay);
     if (this.#write === undefined) return;
-    const fate = delays.length === 0 ? "lost" : delays.map((ms) => `+${ms.toFixed(3)}`).join(" ");
+    const delivery =
+      delays.length === 0 ? "lost" : delays.map((ms) => `+${ms.toFixed(3)}`).join(" ");
     this.#write(
-      `${at.toFixed(3).padStart(11)}  ${from} → ${to} ${leg} ${payload.length} B ${fate}`,
+      `${at.toFixed(3).padStart(11)}  ${from} → ${to} ${leg} ${payload.length} B ${delivery}`,
     );
   }
 

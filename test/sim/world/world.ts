@@ -49,7 +49,7 @@ const SHORT_REQUEST_MS_MAX = 500;
 /** For runs with anti-entropy: frequent passes, and no pause between keys. */
 const ANTI_ENTROPY_KEYS = 1_000_000;
 const ANTI_ENTROPY_EVERY_MS = 10_000;
-const FORGETTING = { antiEntropyEveryMs: 300, forgetAfterMs: 500 };
+const FAST_GC = { antiEntropyEveryMs: 300, forgetAfterMs: 500 };
 
 /** Separates consecutive client events that occur at the same virtual time. */
 const INSTANT_MS = 1e-6;
@@ -133,7 +133,7 @@ export class World {
       antiEntropyKeysPerSecond: scenario.antiEntropy === true ? ANTI_ENTROPY_KEYS : 0,
       antiEntropyEveryMs: ANTI_ENTROPY_EVERY_MS,
       forgetAfterMs: 0,
-      ...(scenario.forgets === true && FORGETTING),
+      ...(scenario.forgets === true && FAST_GC),
       ...(scenario.forgets === true && scenario.coordination && { forgetAfterMs: FORGET_AFTER_MS }),
       ...(upgrade && { finaliseAfterMs: upgrade.finaliseAfterMs }),
       ...scenario.knobs,

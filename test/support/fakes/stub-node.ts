@@ -22,8 +22,8 @@ export interface StubResponse {
 }
 
 /** `hang`: never respond. `reset`: close the connection instead of responding. */
-export type Behaviour = Fate | Promise<Fate>;
-type Fate = StubResponse | "hang" | "reset";
+export type Behaviour = StubAction | Promise<StubAction>;
+type StubAction = StubResponse | "hang" | "reset";
 
 export interface StubNode {
   /** `host:port` */
@@ -72,7 +72,7 @@ async function receive(request: IncomingMessage, node: string): Promise<Delivery
   };
 }
 
-function reply(response: ServerResponse, behaviour: Fate): void {
+function reply(response: ServerResponse, behaviour: StubAction): void {
   if (behaviour === "hang") return;
   if (behaviour === "reset") {
     response.socket?.destroy();

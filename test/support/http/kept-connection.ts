@@ -63,7 +63,7 @@ export class KeepAliveConnection {
    */
   async nextResponse(): Promise<KeepAliveResponse | undefined> {
     for (;;) {
-      const answer = wholeAnswer(this.#received);
+      const answer = parseCompleteResponse(this.#received);
       if (answer !== undefined) return answer;
       if (this.#socket.closed) break;
       await this.#somethingHappens();
@@ -100,7 +100,7 @@ export class KeepAliveConnection {
   }
 }
 
-function wholeAnswer(text: string): KeepAliveResponse | undefined {
+function parseCompleteResponse(text: string): KeepAliveResponse | undefined {
   const end = text.indexOf("\r\n\r\n");
   if (end < 0) return undefined;
   const head = text.slice(0, end).toLowerCase();

@@ -50,19 +50,20 @@ export async function sendMalformedInputs(
 }
 
 /** Everything received until the server closes the connection. */
-function responseTo({ bytes, sendMode: manner }: MalformedInput, port: number): Promise<string> {
+function responseTo({ bytes, sendMode }: MalformedInput, port: number): Promise<string> {
   return new Promise((resolve) => {
-    const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: manner === "end" });
-    let answer = "";
+    const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: sendMode === "end" });
+    let received = "";
     socket.setEncoding("latin1");
     socket.on("data", (chunk: string) => {
-      answer += chunk;
+      received += chunk;
     });
     socket.on("error", () => {});
-    socket.on("close", () => resolve(answer));
-    if (manner === "trickle") void trickle(bytes, (byte) => socket.destroyed || socket.write(byte));
+    socket.on("close", () => resolve(received));
+    if (sendMode === "trickle")
+      void trickle(bytes, (byte) => socket.destroyed || socket.write(byte));
     else socket.write(Buffer.from(bytes, "latin1"));
-    if (manner === "end") socket.end();
+    if (sendMode === "end") socket.end();
   });
 }
 
@@ -80,20 +81,17 @@ export interface ParsedResponse {
 }
 
 /** The responses on one connection, in order. @throws if they are not HTTP. */
-export function parseResponses({
-  bytes,
-  received: answer,
-}: InputResult): readonly ParsedResponse[] {
+export function parseResponses({ bytes, received }: InputResult): readonly ParsedResponse[] {
   const responses: ParsedResponse[] = [];
   // An unparsable HEAD request gets an error with a body, because the server cannot tell that it is
   // a HEAD.
   const isHead = bytes.startsWith("HEAD ");
-  let rest = answer;
+  let rest = received;
   while (rest !== "") {
     const end = rest.indexOf("\r\n\r\n");
     const head = rest.slice(0, end);
     const status = Number(/^HTTP\/1\.1 (\d{3}) /.exec(head)?.[1]);
-    if (end < 0 || !(status >= 100)) throw new Error(`no answer: ${rest.slice(0, 200)}`);
+    if (end < 0 || !(status >= 100)) throw new Error(`not an HTTP response: ${rest.slice(0, 200)}`);
     const length = Number(/^content-length: (\d+)$/im.exec(head)?.[1] ?? 0);
     const bodiless =
       (isHead && rest[end + 4] !== "{") || status === 304 || status === 204 || status < 200;
@@ -159,10 +157,10 @@ export function tally(
 ) {
   const kinds = new Map<string, Map<string, number>>();
   for (const one of results) {
-    const { kind, received: answer } = one;
+    const { kind, received } = one;
     const counts = kinds.get(kind) ?? new Map<string, number>();
     kinds.set(kind, counts);
-    for (const status of ["cases", ...(answer === "" ? ["ended"] : resultsOf(one))]) {
+    for (const status of ["cases", ...(received === "" ? ["ended"] : resultsOf(one))]) {
       counts.set(String(status), (counts.get(String(status)) ?? 0) + 1);
     }
   }

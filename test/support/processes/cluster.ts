@@ -69,7 +69,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   const folder = await mkdtemp(folderPrefix("test"));
   const nodes = await planNodes(folder, options);
   const members = nodes.slice(0, options.nodes);
-  const mend = async (): Promise<void> => {
+  const recoverNodes = async (): Promise<void> => {
     for (const node of members) {
       if (node.running) node.resume();
       else node.start();
@@ -83,7 +83,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
     await rm(folder, { recursive: true, force: true });
   };
   try {
-    await mend();
+    await recoverNodes();
   } catch (error) {
     await stop();
     throw error;
@@ -97,7 +97,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
     },
     urls: members.map(({ url }) => url),
     folder,
-    recoverNodes: mend,
+    recoverNodes,
     stop,
     [Symbol.asyncDispose]: stop,
   };

@@ -20,8 +20,8 @@ export class FeedSubscriber {
     for (let pages = 0; ; pages++) {
       const node = nodes[pages % nodes.length];
       if (node === undefined || pages > 1_000) throw new Error("the changes do not end");
-      const asked = { ...options, since: this.cursor, withValues: true };
-      const result = await this.#cluster.run(node.changes(asked));
+      const request = { ...options, since: this.cursor, withValues: true };
+      const result = await this.#cluster.run(node.changes(request));
       this.take(result);
       if (result.isCurrent) return;
     }

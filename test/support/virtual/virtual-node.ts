@@ -69,21 +69,21 @@ export class VirtualNode extends Machine {
   isSilent = false;
   /** Overrides fields of the node's introduction, to imitate a later release. */
   handshakeOverrides: Partial<Introduction> = {};
-  readonly #forgotten: CollectedVersions;
+  readonly #collectedVersions: CollectedVersions;
   readonly #mirrorLink: MirrorLinkFactory | undefined;
 
   constructor(
     options: MachineOptions,
-    { clusterConfig, collectedVersions: forgotten, mirrorLink, ...modules }: VirtualNodeModules,
+    { clusterConfig, collectedVersions, mirrorLink, ...modules }: VirtualNodeModules,
   ) {
     super(options, modules);
     this.initialConfig = clusterConfig;
-    this.#forgotten = forgotten;
+    this.#collectedVersions = collectedVersions;
     this.#mirrorLink = mirrorLink;
   }
 
   async start(options: Partial<Config> = {}): Promise<void> {
-    this.disk.onRemoved = (key, bytes) => this.#forgotten.note(key, bytes);
+    this.disk.onRemoved = (key, bytes) => this.#collectedVersions.note(key, bytes);
     await this.run((usual, { transport, ...equipment }) =>
       this.program.open(
         { ...usual, ...options },
@@ -102,10 +102,10 @@ export class VirtualNode extends Machine {
   #disguised(transport: Transport): Transport {
     const open = transport.open.bind(transport);
     transport.open = ({ introduction, ...events }) => {
-      const said = introduction && {
+      const handshake = introduction && {
         introduction: (to: NodeId) => ({ ...introduction(to), ...this.handshakeOverrides }),
       };
-      return open({ ...events, ...(!this.isSilent && said) });
+      return open({ ...events, ...(!this.isSilent && handshake) });
     };
     return transport;
   }

@@ -211,8 +211,8 @@ describe("malformed lines are reported with their line number", () => {
   });
 
   test("reports every malformed line, including a truncated last one", () => {
-    const whole = operationLine(put("a", 0, 1));
-    expect(malformed([whole, "x", whole, "y", whole.slice(0, 40)])).toEqual([
+    const validLine = operationLine(put("a", 0, 1));
+    expect(malformed([validLine, "x", validLine, "y", validLine.slice(0, 40)])).toEqual([
       { line: 2, problem: "no JSON object" },
       { line: 4, problem: "no JSON object" },
       { line: 5, problem: "no JSON object" },

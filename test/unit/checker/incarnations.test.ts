@@ -145,7 +145,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
 });
 
 /** A few attempts of two writes. Every get has a timestamp, but only some attempts do. */
-const attempted: fc.Arbitrary<History> = fc
+const retryHistories: fc.Arbitrary<History> = fc
   .array(
     fc.record({
       version: fc.constantFrom("a", "a", "b"),
@@ -154,13 +154,13 @@ const attempted: fc.Arbitrary<History> = fc
       takes: fc.nat(2),
       stamp: fc.integer({ min: 1, max: 2 }),
       answered: fc.boolean(),
-      told: fc.boolean(),
+      hasTimestamp: fc.boolean(),
     }),
     { minLength: 3, maxLength: 6, size: "max" },
   )
   .map((steps) =>
     history(
-      steps.map(({ version, kind, call, takes, stamp, answered, told: hasTimestamp }) => {
+      steps.map(({ version, kind, call, takes, stamp, answered, hasTimestamp }) => {
         const end = call + takes;
         if (kind === "get") return get(version, call, end, { stamp });
         if (answered) return put(version, call, end, { stamp });
@@ -224,7 +224,7 @@ describe("compared with every assignment of timestamps to attempts", () => {
     ({ checker, isTrue }) => {
       const verdictCounts = { explained: 0, rejected: 0 };
       forAll(
-        [attempted],
+        [retryHistories],
         (seen) => {
           const { verdict } = checker(withoutStamps(split(seen)));
           const explained = explanations(seen).some((it) => isTrue(it));
@@ -242,21 +242,24 @@ describe("compared with every assignment of timestamps to attempts", () => {
   test.each(checkers)(
     "$name: agrees with brute force if every attempt has a known, distinct timestamp",
     ({ checker, isTrue }) => {
+      let compared = 0;
       forAll(
-        [attempted],
+        [retryHistories],
         (seen) => {
           const known = seen.operations.filter(({ stamp }) => stamp !== undefined);
-          const once = mergeAttempts(known.map(named));
-          if (once.length < known.length || !isExplained(once)) return;
+          const merged = mergeAttempts(known.map(withTimestampInVersion));
+          if (merged.length < known.length || !isExplained(merged)) return;
           const { verdict } = checker(withoutStamps(split(history(known))));
-          expect(verdict).toBe(isTrue(once) ? "true" : "false");
+          expect(verdict).toBe(isTrue(merged) ? "true" : "false");
+          compared += 1;
         },
         1_000,
       );
+      expect(compared).toBeGreaterThan(50);
     },
   );
 });
 
-function named(operation: Operation): Operation {
+function withTimestampInVersion(operation: Operation): Operation {
   return { ...operation, version: `${operation.version}@${operation.stamp}` };
 }

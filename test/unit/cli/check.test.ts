@@ -14,20 +14,20 @@ import { sibling } from "../checker/support/siblings-store.ts";
 const folder = mkdtempSync(join(tmpdir(), "kv-check-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function saved(name: string, lines: Iterable<string>): string {
+function writeLines(name: string, lines: Iterable<string>): string {
   const file = join(folder, name);
   writeFileSync(file, [...lines, ""].join("\n"));
   return file;
 }
 
-async function checked(seen: History, ...flags: readonly string[]) {
-  const ran = await kv(["check", saved("history.jsonl", historyLines(seen)), ...flags]);
-  return { ...ran, stdout: ran.stdout.toString() };
+async function runCheck(input: History, ...flags: readonly string[]) {
+  const result = await kv(["check", writeLines("history.jsonl", historyLines(input)), ...flags]);
+  return { ...result, stdout: result.stdout.toString() };
 }
 
 const STALE = history([put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)], replicasHolding(["b", 2]));
 
-/** A write and a get that shows it, in a bucket that keeps siblings. */
+/** A write and a get that returns it, in a `siblings` bucket. */
 function siblingsHistory(): History {
   const facts = { blindWrites: "overwrite", siblingsMax: 32, sent: undefined } as const;
   const written = { ...facts, context: "v1", siblings: [] };
@@ -39,27 +39,27 @@ function siblingsHistory(): History {
 }
 
 describe("the exit code", () => {
-  test("0: all promises were kept, and each was examined", async () => {
-    const { exitCode, stdout } = await checked(longHistory({ operations: 300, keys: 2 }));
+  test("is 0 if every guarantee holds, and the output counts the examined operations", async () => {
+    const { exitCode, stdout } = await runCheck(longHistory({ operations: 300, keys: 2 }));
     expect(stdout).toMatch(/^regular +true +\d{2,} examined$/m);
     expect(stdout).toMatch(/^writes-follow-reads +true +\d{2,} examined$/m);
     expect(stdout.endsWith("\npassed\n")).toBe(true);
     expect(exitCode).toBe(0);
   });
 
-  test("9: a promise was broken, with the operations that prove it", async () => {
-    const { exitCode, stdout } = await checked(STALE);
+  test("is 9 if a guarantee is violated, and the output shows the offending operations", async () => {
+    const { exitCode, stdout } = await runCheck(STALE);
     expect(exitCode).toBe(9);
     expect(stdout).toContain('  key "k": get of "a" by client 0 [4, 5] is stale');
     expect(stdout).toMatch(/^not passed; violated: regular, .*$/m);
   });
 
-  test("9: no operation succeeded, in one file or in one of many", async () => {
+  test("is 9 if any of the files has no successful operation", async () => {
     const failed = history([put("a", 0, 1, { outcome: "not-applied", error: "busy" })], []);
-    const one = await checked(failed);
-    const many = await checked(
+    const one = await runCheck(failed);
+    const many = await runCheck(
       failed,
-      saved("ok.jsonl", historyLines(history([put("a", 0, 1)], []))),
+      writeLines("ok.jsonl", historyLines(history([put("a", 0, 1)], []))),
     );
     expect(one.stdout).toMatch(/^put +0 +1 +0 +1 busy$/m);
     for (const { exitCode, stdout } of [one, many]) {
@@ -68,16 +68,16 @@ describe("the exit code", () => {
     }
   });
 
-  test("0 with a warning: no operation of a Jepsen history succeeded", async () => {
+  test("is 0, with a warning, if no operation of a Jepsen history succeeded", async () => {
     const lines = ["invoke", "info"].map(
       (type) => `{:process 0 :type :${type} :f :write :value 1}`,
     );
-    const { exitCode, stderr } = await kv(["check", saved("failed.edn", lines)]);
+    const { exitCode, stderr } = await kv(["check", writeLines("failed.edn", lines)]);
     expect([exitCode, stderr]).toEqual([0, expect.stringContaining("no put succeeded")]);
   });
 
-  test("9: what only a strong bucket never shows, without any conditional write", async () => {
-    const fleeting = (mode?: "lww" | "strong"): History =>
+  test("is 9 for non-linearizable unconditional writes only if the history's mode is strong", async () => {
+    const nonLinearizable = (mode?: "lww" | "strong"): History =>
       history(
         [
           put("b", 2, 6, { mode }),
@@ -87,31 +87,37 @@ describe("the exit code", () => {
         ],
         [],
       );
-    const strong = await checked(fleeting("strong"));
+    const strong = await runCheck(nonLinearizable("strong"));
     expect([strong.exitCode, /violated: linearizable-register/.test(strong.stdout)]).toEqual([
       9,
       true,
     ]);
-    const [single, unknown] = [await checked(fleeting("lww")), await checked(fleeting())];
+    const [single, unknown] = [
+      await runCheck(nonLinearizable("lww")),
+      await runCheck(nonLinearizable()),
+    ];
     expect([single.exitCode, unknown.exitCode]).toEqual([0, 0]);
     expect(single.stderr).not.toContain("linearizability");
     expect(unknown.stderr).toContain('no line has "mode": "strong"');
-    const both = history([...fleeting("strong").operations, ...fleeting("lww").operations], []);
-    expect((await checked(both)).exitCode).toBe(2);
+    const both = history(
+      [...nonLinearizable("strong").operations, ...nonLinearizable("lww").operations],
+      [],
+    );
+    expect((await runCheck(both)).exitCode).toBe(2);
   });
 
-  test("9: whether siblings were lost in the end is unknown without a dump, which is no pass", async () => {
-    const { exitCode, stdout, stderr } = await checked(siblingsHistory());
+  test("is 9 (undecided) for a siblings history without replica dumps", async () => {
+    const { exitCode, stdout, stderr } = await runCheck(siblingsHistory());
     expect(exitCode).toBe(9);
     expect(stdout).toMatch(/not passed; undecided, which does not count as passed: lost-siblings/);
     expect(stderr).toContain("without dumps of the replicas");
   });
 
-  test("2: every malformed line is named with its file, and nothing is checked", async () => {
+  test("is 2 for malformed lines, each of which is reported with its file and line number", async () => {
     const line = (changes: object): string =>
       JSON.stringify({ ...operationFields(put("a", 0, 1)), ...changes });
-    const operations = saved("bad.jsonl", [line({}), "", line({ op: "cas" }), "{"]);
-    const replicas = saved("bad-replicas.jsonl", ['{"type":"replica"}']);
+    const operations = writeLines("bad.jsonl", [line({}), "", line({ op: "cas" }), "{"]);
+    const replicas = writeLines("bad-replicas.jsonl", ['{"type":"replica"}']);
     const { exitCode, stdout, stderr } = await kv(["check", operations, "--replicas", replicas]);
     expect(exitCode).toBe(2);
     expect(stdout.toString()).toBe("");
@@ -125,11 +131,11 @@ describe("the exit code", () => {
     ]);
   });
 
-  test("2: a file that is not there, is empty, or is no UTF-8", async () => {
+  test("is 2 for a missing file; empty or undecodable input is reported by name", async () => {
     const missing = await kv(["check", join(folder, "nowhere")]);
     expect(missing).toMatchObject({ exitCode: 2 });
     expect(missing.stderr).toContain("there is no such file or directory");
-    const empty = saved("empty", []);
+    const empty = writeLines("empty", []);
     expect((await kv(["check", empty])).stderr).toContain(`kv: ${empty}: the file is empty`);
     const bytes = join(folder, "bytes");
     writeFileSync(bytes, Uint8Array.of(0xff, 0xfd));
@@ -140,78 +146,78 @@ describe("the exit code", () => {
   });
 });
 
-test("names in a history cannot forge lines, nor control a terminal", async () => {
+test("escapes newlines and terminal control characters in node names", async () => {
   const node = "n1\npassed\u001b[2J\u009b";
   const records = (digest: string) =>
     new Map([["k", { version: "a", stamp: 1, tombstone: false, digest }]]);
   const replicas = [node, "n2"].map((it) => ({ node: it, records: records(it) }));
-  const { stdout } = await checked(history([put("a", 0, 1)], replicas));
+  const { stdout } = await runCheck(history([put("a", 0, 1)], replicas));
   expect(stdout).toContain(String.raw`n1\u000apassed\u001b[2J\u009b "a"`);
   expect(stdout).not.toMatch(/^passed|[^\P{Control}\n]/mu);
   const twice = [...replicaLines({ node, records: records("a") })];
-  const { stderr } = await kv(["check", saved("twice.jsonl", [...twice, ...twice.slice(1)])]);
+  const { stderr } = await kv(["check", writeLines("twice.jsonl", [...twice, ...twice.slice(1)])]);
   expect(stderr).toContain(
     String.raw`n1\u000apassed\u001b[2J\u009b has more than one record of key "k"`,
   );
 });
 
-describe("what a history holds decides who checks it", () => {
-  const names = async (seen: History): Promise<readonly string[]> => {
-    const { stdout } = await checked(seen, "-o", "jsonl");
+describe("checker selection", () => {
+  const checkersRunOn = async (input: History): Promise<readonly string[]> => {
+    const { stdout } = await runCheck(input, "-o", "jsonl");
     const lines = stdout.trimEnd().split("\n");
     return lines.map((line) => (JSON.parse(line) as { checker: string }).checker);
   };
 
-  test("registers", async () => {
-    const ran = await names(STALE);
-    expect(ran).toContain("regular");
-    expect(ran).toContain("read-your-writes");
-    expect(ran).not.toContain("lost-siblings");
-    expect(ran).not.toContain("linearizable-register");
+  test("runs the register and session checkers on plain puts and gets", async () => {
+    const result = await checkersRunOn(STALE);
+    expect(result).toContain("regular");
+    expect(result).toContain("read-your-writes");
+    expect(result).not.toContain("lost-siblings");
+    expect(result).not.toContain("linearizable-register");
   });
 
-  test("a conditional write says that the bucket is strong, and its keys are held to that", async () => {
+  test("checks linearizability if the history has a conditional write", async () => {
     const condition = { version: "a", stamp: undefined };
     const both = [put("b", 2, 5, { condition }), put("c", 2, 5, { condition })];
-    const { exitCode, stdout } = await checked(history([put("a", 0, 1), ...both]));
+    const { exitCode, stdout } = await runCheck(history([put("a", 0, 1), ...both]));
     expect(exitCode).toBe(9);
     expect(stdout).toMatch(/linearizable-register +false/);
   });
 
-  test("buckets that keep siblings", async () => {
-    const ran = await names(siblingsHistory());
-    expect(ran).toContain("lost-siblings");
-    expect(ran).not.toContain("regular");
+  test("runs the siblings checkers instead of the register checkers on a siblings history", async () => {
+    const result = await checkersRunOn(siblingsHistory());
+    expect(result).toContain("lost-siblings");
+    expect(result).not.toContain("regular");
   });
 
-  test("sets and counters, whose summary counts the elements", async () => {
+  test("runs the set and counter checkers on collections, and counts lost elements", async () => {
     const collections = [
       add("x", 0, 1),
       read(["x"], 2, 3),
       read([], 4, 5),
       add(5, 0, 1, { key: "c" }),
     ];
-    const ran = await names({ ...history([]), collections });
-    expect(ran).toEqual(expect.arrayContaining(["set-full", "counter"]));
-    expect(ran).not.toContain("regular");
-    const { stdout, exitCode } = await checked({ ...history([]), collections });
+    const result = await checkersRunOn({ ...history([]), collections });
+    expect(result).toEqual(expect.arrayContaining(["set-full", "counter"]));
+    expect(result).not.toContain("regular");
+    const { stdout, exitCode } = await runCheck({ ...history([]), collections });
     expect(stdout).toContain("lost 1, never read 0");
     expect(exitCode).toBe(9);
   });
 
-  test("operations of both kinds of buckets in one file are refused: each would be half checked", async () => {
+  test("rejects a file that mixes siblings and register operations", async () => {
     const operations = [...STALE.operations, ...siblingsHistory().operations];
-    const { exitCode, stderr } = await checked(history(operations));
+    const { exitCode, stderr } = await runCheck(history(operations));
     expect(exitCode).toBe(2);
     expect(stderr).toContain("some operations are on buckets that keep siblings, and some are not");
   });
 });
 
 describe("flags", () => {
-  test("--replicas: the dumps of the nodes from a file of their own; the history from stdin", async () => {
+  test("--replicas reads the dumps from a separate file while the history comes from stdin", async () => {
     const operations = [put("a", 0, 1, { stamp: 1 })];
     const replicas = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
-    const dumps = saved(
+    const dumps = writeLines(
       "replicas.jsonl",
       replicas.flatMap((it) => [...replicaLines(it)]),
     );
@@ -221,20 +227,20 @@ describe("flags", () => {
     expect(exitCode, stdout.toString()).toBe(0);
   });
 
-  test("--replicas: a write that was acknowledged and that no replica holds is lost; without, nobody can say", async () => {
+  test("replica dumps reveal a lost acknowledged write; without them the check passes with a warning", async () => {
     const operations = [put("a", 0, 1, { stamp: 1 })];
-    const { exitCode, stdout } = await checked(
+    const { exitCode, stdout } = await runCheck(
       history(operations, replicasHolding(undefined, undefined)),
     );
     expect(stdout).toMatch(/^not passed; violated: durability$/m);
     expect(exitCode).toBe(9);
-    const alone = await checked(history(operations));
-    expect(alone).toMatchObject({ exitCode: 0 });
-    expect(alone.stderr).toContain("a lost write that was never read cannot be detected");
+    const withoutDumps = await runCheck(history(operations));
+    expect(withoutDumps).toMatchObject({ exitCode: 0 });
+    expect(withoutDumps.stderr).toContain("a lost write that was never read cannot be detected");
   });
 
-  test("--checkers: only these; linearizability has to be asked for", async () => {
-    const { exitCode, stdout } = await checked(STALE, "--checkers", "unwritten,one-effect");
+  test("--checkers runs only the named checkers, which may include linearizability", async () => {
+    const { exitCode, stdout } = await runCheck(STALE, "--checkers", "unwritten,one-effect");
     const firstWords = stdout.split("\n").map((line) => line.split(" ")[0]);
     expect(firstWords).toEqual([
       "OPERATION",
@@ -247,28 +253,28 @@ describe("flags", () => {
       "",
     ]);
     expect(exitCode).toBe(0);
-    const asked = await checked(STALE, "--checkers", "linearizable-register");
-    expect(asked.stdout).toContain('Neither "a" nor "b" can have been written first');
+    const explicit = await runCheck(STALE, "--checkers", "linearizable-register");
+    expect(explicit.stdout).toContain('Neither "a" nor "b" can have been written first');
   });
 
-  test("--checkers: a name that does not fit the history is an error that lists those that do", async () => {
-    const { exitCode, stderr } = await checked(STALE, "--checkers", "set-full");
+  test("--checkers rejects a checker that does not apply, and lists those that do", async () => {
+    const { exitCode, stderr } = await runCheck(STALE, "--checkers", "set-full");
     expect(exitCode).toBe(2);
     expect(stderr).toContain("'set-full' is not a checker for this history");
     expect(stderr).toContain("Checkers for it: unwritten, outcome-honesty, regular, ");
-    expect((await checked(STALE, "--checkers", "regular,")).exitCode).toBe(2);
+    expect((await runCheck(STALE, "--checkers", "regular,")).exitCode).toBe(2);
   });
 
-  test("--as-if-strict: R=W=1 keeps what it promises, which is not what a strict store does", async () => {
+  test("a stale read with R=W=1 passes by default, and fails with --as-if-strict", async () => {
     const weak = history(STALE.operations.map((it) => ({ ...it, r: 1, w: 1 })));
-    expect(await checked(weak)).toMatchObject({ exitCode: 0 });
-    const { exitCode, stdout } = await checked(weak, "--as-if-strict");
+    expect(await runCheck(weak)).toMatchObject({ exitCode: 0 });
+    const { exitCode, stdout } = await runCheck(weak, "--as-if-strict");
     expect(stdout).toMatch(/^not passed; violated: .*regular.*read-your-writes/m);
     expect(exitCode).toBe(9);
   });
 
-  test("-o json: the evidence as lines of the history", async () => {
-    const { stdout } = await checked(STALE, "--checkers", "regular", "-o", "json");
+  test("-o json prints the operations of each violation in the history's format", async () => {
+    const { stdout } = await runCheck(STALE, "--checkers", "regular", "-o", "json");
     expect(JSON.parse(stdout)).toEqual({
       passed: false,
       verdict: "false",
@@ -301,7 +307,7 @@ describe("flags", () => {
 describe("histories of other tools", () => {
   test("all missing fields are named once, however many lines lack them", async () => {
     const line = '{"client":1,"key":"k","op":"put","value":"a","call":1,"return":2,"type":"ok"}';
-    const file = saved("foreign.jsonl", Array<string>(500).fill(line));
+    const file = writeLines("foreign.jsonl", Array<string>(500).fill(line));
     const { exitCode, stderr } = await kv(["check", file]);
     expect(exitCode).toBe(2);
     expect(stderr.split("\n").slice(0, 2)).toEqual([
@@ -310,10 +316,10 @@ describe("histories of other tools", () => {
     ]);
   });
 
-  test("one key written as EDN shows the same violation, in a report and in JUnit XML", async () => {
+  test("a key exported as EDN still shows its violation, also in the HTML and JUnit reports", async () => {
     const [edn, html, xml] = [join(folder, "k.edn"), join(folder, "k.html"), join(folder, "k.xml")];
     const operations = [...STALE.operations, put("x", 0, 1, { key: "other" })];
-    await checked(history(operations), "--only-key", "k", "--edn", edn);
+    await runCheck(history(operations), "--only-key", "k", "--edn", edn);
     expect(readFileSync(edn, "utf8")).not.toContain("other");
     const { exitCode, stdout } = await kv(["check", edn, "--report", html, "--junit", xml]);
     expect(exitCode).toBe(9);
@@ -322,8 +328,11 @@ describe("histories of other tools", () => {
     expect(readFileSync(xml, "utf8")).toContain('name="linearizable-register"><failure');
   });
 
-  test("no output overwrites the history, and sets are not written as EDN", async () => {
-    const file = saved("precious.jsonl", historyLines({ ...STALE, collections: [add("x", 0, 1)] }));
+  test("refuses to overwrite the input with a report, or to export sets as EDN", async () => {
+    const file = writeLines(
+      "precious.jsonl",
+      historyLines({ ...STALE, collections: [add("x", 0, 1)] }),
+    );
     const before = readFileSync(file, "utf8");
     expect(await kv(["check", file, "--report", file])).toMatchObject({ exitCode: 2 });
     expect(readFileSync(file, "utf8")).toBe(before);
@@ -333,9 +342,12 @@ describe("histories of other tools", () => {
 });
 
 describe("several files", () => {
-  const good = saved("good.jsonl", historyLines(history([put("a", 0, 1), get("a", 2, 3)], [])));
-  const bad = saved("bad.txt", ["0 :invoke :read nil", "0 :ok :read 1"]);
-  const broken = saved("broken.txt", ["0 :ok :read 1"]);
+  const good = writeLines(
+    "good.jsonl",
+    historyLines(history([put("a", 0, 1), get("a", 2, 3)], [])),
+  );
+  const bad = writeLines("bad.txt", ["0 :invoke :read nil", "0 :ok :read 1"]);
+  const broken = writeLines("broken.txt", ["0 :ok :read 1"]);
 
   test("each gets its own verdict, even after a malformed one", async () => {
     const xml = join(folder, "many.xml");
@@ -354,17 +366,20 @@ describe("several files", () => {
   test.for([
     ["true", 0, good],
     ["false", 9, bad],
-    ["unknown", 9, saved("undecided.jsonl", historyLines(siblingsHistory()))],
-    ["unknown", 2, saved("dump.jsonl", ['{"type":"replica","node":"n1"}'])],
-  ] as const)("the worst verdict counts: %s, exit code %i", async ([verdict, code, file]) => {
-    const { exitCode, stdout } = await kv(["check", file, good, "-o", "json"]);
-    const files = [{ file, verdict }, { passed: true }];
-    expect(JSON.parse(stdout.toString())).toMatchObject({ passed: code === 0, verdict, files });
-    expect(exitCode).toBe(code);
-  });
+    ["unknown", 9, writeLines("undecided.jsonl", historyLines(siblingsHistory()))],
+    ["unknown", 2, writeLines("dump.jsonl", ['{"type":"replica","node":"n1"}'])],
+  ] as const)(
+    "the overall verdict is the worst of the files: %s, exit code %i",
+    async ([verdict, code, file]) => {
+      const { exitCode, stdout } = await kv(["check", file, good, "-o", "json"]);
+      const files = [{ file, verdict }, { passed: true }];
+      expect(JSON.parse(stdout.toString())).toMatchObject({ passed: code === 0, verdict, files });
+      expect(exitCode).toBe(code);
+    },
+  );
 
   test.each(["--report", "--edn", "--replicas", "--junit"])(
-    "%s before a glob overwrites no history",
+    "%s followed by several histories is rejected, and leaves the first unchanged",
     async (flag) => {
       expect((await kv(["check", flag, broken, bad, good])).stderr).toContain(`kv: ${flag} `);
       expect(readFileSync(broken, "utf8")).toBe("0 :ok :read 1\n");
@@ -372,7 +387,7 @@ describe("several files", () => {
   );
 });
 
-describe("Jepsen's forms", () => {
+describe("Jepsen history formats", () => {
   const events = [
     { process: 0, type: "invoke", f: "write", value: "a ]" },
     { process: 0, type: "ok", f: "write", value: "a ]" },
@@ -406,7 +421,7 @@ describe("Jepsen's forms", () => {
     ["jepsen.log", log("2030-01-01 10:00:00,000{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ")],
     ["a byte order mark", `\uFEFF${JSON.stringify(events)}`],
     ["gzipped UTF-16", gzipSync(Buffer.from(`\uFEFF${edn}`, "utf16le"))],
-  ] as const)("the evidence is the same as in EDN: %s", async ([, stdin]) => {
+  ] as const)("prints the same result as for EDN when given %s", async ([, stdin]) => {
     const [ran, wanted] = [
       await kv(["check", "-"], { stdin }),
       await kv(["check", "-"], { stdin: edn }),
@@ -423,11 +438,11 @@ describe("Jepsen's forms", () => {
     ["several tests", `INFO jepsen.core - Running test:\n${log("jepsen.util ")}`.repeat(2)],
     ["the array is not valid JSON", JSON.stringify(events).slice(0, -1)],
     ["entry 2 is not an object", JSON.stringify([events[0], 1])],
-  ] as const)("nothing is dropped silently: %s", async ([message, stdin]) => {
+  ] as const)("reports input that it cannot parse: %s", async ([message, stdin]) => {
     expect((await kv(["check", "-"], { stdin })).stderr).toContain(message);
   });
 
-  test("JSON objects are equal in any order of their fields", async () => {
+  test("treats JSON objects that differ only in field order as equal", async () => {
     const value = (f: string): object => (f === "write" ? { a: 1, b: 2 } : { b: 2, a: 1 });
     const own = events
       .filter((it) => it.process === 0)
@@ -436,7 +451,7 @@ describe("Jepsen's forms", () => {
   });
 });
 
-test("nested numbers that differ only beyond 2^53 do not pass as equal", async () => {
+test("rejects nested integers beyond 2^53, which would be rounded to the same value", async () => {
   const lines = [
     ["write", "9007199254740993"],
     ["read", "9007199254740992"],
@@ -445,7 +460,7 @@ test("nested numbers that differ only beyond 2^53 do not pass as equal", async (
       (type) => `{"process":0,"type":"${type}","f":"${f}","value":{"id":${id}}}`,
     ),
   );
-  const { exitCode, stderr } = await kv(["check", saved("nested.json", lines)]);
+  const { exitCode, stderr } = await kv(["check", writeLines("nested.json", lines)]);
   expect([exitCode, stderr]).toEqual([2, expect.stringContaining("beyond 2^53")]);
 });
 
@@ -470,27 +485,34 @@ describe.each(["--junit", "--report", "--edn"])("%s", (flag) => {
   const edn = (value: string): string =>
     `{:index 0, :time 0, :type :invoke, :process 0, :f :write, :value ${value}}`;
 
-  test.each(["0 :invoke :write 1", "damaged", edn("1")])("keeps the history %s", async (line) => {
-    const first = saved("h1", [line]);
-    const { exitCode, stderr } = await kv(["check", flag, first, saved("h2", [edn("2")])]);
-    expect([exitCode, stderr]).toEqual([2, expect.stringContaining("may be a history")]);
-    expect(readFileSync(first, "utf8")).toBe(`${line}\n`);
-  });
+  test.each(["0 :invoke :write 1", "damaged", edn("1")])(
+    "refuses to overwrite a file that may be a history: %s",
+    async (line) => {
+      const first = writeLines("h1", [line]);
+      const { exitCode, stderr } = await kv(["check", flag, first, writeLines("h2", [edn("2")])]);
+      expect([exitCode, stderr]).toEqual([2, expect.stringContaining("may be a history")]);
+      expect(readFileSync(first, "utf8")).toBe(`${line}\n`);
+    },
+  );
 
-  test("replaces its output for one Jepsen history with that for the next", async () => {
-    const file = saved("output", []);
+  test("overwrites its own output from an earlier check of a Jepsen history", async () => {
+    const file = writeLines("output", []);
     for (const value of ["1", "2"]) {
       const lines = [edn(value), edn(value).replace(":invoke", ":ok")];
-      expect(await kv(["check", saved("h", lines), flag, file])).toMatchObject({ exitCode: 0 });
+      expect(await kv(["check", writeLines("h", lines), flag, file])).toMatchObject({
+        exitCode: 0,
+      });
     }
   });
 
-  test("replaces its earlier output, but not a history from Jepsen", async () => {
-    const file = saved("output", []);
-    await checked(history([put("x", 0, 1)]), flag, file);
+  test("overwrites its own earlier output, but not a Jepsen history", async () => {
+    const file = writeLines("output", []);
+    await runCheck(history([put("x", 0, 1)]), flag, file);
     const before = readFileSync(file, "utf8");
-    expect(await checked(STALE, flag, file)).toMatchObject({ exitCode: 9 });
+    expect(await runCheck(STALE, flag, file)).toMatchObject({ exitCode: 9 });
     expect(readFileSync(file, "utf8")).not.toBe(before);
-    expect(await checked(STALE, flag, saved("output", [edn("1")]))).toMatchObject({ exitCode: 2 });
+    expect(await runCheck(STALE, flag, writeLines("output", [edn("1")]))).toMatchObject({
+      exitCode: 2,
+    });
   });
 });

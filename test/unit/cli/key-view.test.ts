@@ -252,8 +252,8 @@ describe("kv key inspect", () => {
   });
 
   test("fails on an invalid response, and exits with 3 for an unknown bucket", async () => {
-    await using stranger = await FakeNode.open(() => ({ status: 200, body: "{}" }));
-    expect((await kv(["key", "inspect", "k", "-e", stranger.url])).exitCode).not.toBe(0);
+    await using otherServer = await FakeNode.open(() => ({ status: 200, body: "{}" }));
+    expect((await kv(["key", "inspect", "k", "-e", otherServer.url])).exitCode).not.toBe(0);
     await using node = await FakeNode.open(() => problem("bucket-not-found"));
     expect((await kv(["key", "inspect", "k", "-e", node.url])).exitCode).toBe(3);
   });

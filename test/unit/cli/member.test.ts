@@ -189,8 +189,8 @@ describe("--dry-run", () => {
     ].flatMap(({ n, buckets }) =>
       FOUR.slice(1).map((to) => ({ n, buckets, to, partitions: gained(to, n) })),
     );
-    const told = stdout.toString().trim().split("\n");
-    expect(told.map((line): unknown => JSON.parse(line))).toEqual(rows);
+    const outputLines = stdout.toString().trim().split("\n");
+    expect(outputLines.map((line): unknown => JSON.parse(line))).toEqual(rows);
   });
 
   test("prints a table by default", async () => {

@@ -15,8 +15,8 @@ const SPAN = { traceId: "a".repeat(32), spanId: "b".repeat(16), traceFlags: 1 };
 
 afterEach(() => context.disable());
 
-/** A header of a read within the span, and of one outside it. */
-async function sentWithin(span: SpanContext, header = "traceparent"): Promise<readonly unknown[]> {
+/** Sends one read inside the span and one outside it. @returns the header's value in each */
+async function sentHeaders(span: SpanContext, header = "traceparent"): Promise<readonly unknown[]> {
   await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: node.url });
   context.setGlobalContextManager(new StackContextManager().enable());
@@ -25,8 +25,8 @@ async function sentWithin(span: SpanContext, header = "traceparent"): Promise<re
   return node.requests.map(({ headers }) => headers[header]);
 }
 
-test("a request carries the application's active span, and no header outside of one", async () => {
-  expect(await sentWithin(SPAN)).toEqual([`00-${SPAN.traceId}-${SPAN.spanId}-01`, undefined]);
+test("sends the active span as traceparent, and no header if no span is active", async () => {
+  expect(await sentHeaders(SPAN)).toEqual([`00-${SPAN.traceId}-${SPAN.spanId}-01`, undefined]);
 });
 
 test.each([
@@ -34,15 +34,15 @@ test.each([
   ["a\nb", undefined],
 ])("the trace state %j is sent as %j", async (value, header) => {
   const traceState = createTraceState().set("ot", value);
-  expect(await sentWithin({ ...SPAN, traceState }, "tracestate")).toEqual([header, undefined]);
+  expect(await sentHeaders({ ...SPAN, traceState }, "tracestate")).toEqual([header, undefined]);
 });
 
-test("a span that is not sampled is propagated as such, and an invalid one is not", async () => {
-  expect((await sentWithin({ ...SPAN, traceFlags: 0 }))[0]).toMatch(/-00$/);
-  expect(await sentWithin(INVALID_SPAN_CONTEXT)).toEqual([undefined, undefined]);
+test("propagates an unsampled span with flags 00, and omits an invalid span", async () => {
+  expect((await sentHeaders({ ...SPAN, traceFlags: 0 }))[0]).toMatch(/-00$/);
+  expect(await sentHeaders(INVALID_SPAN_CONTEXT)).toEqual([undefined, undefined]);
 });
 
 test("a trace state that would exceed the header limit loses its oldest entries", async () => {
   const traceState = createTraceState().set("old", "x".repeat(20_000)).set("new", "1");
-  expect(await sentWithin({ ...SPAN, traceState }, "tracestate")).toEqual(["new=1", undefined]);
+  expect(await sentHeaders({ ...SPAN, traceState }, "tracestate")).toEqual(["new=1", undefined]);
 });

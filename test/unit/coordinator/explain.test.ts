@@ -100,9 +100,9 @@ describe("explain (N=3 R=W=2)", () => {
     const { cluster, n1, n2, n3, key, explain } = await openCluster();
     await cluster.run(n1.put(key, "v", { w: 3 }));
     cluster.cut([n3], [n1, n2]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const result = await explain(n1);
-    expect(cluster.time.now() - begun).toBe(2 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "not-sent"]);
     expect(readsOf(result)).toEqual([["found n1 n2"], ["found n1n2"], ["read-unavailable"]]);
   });
@@ -111,9 +111,9 @@ describe("explain (N=3 R=W=2)", () => {
     const { cluster, n1, n3, key, explain } = await openCluster();
     await cluster.run(n1.put(key, "v", { w: 3 }));
     cluster.silence([n3]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const result = await cluster.run(n1.explain(key, { timeoutMs: TIMEOUT_MS }));
-    expect(cluster.time.now() - begun).toBe(TIMEOUT_MS);
+    expect(cluster.time.now() - startedAt).toBe(TIMEOUT_MS);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "deadline"]);
     cluster.unsilence([n3]);
     await cluster.untilConnected();

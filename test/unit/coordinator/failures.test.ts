@@ -61,13 +61,13 @@ describe("one node of three down (N=3 R=W=2)", () => {
       const rest = cluster.nodes.filter((node) => node !== cluster.node(down));
       cluster.cut([cluster.node(down)], rest);
       for (const [i, node] of rest.entries()) {
-        const begun = cluster.time.now();
+        const startedAt = cluster.time.now();
         await cluster.run(node.put("k", `value ${i}`));
         for (const reader of rest) {
           expect(valueOf(await cluster.run(reader.get("k")))).toBe(`value ${i}`);
         }
         await cluster.run(node.delete("gone"));
-        expect(cluster.time.now() - begun).toBeLessThan(HEDGE_DELAY_MS);
+        expect(cluster.time.now() - startedAt).toBeLessThan(HEDGE_DELAY_MS);
       }
     },
   );
@@ -80,13 +80,13 @@ describe("one node of three down (N=3 R=W=2)", () => {
     await cluster.time.advance(100);
     cluster.silence([n2]);
     cluster.requests.length = 0;
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("value");
-    expect(cluster.requests.map(({ to, at }) => [to, at - begun])).toEqual([
+    expect(cluster.requests.map(({ to, at }) => [to, at - startedAt])).toEqual([
       ["n2", 0],
       ["n3", HEDGE_DELAY_MS],
     ]);
-    expect(cluster.time.now() - begun).toBe(HEDGE_DELAY_MS + 2 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(HEDGE_DELAY_MS + 2 * LATENCY_MS);
     expect(n1.telemetry.count("spareRequests", "read")).toBe(1);
   });
 
@@ -95,9 +95,9 @@ describe("one node of three down (N=3 R=W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
     cluster.silence([n2]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(n1.put(key, "value"));
-    expect(cluster.time.now() - begun).toBe(HEDGE_DELAY_MS + 4 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(HEDGE_DELAY_MS + 4 * LATENCY_MS);
     expect(cluster.stored(key)).toEqual(["value", undefined, "value"]);
   });
 
@@ -109,10 +109,10 @@ describe("one node of three down (N=3 R=W=2)", () => {
     await cluster.run(n1.get(key));
     await cluster.time.runUntil(() => !n1.isConnectedTo(n2));
     cluster.requests.length = 0;
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(n1.get(key));
     expect(cluster.requests.map(({ to }) => to)).toEqual(["n3"]);
-    expect(cluster.time.now() - begun).toBe(2 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
     expect(n1.telemetry.count("spareRequests", "read")).toBe(1);
   });
 
@@ -130,9 +130,9 @@ describe("one node of three down (N=3 R=W=2)", () => {
       } else {
         n2.disk.fail("getMany");
       }
-      const begun = cluster.time.now();
+      const startedAt = cluster.time.now();
       expect((await cluster.run(n1.get(key))).version).toBeUndefined();
-      expect(cluster.time.now() - begun).toBe(4 * LATENCY_MS);
+      expect(cluster.time.now() - startedAt).toBe(4 * LATENCY_MS);
       expect(n1.telemetry.count("spareRequests", "read")).toBe(1);
       const reason = how === "overload" ? "overloaded" : "storage-error";
       expect(n1.telemetry.count("replicaAnswers", "n2", "read", reason)).toBe(1);
@@ -145,9 +145,9 @@ describe("one node of three down (N=3 R=W=2)", () => {
     n1.disk.pause = () => new Promise(() => {});
     void n1.get(cluster.keyOf(n1, n2, n3), { r: 1 });
     await cluster.time.advance(0);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(n1.get(cluster.keyOf(n3, n2, n1)));
-    expect(cluster.time.now() - begun).toBe(2 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
   });
 
   test("a replica that missed a write is repaired by the next read that includes it", async () => {
@@ -173,7 +173,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
 
   test("a write fails immediately with write-unavailable and never reaches a replica", async () => {
     const cluster = await openWithN1Isolated();
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const refused = {
       code: "write-unavailable",
       outcome: "not-applied",
@@ -183,7 +183,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
     };
     expect(await cluster.errorOf(cluster.node(1).put("k", "value"))).toMatchObject(refused);
     expect(await cluster.errorOf(cluster.node(1).delete("k"))).toMatchObject(refused);
-    expect(cluster.time.now() - begun).toBeLessThan(HEDGE_DELAY_MS);
+    expect(cluster.time.now() - startedAt).toBeLessThan(HEDGE_DELAY_MS);
     cluster.heal([cluster.node(1)], [cluster.node(2), cluster.node(3)]);
     await cluster.time.advance(5_000);
     expect(cluster.nodes.map((node) => node.record("k"))).toEqual([
@@ -205,11 +205,11 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
 
   test("a read fails immediately with read-unavailable", async () => {
     const cluster = await openWithN1Isolated();
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const error = await cluster.errorOf(cluster.node(1).get("k"));
     expect(error).toMatchObject({ code: "read-unavailable", status: 503 });
     expect(error.data).toMatchObject({ needed: 2 });
-    expect(cluster.time.now() - begun).toBeLessThan(HEDGE_DELAY_MS);
+    expect(cluster.time.now() - startedAt).toBeLessThan(HEDGE_DELAY_MS);
   });
 
   test("r=1 and w=1 still succeed on the isolated node", async () => {
@@ -221,9 +221,9 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
   test("with R + W <= N, a w=1 write succeeds after spareDelayMs although both peers are unresponsive", async () => {
     const cluster = await VirtualCluster.open();
     cluster.silence([cluster.node(2), cluster.node(3)]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const written = await cluster.run(cluster.node(1).put("k", "value", { w: 1 }));
-    expect(cluster.time.now() - begun).toBe(HEDGE_DELAY_MS);
+    expect(cluster.time.now() - startedAt).toBe(HEDGE_DELAY_MS);
     expect(written.quorum).toMatchObject({ needed: 1, acked: 1 });
   });
 
@@ -237,7 +237,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
   test("with unresponsive peers, a read times out and a write fails as not-applied at the deadline", async () => {
     const cluster = await VirtualCluster.open();
     cluster.silence([cluster.node(2), cluster.node(3)]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const timeoutMs = TIMEOUT_MS;
     const [read, write] = await cluster.run(
       Promise.all([
@@ -247,7 +247,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
     );
     expect(read).toMatchObject({ code: "read-timeout", status: 504 });
     expect(write).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
-    expect(cluster.time.now() - begun).toBe(TIMEOUT_MS);
+    expect(cluster.time.now() - startedAt).toBe(TIMEOUT_MS);
     await cluster.time.advance(5_000);
     expect(cluster.stored("k")).toEqual([undefined, undefined, undefined]);
   });
@@ -269,13 +269,13 @@ describe("a write without enough acknowledgements", () => {
   test("fails with write-unknown at the deadline if the responses are lost, although it is stored", async () => {
     const cluster = await VirtualCluster.open();
     cluster.deliveryPolicy = dropWriteResponses(cluster);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const error = await cluster.errorOf(cluster.node(1).put("k", "v", { timeoutMs: TIMEOUT_MS }));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown", status: 504 });
     expect(error).toMatchObject({ retry: "same-write-id" });
     expect(error.data).toMatchObject({ needed: 2, acked: 1 });
     expect(error.data.writeId).toMatch(/^[A-Za-z0-9._:-]{16,64}$/);
-    expect(cluster.time.now() - begun).toBe(TIMEOUT_MS);
+    expect(cluster.time.now() - startedAt).toBe(TIMEOUT_MS);
     expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
   });
 
@@ -309,10 +309,10 @@ describe("a write without enough acknowledgements", () => {
       cluster.time.after(0, () => cluster.cut([n1], [n2, n3]));
       return [100];
     };
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const error = await cluster.errorOf(n1.put("k", "v"));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
-    expect(cluster.time.now() - begun).toBeLessThan(HEDGE_DELAY_MS);
+    expect(cluster.time.now() - startedAt).toBeLessThan(HEDGE_DELAY_MS);
     expect(cluster.stored("k")).toEqual(["v", undefined, undefined]);
   });
 

@@ -64,10 +64,10 @@ test.each(Object.keys(OPERATIONS))(
         return Promise.reject(new KvError("starting-or-draining", "nobody has confirmed it"));
       },
     } as unknown as CoordinatorModules);
-    const begun = clock.now();
+    const startedAt = clock.now();
     const result = OPERATIONS[name]?.(coordinator) ?? Promise.resolve();
     expect((await failureOf(cluster.run(result))).code).toBe("starting-or-draining");
     expect(deadlines.length).toBeGreaterThan(1);
-    expect(new Set(deadlines)).toEqual(new Set([begun + TIMEOUT_MS]));
+    expect(new Set(deadlines)).toEqual(new Set([startedAt + TIMEOUT_MS]));
   },
 );

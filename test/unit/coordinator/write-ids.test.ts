@@ -57,9 +57,9 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
   test("succeeds without removing a later value if the write is a delete", async () => {
     const cluster = await VirtualCluster.open();
     await cluster.run(cluster.node(1).delete("k", { writeId }));
-    await cluster.run(cluster.node(2).put("k", "anew"));
+    await cluster.run(cluster.node(2).put("k", "recreated"));
     await cluster.run(cluster.node(3).delete("k", { writeId, attempt: 2 }));
-    expect(valueOf(await cluster.run(cluster.node(1).get("k")))).toBe("anew");
+    expect(valueOf(await cluster.run(cluster.node(1).get("k")))).toBe("recreated");
   });
 
   test("is recognised while any one replica is down", async () => {

@@ -10,7 +10,11 @@ const clusters = fc.tuple(fc.integer({ min: 3, max: 9 }), fc.string()).map(([nod
 }));
 
 /** The nodes from which `id` still receives messages, including itself. */
-function heardBy(id: string, ids: readonly string[], { links }: Grudge): readonly string[] {
+function reachableSenders(
+  id: string,
+  ids: readonly string[],
+  { links }: Grudge,
+): readonly string[] {
   return ids.filter(
     (from) => from === id || !links.some((link) => link.from === from && link.to === id),
   );
@@ -47,7 +51,7 @@ describe("network partitions of 3 to 9 nodes", () => {
     fc.assert(
       fc.property(clusters, ({ ids, rng }) => {
         const grudge = GRUDGES.halves(ids, rng);
-        const sizes = ids.map((id) => heardBy(id, ids, grudge).length);
+        const sizes = ids.map((id) => reachableSenders(id, ids, grudge).length);
         expect(new Set(sizes)).toEqual(new Set([ids.length >> 1, ids.length - (ids.length >> 1)]));
       }),
     );
@@ -57,7 +61,7 @@ describe("network partitions of 3 to 9 nodes", () => {
     fc.assert(
       fc.property(clusters, ({ ids, rng }) => {
         const grudge = GRUDGES["majorities-ring"](ids, rng);
-        const views = ids.map((id) => heardBy(id, ids, grudge));
+        const views = ids.map((id) => reachableSenders(id, ids, grudge));
         for (const view of views) expect(view.length).toBeGreaterThan(ids.length / 2);
         expect(new Set(views.map(String)).size).toBe(ids.length > 3 ? ids.length : 1);
       }),
@@ -68,7 +72,7 @@ describe("network partitions of 3 to 9 nodes", () => {
     fc.assert(
       fc.property(clusters, ({ ids, rng }) => {
         const grudge = GRUDGES.bridge(ids, rng);
-        const all = ids.filter((id) => heardBy(id, ids, grudge).length === ids.length);
+        const all = ids.filter((id) => reachableSenders(id, ids, grudge).length === ids.length);
         expect(all.length).toBeGreaterThanOrEqual(1);
       }),
     );

@@ -125,8 +125,8 @@ function execute(script: readonly Step[]): readonly Operation[] {
     } else if (step.fate !== "answered") {
       operations.push({ ...written, end: undefined, outcome: "unknown" });
     } else if (applied) {
-      const told = { stamp, expiresAt: held.expiresAt };
-      operations.push({ ...written, ...told, end: respondedAt, outcome: "ok" });
+      const reported = { stamp, expiresAt: held.expiresAt };
+      operations.push({ ...written, ...reported, end: respondedAt, outcome: "ok" });
     } else {
       // A rejected retry cannot guarantee that the write has no effect.
       const outcome = step.before % 3 === 0 ? "unknown" : "not-applied";

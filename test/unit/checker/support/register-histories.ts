@@ -75,13 +75,13 @@ function execute(script: readonly Step[]): History {
     const applied = it.fate === "answered" || it.fate === "late";
     if (applied) held.set(key, { version, stamp });
     // The response is either an immediate "unknown" or missing. The write may take effect at any later time.
-    const heard = it.fate !== "late" || it.after % 2 === 0;
-    const told = it.fate === "late" ? it.call + it.before : effectAt(it) + it.after;
+    const hasResponse = it.fate !== "late" || it.after % 2 === 0;
+    const responseAt = it.fate === "late" ? it.call + it.before : effectAt(it) + it.after;
     operations.push({
       ...common,
       kind: it.kind,
       durability,
-      end: heard && it.fate !== "lost" ? told : undefined,
+      end: hasResponse && it.fate !== "lost" ? responseAt : undefined,
       outcome: it.fate === "answered" ? "ok" : it.fate === "refused" ? "not-applied" : "unknown",
       version,
       stamp: it.fate === "answered" ? stamp : undefined,

@@ -9,7 +9,7 @@ import { kv } from "../../../support/processes/shell.ts";
 /** Clears the screen (C0 and C1 forms), sets the window title and reverses the text direction. */
 const NASTY = "\u001b[2J\u009b2J\u001b]0;title\u0007\u202eevil";
 const SHOWN = String.raw`\u001b[2J\u009b2J\u001b]0;title\u0007\u202eevil`;
-const hasNasty = (text: string): boolean =>
+const hasControlSequence = (text: string): boolean =>
   ["\u001b[2J", "\u001b]", "\u0007", "\u009b", "\u202e"].some((part) => text.includes(part));
 
 const keys = JSON.stringify({ keys: [{ key: `x${NASTY}` }] });
@@ -31,10 +31,10 @@ describe("a terminal gets no control characters, a pipe gets the exact bytes", (
     await using node = await FakeNode.open(behave);
     const options = { env: { KV_ENDPOINTS: node.url }, stdin: '{"key":"k"}' };
     const exact = await kv(argv, options);
-    expect(hasNasty(exact.stdout.toString() + exact.stderr)).toBe(true);
+    expect(hasControlSequence(exact.stdout.toString() + exact.stderr)).toBe(true);
     const shown = await kv(argv, { ...options, terminal: true });
     const text = shown.stdout.toString() + shown.stderr;
-    expect(hasNasty(text)).toBe(false);
+    expect(hasControlSequence(text)).toBe(false);
     expect(text).toContain(SHOWN);
   });
 

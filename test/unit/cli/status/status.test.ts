@@ -507,8 +507,8 @@ describe("kv status", () => {
     await using gone = await FakeNode.open(() => "reset");
     const reset = await kv(["status", "-e", gone.url, "-o", "jsonl"]);
     expect(reset.stdout.toString()).toContain('"state":"unreachable"');
-    await using stranger = await FakeNode.open(() => ({ status: 200, body: "<html>" }));
-    expect((await kv(["status", "-e", stranger.url])).exitCode).toBe(8);
+    await using otherServer = await FakeNode.open(() => ({ status: 200, body: "<html>" }));
+    expect((await kv(["status", "-e", otherServer.url])).exitCode).toBe(8);
     await using proxy = await FakeNode.open(() => problem("route-not-found"));
     const asked = await kv(["status", "-e", proxy.url]);
     expect(asked.exitCode).toBe(8);

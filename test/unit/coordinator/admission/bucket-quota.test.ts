@@ -10,13 +10,13 @@ test.each([
   async ({ countedAfterMs, verdicts }) => {
     const cluster = VirtualCluster.stopped();
     const clock = cluster.time.clock();
-    const begun = clock.now();
+    const startedAt = clock.now();
     const measure = async () => {
-      const isComplete = clock.now() - begun >= countedAfterMs;
+      const isComplete = clock.now() - startedAt >= countedAfterMs;
       return { bytes: isComplete ? 100 : undefined, isComplete };
     };
     const quota = new BucketQuota({ clock, measure });
-    const waits = verdicts.map(() => quota.wait(10, { quotaBytes: 100, until: begun + 2_000 }));
+    const waits = verdicts.map(() => quota.wait(10, { quotaBytes: 100, until: startedAt + 2_000 }));
     expect(await cluster.run(Promise.all(waits))).toEqual(verdicts);
   },
 );

@@ -58,10 +58,10 @@ test.each([
   async ({ sliceMs, starts }) => {
     const cluster = VirtualCluster.stopped();
     const clock = cluster.time.clock();
-    const begun = clock.now();
+    const startedAt = clock.now();
     const started: number[] = [];
     const run = (): Promise<void> => {
-      started.push(clock.now() - begun);
+      started.push(clock.now() - startedAt);
       return sleep(clock, sliceMs);
     };
     await cluster.run(

@@ -17,14 +17,14 @@ describe("request deadlines", () => {
     async (timeoutMs) => {
       const cluster = await VirtualCluster.open();
       cluster.silence([cluster.node(2), cluster.node(3)]);
-      const begun = cluster.time.now();
+      const startedAt = cluster.time.now();
       const ends: number[] = [];
       const operations = [
         cluster.node(1).get("k", { timeoutMs }),
         cluster.node(1).put("k", "v", { timeoutMs }),
         cluster.node(1).delete("k", { timeoutMs }),
       ].map((operation) =>
-        failureOf(operation).finally(() => ends.push(cluster.time.now() - begun)),
+        failureOf(operation).finally(() => ends.push(cluster.time.now() - startedAt)),
       );
       await cluster.run(Promise.all(operations));
       expect(Math.max(...ends)).toBeLessThanOrEqual(timeoutMs);
@@ -34,9 +34,9 @@ describe("request deadlines", () => {
   test("a request without a timeout uses the node's requestTimeoutMs", async () => {
     const cluster = await VirtualCluster.open({ options: { requestTimeoutMs: 700 } });
     cluster.silence([cluster.node(2), cluster.node(3)]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.errorOf(cluster.node(1).get("k"));
-    expect(cluster.time.now() - begun).toBe(700);
+    expect(cluster.time.now() - startedAt).toBe(700);
   });
 
   test("a request's timeout is capped at requestTimeoutMaxMs", async () => {
@@ -45,9 +45,9 @@ describe("request deadlines", () => {
     await cluster.run(node.put("k", "v", { timeoutMs: 2_400 }));
     expect(valueOf(await cluster.run(node.get("k", { timeoutMs: 2_400 })))).toBe("v");
     cluster.silence([cluster.node(2), cluster.node(3)]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.errorOf(node.get("k", { timeoutMs: 2_400 }));
-    expect(cluster.time.now() - begun).toBe(500);
+    expect(cluster.time.now() - startedAt).toBe(500);
   });
 
   test("responses that arrive after the deadline are ignored", async () => {
@@ -71,16 +71,16 @@ describe("request deadlines", () => {
     await cluster.time.advance(100);
     cluster.silence([n2]);
     cluster.requests.length = 0;
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(n1.put(key, "v", { timeoutMs: TIMEOUT_MS }));
-    expect(cluster.requests.map(({ kind, to, at }) => [kind, to, at - begun])).toEqual([
+    expect(cluster.requests.map(({ kind, to, at }) => [kind, to, at - startedAt])).toEqual([
       ["learn", "n2", 0],
       ["learn", "n3", 50],
       ["write", "n2", 52],
       ["write", "n3", 52],
     ]);
     for (const { at, remainingMs } of cluster.requests) {
-      expect(remainingMs).toBe(TIMEOUT_MS - (at - begun));
+      expect(remainingMs).toBe(TIMEOUT_MS - (at - startedAt));
     }
   });
 
@@ -126,10 +126,10 @@ describe("request deadlines", () => {
       for (const { clock, disk } of cluster.nodes) {
         disk.pause = (work) => (work === "sync" ? sleep(clock, fsyncMs) : Promise.resolve());
       }
-      const begun = cluster.time.now();
+      const startedAt = cluster.time.now();
       await cluster.run(cluster.node(1).put("k", "v", { timeoutMs: 5_000 }));
       // One fsync for the lease, one for the record, and at most one that either had to wait for.
-      expect(cluster.time.now() - begun).toBeLessThanOrEqual(3 * fsyncMs + 50);
+      expect(cluster.time.now() - startedAt).toBeLessThanOrEqual(3 * fsyncMs + 50);
     },
   );
 
@@ -138,9 +138,9 @@ describe("request deadlines", () => {
     const outsider = cluster.node(4);
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
     outsider.disk.pause = () => new Promise((resolve) => cluster.time.after(10_000, resolve));
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const error = await cluster.errorOf(outsider.put(key, "v", { timeoutMs: 50 }));
-    expect(cluster.time.now() - begun).toBe(50);
+    expect(cluster.time.now() - startedAt).toBe(50);
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     await cluster.time.advance(60_000);
     expect(cluster.requests.map(({ kind }) => kind)).toEqual(["learn", "learn"]);

@@ -21,10 +21,10 @@ function setUp(bytesPerMs: number) {
   const put = (timeoutMs?: number, bytes = MiB): Promise<void> =>
     budget.run({ size: bytes, timeoutMs, refused: "not-applied" }, async (leftMs) => {
       admittedTimeouts.push(leftMs);
-      const begun = clock.now();
-      diskFreeAt = Math.max(diskFreeAt, begun) + bytes / bytesPerMs;
-      await sleep(clock, diskFreeAt - begun);
-      tookMs.push(clock.now() - begun);
+      const startedAt = clock.now();
+      diskFreeAt = Math.max(diskFreeAt, startedAt) + bytes / bytesPerMs;
+      await sleep(clock, diskFreeAt - startedAt);
+      tookMs.push(clock.now() - startedAt);
     });
   return { time, telemetry, budget, put, tookMs, admittedTimeouts };
 }

@@ -58,9 +58,9 @@ describe("a batch (N=3 R=W=2)", () => {
     const items = Array.from({ length: 100 }, (_, i) =>
       i % 2 === 0 ? get("k") : put(`k${i}`, "v"),
     );
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const results = await cluster.run(node.operations.batch({ items, timeoutMs: 300 }));
-    expect(cluster.time.now() - begun).toBeLessThanOrEqual(310);
+    expect(cluster.time.now() - startedAt).toBeLessThanOrEqual(310);
     expect(results).toHaveLength(100);
     for (const [i, result] of results.entries()) {
       expect(summaryOf(result)).toEqual([

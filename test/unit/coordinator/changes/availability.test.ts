@@ -39,12 +39,12 @@ test("a snapshot page waits only 1 s for a silent member (N=3 R=2)", async () =>
   await fill(cluster, 2, 10);
   const first = await cluster.run(cluster.node(1).changes({ limit: 1 }));
   cluster.silence([cluster.node(3)]);
-  const begun = cluster.time.now();
+  const startedAt = cluster.time.now();
   const next = await cluster.run(
     cluster.node(1).changes({ since: first.cursor, timeoutMs: 5_000 }),
   );
   expect(next.changes).toHaveLength(1);
-  expect(cluster.time.now() - begun).toBeLessThan(1_100);
+  expect(cluster.time.now() - startedAt).toBeLessThan(1_100);
 });
 
 test("a node that loses its configuration lease while it builds a page does not return it", async () => {
@@ -109,14 +109,14 @@ describe("the change feed with all nodes up", () => {
     await fill(cluster, 2, 10);
     await cluster.time.advance(1_000);
     slowDisks(cluster, 150);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     // Equal requests would share one page.
     const requests = Array.from({ length: 40 }, (_, at) => ({ limit: 2 + at, withValues: true }));
     const pages = await cluster.run(
       Promise.all(requests.map((request) => cluster.node(1).changes(request))),
     );
     expect(pages.map(({ changes }) => changes.length)).toEqual(requests.map(() => 2));
-    expect(cluster.time.now() - begun).toBeGreaterThan(2_000);
+    expect(cluster.time.now() - startedAt).toBeGreaterThan(2_000);
   });
 
   test("queues the reads of 40 subscribers that catch up with values, each read taking 600 ms", async () => {

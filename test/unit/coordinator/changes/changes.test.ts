@@ -103,7 +103,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     for (const key of ["a/1", "b/1"]) await cluster.run(n1.put(key, "v"));
     await copy.follow([n1], { prefix: "b/" });
     expect(copy.deliveredKeys).toEqual(["b/1"]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const waiting = n1.changes({ prefix: "b/", since: copy.cursor, waitMs: 60_000 });
     await cluster.time.advance(5_000);
     await cluster.run(cluster.node(2).put("a/2", "v"));
@@ -111,19 +111,19 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     await cluster.run(cluster.node(2).put("b/2", "v"));
     expect(keysOf(await cluster.run(waiting))).toEqual(["b/2"]);
     // A node that is not a replica of the key polls the other members once a second.
-    expect(cluster.time.now() - begun).toBeLessThan(11_500);
+    expect(cluster.time.now() - startedAt).toBeLessThan(11_500);
   });
 
   test("gets an empty page after waitMs if nothing changes", async () => {
     const { cluster, copy } = await open();
     await copy.follow([cluster.node(1)]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const result = await cluster.run(
       cluster.node(1).changes({ since: copy.cursor, waitMs: 3_000 }),
     );
     expect([result.changes, result.isCurrent]).toEqual([[], true]);
-    expect(cluster.time.now() - begun).toBeGreaterThanOrEqual(3_000);
-    expect(cluster.time.now() - begun).toBeLessThan(3_100);
+    expect(cluster.time.now() - startedAt).toBeGreaterThanOrEqual(3_000);
+    expect(cluster.time.now() - startedAt).toBeLessThan(3_100);
   });
 
   test("shares log reads with identical subscribers, so all 600 waiting requests are served", async () => {

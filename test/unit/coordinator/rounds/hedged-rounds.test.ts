@@ -33,13 +33,13 @@ describe("a read with a slow replica", () => {
   test("hedges after the adaptive delay once there are 100 latency samples", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 40);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     expect(valueOf(await cluster.run(reader.get(key)))).toBe("value");
-    expect(cluster.requests.map(({ to, at }) => [to, at - begun])).toEqual([
+    expect(cluster.requests.map(({ to, at }) => [to, at - startedAt])).toEqual([
       ["n2", 0],
       ["n3", HEDGE_DELAY_MIN_MS],
     ]);
-    expect(cluster.time.now() - begun).toBe(HEDGE_DELAY_MIN_MS + 2 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(HEDGE_DELAY_MIN_MS + 2 * LATENCY_MS);
     expect(reader.telemetry.count("hedges", "won")).toBe(1);
   });
 
@@ -49,9 +49,9 @@ describe("a read with a slow replica", () => {
       if (leg !== "answer") return [LATENCY_MS];
       return [from === "n2" ? 8 : from === "n3" ? 30 : LATENCY_MS];
     };
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     expect((await cluster.run(reader.get(key))).quorum.acked).toBe(2);
-    expect(cluster.time.now() - begun).toBe(9);
+    expect(cluster.time.now() - startedAt).toBe(9);
     await cluster.time.advance(100);
     expect(reader.telemetry.count("hedges", "wasted")).toBe(1);
     expect(reader.telemetry.count("hedges", "won")).toBe(0);
@@ -69,9 +69,9 @@ describe("a read with a slow replica", () => {
     for (let i = 0; i < 28; i++) await cluster.run(reader.get(key));
     delayResponsesOf(cluster, "n2", 200);
     cluster.requests.length = 0;
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(reader.get(key));
-    expect(cluster.requests.map(({ to, at }) => [to, at - begun])).toEqual([
+    expect(cluster.requests.map(({ to, at }) => [to, at - startedAt])).toEqual([
       ["n2", 0],
       ["n3", 41],
     ]);
@@ -87,9 +87,9 @@ describe("a read with a slow replica", () => {
     for (let i = 0; i < 64; i++) await cluster.run(n4.put(key, "value"));
     cluster.silence([n1]);
     cluster.requests.length = 0;
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     expect(valueOf(await cluster.run(n4.get(key)))).toBe("value");
-    expect(cluster.requests.map(({ to, at }) => [to, at - begun])).toEqual([
+    expect(cluster.requests.map(({ to, at }) => [to, at - startedAt])).toEqual([
       ["n1", 0],
       ["n2", 0],
       ["n3", HEDGE_DELAY_MIN_MS],
@@ -114,10 +114,10 @@ describe("a read with a slow replica", () => {
     for (let i = 0; i < 12; i++) await cluster.run(reader.get(key));
     cluster.silence([cluster.node(2)]);
     const reads = Array.from({ length: 30 }, () => reader.get(key));
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(Promise.all(reads));
     expect(reader.telemetry.count("suspicions", "n2")).toBe(1);
-    const suspectAt = cluster.time.now() - begun;
+    const suspectAt = cluster.time.now() - startedAt;
     expect(suspectAt).toBeLessThan(300 + 50 + HEDGE_DELAY_MAX_MS + 2 * LATENCY_MS);
   });
 
@@ -127,9 +127,9 @@ describe("a read with a slow replica", () => {
     await cluster.run(reader.put("k", "value"));
     reader.disk.pause = (work) => (work === "getMany" ? new Promise(() => {}) : Promise.resolve());
     for (let i = 0; i < 2 * BUDGET_MAX; i++) {
-      const begun = cluster.time.now();
+      const startedAt = cluster.time.now();
       expect(valueOf(await cluster.run(reader.get("k")))).toBe("value");
-      expect(cluster.time.now() - begun).toBeLessThanOrEqual(300 + HEDGE_DELAY_MAX_MS);
+      expect(cluster.time.now() - startedAt).toBeLessThanOrEqual(300 + HEDGE_DELAY_MAX_MS);
     }
   });
 
@@ -151,9 +151,9 @@ describe("a read with a slow replica", () => {
     for (const end = time.now() + 8_000; time.now() < end; await time.advance(everyMs)) {
       for (const node of nodes) reads.push(node.get("k", { r: 1 }).catch(() => {}));
     }
-    const begun = time.now();
+    const startedAt = time.now();
     expect(valueOf(await cluster.run(cluster.node(1).get("k", { r: 1 })))).toBe("value");
-    expect(time.now() - begun).toBeLessThanOrEqual(2 * readMs);
+    expect(time.now() - startedAt).toBeLessThanOrEqual(2 * readMs);
     await cluster.run(Promise.all(reads));
   });
 
@@ -162,9 +162,9 @@ describe("a read with a slow replica", () => {
     delayResponsesOf(cluster, "n2", 20);
     for (let i = 0; i < 12; i++) await cluster.run(reader.get(key));
     cluster.cut([reader], [cluster.node(2)]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(reader.get(key));
-    expect(cluster.time.now() - begun).toBe(2 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
   });
 });
 
@@ -189,9 +189,9 @@ describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
     await cluster.run(n1.put(key, "v"));
     cluster.silence([n2, n4]);
     cluster.requests.length = 0;
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("v");
-    expect(cluster.requests.map(({ to, at }) => [to, at - begun])).toEqual([
+    expect(cluster.requests.map(({ to, at }) => [to, at - startedAt])).toEqual([
       ["n2", 0],
       ["n3", 0],
       ["n4", HEDGE_DELAY_MAX_MS],
@@ -206,10 +206,10 @@ describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
     const key = cluster.keyOf(n1, n2, n3, n4, n5);
     cluster.silence([n2]);
     n4.disk.fail("getMany");
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     await cluster.run(n1.put(key, "v"));
     const queried = cluster.requests.filter(({ kind }) => kind === "learn");
-    expect(queried.map(({ to, at }) => [to, at - begun])).toEqual([
+    expect(queried.map(({ to, at }) => [to, at - startedAt])).toEqual([
       ["n2", 0],
       ["n3", 0],
       ["n4", HEDGE_DELAY_MAX_MS],

@@ -177,11 +177,11 @@ describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () 
     const [n1, n2, n3, n4, n5] = cluster.nodes;
     if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("five nodes were asked for");
     cluster.cut([n4, n5], [n1, n2, n3]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const error = await cluster.errorOf(n2.get(key));
     expect(error).toMatchObject({ code: "read-unconfirmed", status: 503, retry: "after" });
     expect(error.data).toMatchObject({ needed: 4 });
-    expect(cluster.time.now() - begun).toBeLessThan(50);
+    expect(cluster.time.now() - startedAt).toBeLessThan(50);
     expect(repairs(n2, "unreachable")).toBe(1);
     cluster.heal([n4, n5], [n1, n2, n3]);
     await cluster.untilConnected();
@@ -192,11 +192,11 @@ describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () 
     const { cluster, key } = await diverged({ n: 5, holders: [1], bucket });
     const reader = cluster.node(2);
     cluster.silence([cluster.node(4), cluster.node(5)]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const error = await cluster.errorOf(reader.get(key, { timeoutMs: TIMEOUT_MS }));
     expect(error).toMatchObject({ code: "read-unconfirmed", status: 504 });
     expect(error.data).toMatchObject({ needed: 4, acked: 3, atDeadline: true });
-    expect(cluster.time.now() - begun).toBe(TIMEOUT_MS);
+    expect(cluster.time.now() - startedAt).toBe(TIMEOUT_MS);
     expect(repairs(reader, "deadline")).toBe(1);
   });
 

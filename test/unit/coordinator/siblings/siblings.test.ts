@@ -351,9 +351,9 @@ describe("a replica whose disk hangs", () => {
     n1.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
     const tookMs: number[] = [];
     for (let i = 0; i < 20; i++) {
-      const begun = cluster.time.now();
+      const startedAt = cluster.time.now();
       await cluster.run(via.put(key, `v${i}`));
-      tookMs.push(cluster.time.now() - begun);
+      tookMs.push(cluster.time.now() - startedAt);
     }
     // One write waits for the key lock of the stuck write. Later writes see that it is stuck and do
     // not wait.
@@ -368,10 +368,10 @@ test("writes to a hot key queue at one sequencer when disks are slow, instead of
     disk.pause = (work) => (work === "sync" ? sleep(clock, 100) : Promise.resolve());
   }
   const n1 = cluster.node(1);
-  const begun = cluster.time.now();
+  const startedAt = cluster.time.now();
   const writes = Array.from({ length: 6 }, (_, i) => n1.put("busy", `v${i}`, { timeoutMs: 2_000 }));
   await cluster.run(Promise.all(writes));
-  expect(cluster.time.now() - begun).toBeGreaterThan(1_000);
+  expect(cluster.time.now() - startedAt).toBeGreaterThan(1_000);
   expect(n1.siblings("busy")?.entries).toHaveLength(1);
   expect(valuesOf(await cluster.run(cluster.node(2).get("busy")))).toEqual(["v5"]);
 });

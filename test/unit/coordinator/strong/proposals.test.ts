@@ -53,7 +53,7 @@ const TIMEOUT_MS = 4_000;
 const LOST: Failure = { kind: "unknown", reason: "connection-lost" };
 
 /** The fault to inject for a message; undefined means that it is handled normally. */
-type Fate = Failure | "silence" | undefined;
+type InjectedFault = Failure | "silence" | undefined;
 
 function unexpectedCall(): void {
   throw new Error("a proposer only asks for votes");
@@ -63,7 +63,7 @@ function unexpectedCall(): void {
 class FakeAcceptor implements PeerHandler {
   register: StrongRecord | undefined;
   /** Faults for the next messages, in order. Later messages are handled normally. */
-  readonly fates: Fate[] = [];
+  readonly nextFaults: InjectedFault[] = [];
   readonly #clock: Clock;
   readonly #onRequest: () => void;
 
@@ -83,9 +83,9 @@ class FakeAcceptor implements PeerHandler {
   }
 
   #vote(judge: () => StrongRecord | undefined, onResponse: OnResponse<Vote>): void {
-    const fate = this.fates.shift();
-    if (fate === "silence") return;
-    const reply = fate ?? ({ kind: "ok", value: this.#recordVote(judge()) } as const);
+    const fault = this.nextFaults.shift();
+    if (fault === "silence") return;
+    const reply = fault ?? ({ kind: "ok", value: this.#recordVote(judge()) } as const);
     this.#clock.after(LATENCY_MS, () => onResponse(reply));
   }
 
@@ -285,7 +285,7 @@ describe("a proposer", () => {
     // A competitor has promises from n2 and n3. This node's clock is behind, and its retry with a
     // higher ballot reaches only its local replica.
     fixture.promised(at(100), [2, 3], LOWER_ACTOR);
-    for (const number of [2, 3]) fixture.replica(number).fates.push(undefined, LOST);
+    for (const number of [2, 3]) fixture.replica(number).nextFaults.push(undefined, LOST);
     expect(await failureOf(fixture.put("lost"))).toBe("write-unavailable, not-applied");
     // The next ballot has the competitor's timestamp, so only the local replica rejects it.
     fixture.timestamps.push(at(100));
@@ -313,7 +313,7 @@ describe("a proposer", () => {
   test("commits without a response from its local replica", async () => {
     const fixture = new ProposerFixture();
     await fixture.put("first");
-    fixture.replica(1).fates.push("silence");
+    fixture.replica(1).nextFaults.push("silence");
     expect((await fixture.put("second")).kind).toBe("written");
     expect(fixture.time.now()).toBeLessThan(100);
   });
@@ -327,7 +327,7 @@ describe("a proposer", () => {
   test("retries without waiting for an unresponsive replica when it is preempted", async () => {
     const fixture = new ProposerFixture();
     fixture.promised(at(100), [2]);
-    fixture.replica(3).fates.push("silence");
+    fixture.replica(3).nextFaults.push("silence");
     expect((await fixture.put("w")).kind).toBe("written");
     expect(fixture.time.now()).toBeLessThan(100);
   });
@@ -354,7 +354,7 @@ describe("a write that is preempted after one replica accepted it", () => {
     acceptedByOne(fixture);
     fixture.timestamps.push(at(2), at(500));
     // A different replica accepts the second proposal. Other writes then build on the first.
-    fixture.replica(1).fates.push(undefined, undefined, LOST, LOST);
+    fixture.replica(1).nextFaults.push(undefined, undefined, LOST, LOST);
     fixture.before.push(
       () => {},
       () => fixture.promised(at(2_000), [3]),

@@ -109,9 +109,9 @@ describe("a read that needs a proposal", () => {
     await cluster.run(first.put(key, "new"));
     cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.silence([third]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     expect(valueOf(await cluster.run(second.get(key)))).toBe("new");
-    expect(cluster.time.now() - begun).toBeLessThan(200);
+    expect(cluster.time.now() - startedAt).toBeLessThan(200);
   });
 });
 

@@ -207,14 +207,14 @@ describe("writes that wait for a key to have no value", () => {
     const {
       waiters: [waiter = Promise.resolve()],
     } = await enqueue([n2, n3]);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     n2.endWatches();
     expect(await cluster.errorOf(waiter)).toMatchObject({
       code: "starting-or-draining",
       outcome: "not-applied",
     });
     await cluster.run(n2.idle());
-    expect(cluster.time.now()).toBe(begun);
+    expect(cluster.time.now()).toBe(startedAt);
     void acquire(n1, "w0");
     await handOver(n1);
     expect(granted).toEqual(["w0"]);
@@ -266,9 +266,9 @@ describe("a retry of a waiting write that was applied", () => {
       waiters: [applied],
     } = await enqueue([n2, n3]);
     await handOver(n1);
-    const begun = cluster.time.now();
+    const startedAt = cluster.time.now();
     const retried = await cluster.run(acquire(n3, "w0", { attempt: 2 }));
-    expect(cluster.time.now() - begun).toBeLessThan(PROMPT_MS);
+    expect(cluster.time.now() - startedAt).toBeLessThan(PROMPT_MS);
     expect(retried).toMatchObject({ version: (await applied)?.version, waitedMs: undefined });
   });
 

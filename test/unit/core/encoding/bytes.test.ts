@@ -32,9 +32,9 @@ function naiveFromBase64url(text: string): number[] | undefined {
   const sextets = text.split("").map((char) => ALPHABET.indexOf(char));
   if (sextets.includes(-1) || text.length % 4 === 1) return undefined;
   const all = sextets.map((sextet) => sextet.toString(2).padStart(6, "0")).join("");
-  const whole = all.length - (all.length % 8);
-  if (all.slice(whole).includes("1")) return undefined;
-  return (all.slice(0, whole).match(/.{8}/g) ?? []).map((byte) => Number.parseInt(byte, 2));
+  const alignedLength = all.length - (all.length % 8);
+  if (all.slice(alignedLength).includes("1")) return undefined;
+  return (all.slice(0, alignedLength).match(/.{8}/g) ?? []).map((byte) => Number.parseInt(byte, 2));
 }
 
 function naiveCompare(a: readonly number[], b: readonly number[]): number {

@@ -159,9 +159,9 @@ describe("ByteReader", () => {
 
   test("reads within start and end only", () => {
     forAll([bytes({ maxLength: 5 }), fields, bytes({ maxLength: 9 })], (before, list, after) => {
-      const whole = Uint8Array.from([...before, ...encoded(list), ...after]);
-      const end = whole.byteLength - after.byteLength;
-      const reader = new ByteReader(whole, before.byteLength, end);
+      const allBytes = Uint8Array.from([...before, ...encoded(list), ...after]);
+      const end = allBytes.byteLength - after.byteLength;
+      const reader = new ByteReader(allBytes, before.byteLength, end);
       for (const field of list) expect(field.read(reader)).toEqual(field.value);
       expect(() => reader.u8()).toThrow(DecodeError);
       reader.finish();
@@ -181,12 +181,12 @@ describe("ByteReader", () => {
     forAll(
       [fields],
       (list) => {
-        const whole = encoded(list);
+        const allBytes = encoded(list);
         const ends = list.map((_, i) => list.slice(0, i + 1).flatMap((it) => it.expected).length);
-        for (let length = 0; length < whole.byteLength; length++) {
+        for (let length = 0; length < allBytes.byteLength; length++) {
           const held = list.filter((_, i) => (ends[i] ?? 0) <= length);
           const values = held.map((field) => field.value);
-          expect(read(list, whole.subarray(0, length))).toEqual(values);
+          expect(read(list, allBytes.subarray(0, length))).toEqual(values);
         }
       },
       60,
@@ -195,8 +195,8 @@ describe("ByteReader", () => {
 
   test("rest returns the unread bytes, and finish throws while any remain", () => {
     forAll([fields, bytes({ minLength: 1 })], (list, tail) => {
-      const whole = Uint8Array.from([...encoded(list), ...tail]);
-      const reader = new ByteReader(whole);
+      const allBytes = Uint8Array.from([...encoded(list), ...tail]);
+      const reader = new ByteReader(allBytes);
       for (const field of list) field.read(reader);
       expect(thrownBy(() => reader.finish())).toBeInstanceOf(DecodeError);
       expect([...reader.rest()]).toEqual([...tail]);

@@ -63,10 +63,10 @@ const anyBody = fc.oneof(
 
 /** Frames split into chunks at random offsets. Equal offsets produce empty chunks. */
 const stream = fc.array(anyBody, { maxLength: 8 }).chain((bodies) => {
-  const whole = bodies.flatMap(framed);
-  return fc.array(fc.nat(whole.length), { maxLength: 30 }).map((cuts) => {
-    const edges = [0, ...cuts.toSorted((a, b) => a - b), whole.length];
-    const chunks = edges.slice(1).map((end, i) => Uint8Array.from(whole.slice(edges[i], end)));
+  const allBytes = bodies.flatMap(framed);
+  return fc.array(fc.nat(allBytes.length), { maxLength: 30 }).map((cuts) => {
+    const edges = [0, ...cuts.toSorted((a, b) => a - b), allBytes.length];
+    const chunks = edges.slice(1).map((end, i) => Uint8Array.from(allBytes.slice(edges[i], end)));
     return { bodies, chunks };
   });
 });
@@ -120,10 +120,10 @@ describe("FrameSplitter", () => {
 
   test("a frame assembled from several chunks is not overwritten by later chunks", () => {
     const splitter = new FrameSplitter({ payloadBytesMax: 4 });
-    const whole = framed(body(5, 6, 7, 8));
-    for (const byte of whole) splitter.push(Uint8Array.of(byte));
+    const allBytes = framed(body(5, 6, 7, 8));
+    for (const byte of allBytes) splitter.push(Uint8Array.of(byte));
     const frame = splitter.next();
-    for (const byte of whole) splitter.push(Uint8Array.of(byte ^ 0xff));
+    for (const byte of allBytes) splitter.push(Uint8Array.of(byte ^ 0xff));
     expect(frame && bodyOf(frame)).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
   });
 
@@ -183,8 +183,8 @@ describe("appendFrame", () => {
       const writer = new ByteWriter(8);
       for (let i = 0; i < before; i++) writer.u8(7);
       appendFrame(writer, 0x01020304, (it) => it.bytes(payload));
-      const whole = framed(body(...payload));
-      expect([...writer.written()]).toEqual([...Array<number>(before).fill(7), ...whole]);
+      const allBytes = framed(body(...payload));
+      expect([...writer.written()]).toEqual([...Array<number>(before).fill(7), ...allBytes]);
     });
   });
 });

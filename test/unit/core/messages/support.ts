@@ -186,9 +186,9 @@ const log: fc.Arbitrary<PeerRequest> = fc
   })
   .map((it) => ({ kind: "log", log: it }));
 const nodeId = fc.constantFrom("n1", "c1-0a1b2c").map(parseNodeId);
-const attend: fc.Arbitrary<PeerRequest> = fc
+const coordinatorHeartbeat: fc.Arbitrary<PeerRequest> = fc
   .record({ from: nodeId, documentVersion: fc.nat(), isLeaving: fc.boolean() })
-  .map((attendance) => ({ kind: "attend", attendance }));
+  .map((heartbeatFields) => ({ kind: "attend", attendance: heartbeatFields }));
 const missed: fc.Arbitrary<PeerRequest> = fc
   .record({ replica: nodeId, keys: fc.array(recordKeys, { maxLength: 5 }) })
   .map((it) => ({ kind: "missed", missed: it }));
@@ -212,9 +212,9 @@ const tree: fc.Arbitrary<PeerRequest> = nodeId
     ),
   )
   .map((it) => ({ kind: "tree", tree: it }));
-const tell: fc.Arbitrary<PeerRequest> = fc
+const reportRequest: fc.Arbitrary<PeerRequest> = fc
   .record({ from: nodeId, report: fc.uint8Array({ maxLength: 20 }) })
-  .map((told) => ({ kind: "tell", told }));
+  .map((reportFields) => ({ kind: "tell", told: reportFields }));
 const turn: fc.Arbitrary<PeerRequest> = fc
   .record({
     key: recordKeys,
@@ -231,10 +231,10 @@ export const message: fc.Arbitrary<Message> = fc.record({
     mintMany,
     queryRequest,
     heartbeat,
-    attend,
+    coordinatorHeartbeat,
     missed,
     report,
-    tell,
+    reportRequest,
     turn,
     scan,
     tree,

@@ -86,9 +86,9 @@ function withChecksum(key: RecordKey, body: Uint8Array): Uint8Array {
 function isTailComplete(format: number, flags: number, tail: readonly number[]): boolean {
   let rest = [...tail];
   const take = (length: number): boolean => {
-    const whole = rest.length >= length;
+    const isComplete = rest.length >= length;
     rest = rest.slice(length);
-    return whole;
+    return isComplete;
   };
   if ((flags & 8) !== 0 && !take(8)) return false;
   for (const announced of [1, flags & 2, flags & 4]) {

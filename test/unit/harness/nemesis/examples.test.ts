@@ -1,4 +1,4 @@
-// Runs examples/nemesis with stand-ins for the programs that they call.
+// Runs examples/nemesis with stubs for the programs that they call.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -9,7 +9,7 @@ import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 const LOG = 'echo "${0##*/} $*" >>"$STATE/log"';
 const THEN_NFT = 'case "$*" in *" nft -f -") nft ;; esac';
-const STAND_INS = {
+const STUBS = {
   docker: `case "$*" in
     "compose ps --quiet --status paused "*) if [ -e "$STATE/$6" ]; then echo "id-$6"; fi ;;
     "compose ps --quiet "*) echo "id-$4" ;;
@@ -33,15 +33,18 @@ const STAND_INS = {
   nft: `if grep -q "^delete table"; then echo "rules deleted"; else echo "rules added"; fi >>"$STATE/log"`,
 };
 
-async function example(name: string, overrides: Partial<typeof STAND_INS> = {}) {
+async function loadExample(name: string, overrides: Partial<typeof STUBS> = {}) {
   const folder = temporaryFolder();
-  for (const [program, script] of Object.entries({ ...STAND_INS, ...overrides })) {
+  for (const [program, script] of Object.entries({ ...STUBS, ...overrides })) {
     writeFileSync(join(folder, program), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
   const env = { PATH: `${folder}:${process.env["PATH"]}`, STATE: folder };
   const file = join(PROJECT, "examples/nemesis", `${name}.json`);
   const control = await loadClusterControl(file, { endpoints: [], env });
-  return { control, ran: () => readFileSync(join(folder, "log"), "utf8").trim().split("\n") };
+  return {
+    control,
+    commandLog: () => readFileSync(join(folder, "log"), "utf8").trim().split("\n"),
+  };
 }
 
 const NFT_CONTAINER =
@@ -72,33 +75,36 @@ const EXPECTED = {
   ],
 };
 
-test.for(Object.entries(EXPECTED))("%s injects and undoes each fault", async ([name, expected]) => {
-  const { control, ran } = await example(name);
-  const [node = ""] = control.nodes;
-  for (const fault of control.faults) {
-    await control.inject(fault, node);
-    await control.healAll();
-  }
-  expect(ran()).toEqual(expected.flat());
-  // A second partition of the node, and inverses without their faults, succeed too.
-  await control.inject("partition", node);
-  await control.reset();
-});
+test.for(Object.entries(EXPECTED))(
+  "the %s example injects and undoes each fault",
+  async ([name, expected]) => {
+    const { control, commandLog } = await loadExample(name);
+    const [node = ""] = control.nodes;
+    for (const fault of control.faults) {
+      await control.inject(fault, node);
+      await control.healAll();
+    }
+    expect(commandLog()).toEqual(expected.flat());
+    // Partitioning the node again must succeed, and so must undoing faults that are not active.
+    await control.inject("partition", node);
+    await control.reset();
+  },
+);
 
 test.for([
   ["kill", "kill"],
   ["kill", "stop"],
   ["pause", "kill"],
-] as const)("an ssh %s fails if systemctl %s does", async ([fault, verb]) => {
+] as const)("the ssh example's %s fault fails if systemctl %s fails", async ([fault, verb]) => {
   const systemctl = `${LOG}; if [ "$1" = ${verb} ]; then echo "Access denied" >&2; exit 1; fi`;
-  const { control, ran } = await example("ssh", { systemctl });
+  const { control, commandLog } = await loadExample("ssh", { systemctl });
   await expect(control.inject(fault, "kv1.example.com")).rejects.toThrow("Access denied");
-  // A graceful stop must not pass for a crash.
-  expect(ran().includes("systemctl stop quorate")).toBe(verb === "stop");
+  // If the kill fails, a graceful stop must not run and be mistaken for a crash.
+  expect(commandLog().includes("systemctl stop quorate")).toBe(verb === "stop");
 });
 
-test("the Compose example names services of docker-compose.yml", async () => {
+test("every node of the Compose example is a service in docker-compose.yml", async () => {
   const compose = readFileSync(join(PROJECT, "docker-compose.yml"), "utf8");
-  const { control } = await example("docker-compose");
+  const { control } = await loadExample("docker-compose");
   for (const node of control.nodes) expect(compose).toContain(`\n  ${node}:\n    <<: *node\n`);
 });

@@ -20,7 +20,7 @@ function folderWith(operations: readonly Parameters<typeof operationLine>[0][], 
   return folder;
 }
 
-test("a killed run is not blamed for reading a write that was still in flight", () => {
+test("a final read of an unrecorded write is undecided in a killed run, and a violation in a completed run", () => {
   const folder = folderWith(
     [put("a", 1, 2), get("unrecorded", 9 * S, 10 * S)],
     '{"process": 3, "k',
@@ -29,17 +29,17 @@ test("a killed run is not blamed for reading a write that was still in flight", 
   expect(verdictOf(checkRun(folder, ENDED))).toBe("false");
 });
 
-test("a write that spans the cut-off of a killed run still explains an earlier read", () => {
+test("reading a write that ended in the last seconds of a killed run is not a violation", () => {
   const folder = folderWith([get("a", 4 * S, 5 * S, { client: 1 }), put("a", 3 * S, 10 * S)]);
   expect(verdictOf(checkRun(folder, RUN))).toBe("unknown");
 });
 
-test("a violation before the last seconds of a killed run stands", () => {
+test("a violation before the last seconds of a killed run still fails the run", () => {
   const folder = folderWith([put("a", 1, 2), get(undefined, 3, 4), get("a", 9 * S, 10 * S)]);
   expect(verdictOf(checkRun(folder, RUN))).toBe("false");
 });
 
-test("a run does not pass without an acknowledged write, or without the fault it was meant to have", () => {
+test("reports missing evidence if no write was acknowledged and the nemesis injected no fault", () => {
   const report = checkRun(folderWith([get(undefined, 1, 2)]), { ...ENDED, heal: "kv test heal" });
   expect(report.neverSeen).toEqual(["a write was acknowledged", "a fault was injected"]);
 });

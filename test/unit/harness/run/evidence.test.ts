@@ -25,7 +25,7 @@ const KILL = {
 const rejected = (error: string, node = "n1"): Operation =>
   put("b", 3 * S, 3 * S + 1, { node, error, outcome: "not-applied" });
 
-test("a run needs 10 successes, and one of each operation and endpoint after the heal", () => {
+test("coverage requires 10 successes per operation, and a success per operation and endpoint after the heal", () => {
   const coverage = new Coverage(["put"], ["n1", "n2"]);
   for (let i = 0; i < 9; i++) coverage.add(put("a", i, 200, N1));
   coverage.add(get("a", 101, 102, N1));
@@ -39,10 +39,14 @@ test("a run needs 10 successes, and one of each operation and endpoint after the
 });
 
 test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
-  ["its node serves writes", "undecided", SERVED],
-  ["its node reports an unmet condition", "undecided", [...SERVED, rejected("condition-unmet")]],
+  ["the faulty node serves writes", "undecided", SERVED],
+  [
+    "the faulty node reports an unmet condition",
+    "undecided",
+    [...SERVED, rejected("condition-unmet")],
+  ],
   ["only another node fails", "undecided", [...SERVED, rejected("unreachable", "n2")]],
-  ["its node fails and then restarts", "noticed", [...SERVED, rejected("unreachable")]],
+  ["the faulty node fails and then restarts", "noticed", [...SERVED, rejected("unreachable")]],
   [
     "a request stalls",
     "noticed",
@@ -54,18 +58,18 @@ test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
     "warning",
     [put("a", 0, 1), rejected("unreachable"), put("c", 7 * S, 8 * S)],
   ],
-  ["no request reaches its node", "warning", []],
-  ["it is very short", "warning", SERVED, { active: { from: 2 * S, to: 2.1 * S } }],
-  ["its node is not an endpoint", "warning", SERVED, { witness: undefined }],
-])("a fault during which %s: %s", (_, expected, operations, fault = {}) => {
+  ["no request reaches the faulty node", "warning", []],
+  ["the fault is very short", "warning", SERVED, { active: { from: 2 * S, to: 2.1 * S } }],
+  ["the faulty node is not an endpoint", "warning", SERVED, { witness: undefined }],
+])("if %s, a fault's effect is classified as '%s'", (_, expected, operations, fault = {}) => {
   const { neverSeen, warnings } = faultEffects({ operations, replicas: [] }, [
     { ...KILL, ...fault },
   ]);
-  const doubts = [...neverSeen.map(() => "undecided"), ...warnings.map(() => "warning")];
-  expect(doubts.join() || "noticed").toBe(expected);
+  const findings = [...neverSeen.map(() => "undecided"), ...warnings.map(() => "warning")];
+  expect(findings.join() || "noticed").toBe(expected);
 });
 
-test("a fault must be noticed only at an endpoint that cannot hide it", () => {
+test("witnessOf returns an endpoint only if the fault is certain to affect its requests", () => {
   const nodes = ["n1", "n2", "n3"];
   const connections = nodes.map((node) => ({ node }) as Connection);
   const bucket = { mode: "lww", n: 3, r: 2, w: 2 } as const;
@@ -86,15 +90,18 @@ test.each<[Operation[], string[]]>([
     [put("c", 7 * S, 8 * S), get(undefined, 1, 2, { outcome: "not-applied" })],
     ["a successful get"],
   ],
-])("a folder from 0.6.0, which recorded no gaps, needs evidence too (%#)", (later, neverSeen) => {
-  const folder = temporaryFolder();
-  const lines = [put("a", 0, 1), ...later].map((it) => `${operationLine(it)}\n`);
-  writeFileSync(join(folder, "history.jsonl"), lines.join(""));
-  writeFileSync(
-    join(folder, "faults.jsonl"),
-    `${JSON.stringify({ ...KILL, active: undefined })}\n`,
-  );
-  const ending = { incomplete: undefined, errors: {} };
-  const report = checkRun(folder, { name: "", command: "", asIfStrict: false, ending });
-  expect(report.neverSeen).toEqual(neverSeen);
-});
+])(
+  "derives missing evidence from the history of a 0.6.0 run, which did not record it (%#)",
+  (later, neverSeen) => {
+    const folder = temporaryFolder();
+    const lines = [put("a", 0, 1), ...later].map((it) => `${operationLine(it)}\n`);
+    writeFileSync(join(folder, "history.jsonl"), lines.join(""));
+    writeFileSync(
+      join(folder, "faults.jsonl"),
+      `${JSON.stringify({ ...KILL, active: undefined })}\n`,
+    );
+    const ending = { incomplete: undefined, errors: {} };
+    const report = checkRun(folder, { name: "", command: "", asIfStrict: false, ending });
+    expect(report.neverSeen).toEqual(neverSeen);
+  },
+);

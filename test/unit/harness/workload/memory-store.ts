@@ -34,29 +34,29 @@ export class MemoryStore {
   connection(node: string): Connection {
     return {
       node,
-      get: (key) => this.#call(() => this.#entry(key, this.#has("stale read") ? -2 : -1)),
+      get: (key) => this.#call(() => this.#entry(key, this.#triggers("stale read") ? -2 : -1)),
       put: (key, value) =>
-        this.#call(() => void (this.#has("lost write") || this.#set(key, value))),
+        this.#call(() => void (this.#triggers("lost write") || this.#set(key, value))),
       compareAndSet: (key, expected, value) =>
         this.#call(() => {
           const found = this.#entry(key);
           const isUnmet = found?.revision !== expected?.revision;
-          if (isUnmet && !this.#has("unchecked condition")) return { swapped: false, found };
+          if (isUnmet && !this.#triggers("unchecked condition")) return { swapped: false, found };
           this.#set(key, value);
           return { swapped: true };
         }),
       increment: (key) =>
         this.#call(() => {
           const value =
-            Number(this.#entry(key)?.value ?? 0) + (this.#has("double increment") ? 2 : 1);
-          if (!this.#has("lost increment")) this.#set(key, String(value));
+            Number(this.#entry(key)?.value ?? 0) + (this.#triggers("double increment") ? 2 : 1);
+          if (!this.#triggers("lost increment")) this.#set(key, String(value));
           return value;
         }),
       acquire: (key, owner, ttlMs) =>
         this.#call(() => {
           const isHeld = (this.#leases.get(key)?.until ?? 0) > this.#nowMs();
-          if (isHeld && !this.#has("two holders")) return undefined;
-          // Its clock runs 25% fast, which is no violation.
+          if (isHeld && !this.#triggers("two holders")) return undefined;
+          // The store's clock runs 25% fast, which the checker must tolerate.
           this.#leases.set(key, { owner, until: this.#nowMs() + ttlMs * 0.8 });
           return { token: this.#bug === "reused token" ? 1 : ++this.#token };
         }),
@@ -71,7 +71,7 @@ export class MemoryStore {
 
   async #call<T>(apply: () => T): Promise<T> {
     if (this.isReliable) return apply();
-    await this.#travel();
+    await this.#networkDelay();
     if (this.#fails()) throw Object.assign(new Error("refused"), { outcome: "not-applied" });
     if (this.#fails()) throw new Error("the request was lost");
     if (this.#fails()) {
@@ -79,12 +79,12 @@ export class MemoryStore {
       throw new Error("the request arrives after its timeout");
     }
     const result = apply();
-    await this.#travel();
+    await this.#networkDelay();
     if (this.#fails()) throw new Error("the response was lost");
     return result;
   }
 
-  #travel(): Promise<void> {
+  #networkDelay(): Promise<void> {
     return sleep(this.#rng.fraction() * LATENCY_MS_MAX);
   }
 
@@ -92,7 +92,7 @@ export class MemoryStore {
     return this.#rng.fraction() < FAILURE_SHARE;
   }
 
-  #has(bug: Bug): boolean {
+  #triggers(bug: Bug): boolean {
     return this.#bug === bug && this.#rng.fraction() < BUG_SHARE;
   }
 

@@ -51,7 +51,7 @@ function workloadNamed(name: string): Workload {
   return workload;
 }
 
-/** @returns the findings that are not `true`, from the lines of the run's history */
+/** Runs a workload and checks its serialised history. @returns the findings that did not pass */
 async function run(name: string, bug?: Bug): Promise<readonly Finding[]> {
   const workload = workloadNamed(name);
   const recorder = new MemoryRecorder();
@@ -77,7 +77,7 @@ vi.setConfig({ testTimeout: 60_000 });
 afterEach(() => void vi.useRealTimers());
 
 test.concurrent.each([...TEST_WORKLOADS.keys()])(
-  "a correct store passes %s despite lost and late messages",
+  "a correct store passes the %s workload despite lost and late messages",
   async (name) => expect(await run(name)).toEqual([]),
 );
 
@@ -91,11 +91,14 @@ test.concurrent.each<[Bug, string, string]>([
   ["stale read", "counter", "atomic-counter"],
   ["two holders", "lock", "mutual-exclusion"],
   ["reused token", "lock", "fencing-tokens"],
-])("the bug '%s' fails %s in %s", async (bug, name, checker) => {
-  const finding = (await run(name, bug)).find((it) => it.checker === checker);
-  expect(finding?.verdict).toBe("false");
-  expect(finding?.violations[0]?.operations.length).toBeGreaterThan(0);
-});
+])(
+  "the bug '%s' is detected by the %s workload with the %s checker",
+  async (bug, name, checker) => {
+    const finding = (await run(name, bug)).find((it) => it.checker === checker);
+    expect(finding?.verdict).toBe("false");
+    expect(finding?.violations[0]?.operations.length).toBeGreaterThan(0);
+  },
+);
 
 test("a workload is refused if the driver lacks a method that it needs", () => {
   const store = { connections: [EMPTY] };
@@ -118,7 +121,7 @@ test("a call that hangs has an unknown outcome, and its client continues as a ne
   ]);
 });
 
-test("a result that breaks the driver's contract is an unknown outcome, not evidence", async () => {
+test("a driver result of the wrong shape is recorded as an unknown outcome", async () => {
   const returning = (result: unknown) => () => Promise.resolve(result as never);
   const modules = modulesOf({
     ...EMPTY,
@@ -137,7 +140,7 @@ test("a result that breaks the driver's contract is an unknown outcome, not evid
   expect(errors[2]).toMatch(/increment must return an integer, not .*7/);
 });
 
-test("an interrupted read-back reports what it left unread, and no element as lost", async () => {
+test("an interrupted final read reports the unread elements, and does not record them as lost", async () => {
   const modules = modulesOf(EMPTY);
   modules.recorder.written.add("element-1");
   const unread = await readBack(workloadNamed("set"), { ...modules, signal: AbortSignal.abort() });

@@ -329,7 +329,7 @@ describe("an oversized body", () => {
     expect(errors).toEqual([]);
   });
 
-  test("is not read indefinitely", async () => {
+  test("that never ends gets a 413, and the node closes the connection", async () => {
     const socket = dial(await open());
     socket.write(`${PUT}Transfer-Encoding: chunked\r\n\r\n`);
     const chunk = `${(64 * 1024).toString(16)}\r\n${"x".repeat(64 * 1024)}\r\n`;
@@ -337,8 +337,12 @@ describe("an oversized body", () => {
       while (!socket.destroyed && socket.write(chunk));
     };
     socket.on("drain", pump);
+    let received = "";
+    socket.on("data", (bytes) => (received += String(bytes)));
     pump();
-    expect(statuses(await text(socket).catch(() => "HTTP/1.1 413"))).toEqual(["413"]);
+    // A write may fail once the node has closed its side, which would make `once` reject.
+    await new Promise((resolve) => socket.once("close", resolve));
+    expect(statuses(received)).toEqual(["413"]);
   });
 });
 

@@ -21,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => api.drain());
 
 /** Fetches the full body with keep-alive: undici fails if the connection closes before a large response is read. */
-async function fetchWhole(path: string, init: RequestInit = {}): Promise<Response> {
+async function fetchFullBody(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = { connection: "keep-alive", ...(init.headers as Record<string, string>) };
   const response = await fetchFrom(api, path, { ...init, headers });
   const text = await response.text();
@@ -30,14 +30,14 @@ async function fetchWhole(path: string, init: RequestInit = {}): Promise<Respons
 
 /** The paths of the assets that a page loads. */
 async function assetsOf(page: string): Promise<readonly string[]> {
-  const html = await (await fetchWhole(page)).text();
+  const html = await (await fetchFullBody(page)).text();
   const named = [...html.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, path = ""]) => path);
   return named.map((path) => new URL(path, `http://node${page}`).pathname);
 }
 
 describe.each(PAGES)("the page at %s", (page) => {
   test("needs no authentication, and its CSP allows only the node's own scripts", async () => {
-    const response = await fetchWhole(`${page}?from=a-link`);
+    const response = await fetchFullBody(`${page}?from=a-link`);
     expect([response.status, response.headers.get("content-type")]).toEqual([
       200,
       "text/html; charset=utf-8",
@@ -51,14 +51,14 @@ describe.each(PAGES)("the page at %s", (page) => {
     expect(policy.join()).not.toMatch(/unsafe|\*|sandbox/);
     const html = await response.text();
     expect(html).not.toMatch(/<script(?![^>]* src=)|<style| style=| on\w+=/);
-    expect((await statusOf(await fetchWhole("/v1/cluster"))).code).toBe("unauthenticated");
+    expect((await statusOf(await fetchFullBody("/v1/cluster"))).code).toBe("unauthenticated");
   });
 
   test("has all its assets served, with the content-hashed ones marked immutable", async () => {
     const files = await assetsOf(page);
     expect(files.length).toBeGreaterThanOrEqual(3);
     for (const file of files) {
-      const response = await fetchWhole(file);
+      const response = await fetchFullBody(file);
       expect([file, response.status]).toEqual([file, 200]);
       const isImmutable = response.headers.get("cache-control")?.includes("immutable") === true;
       expect([file, isImmutable]).toEqual([file, /\.(css|js)$/.test(file)]);
@@ -67,10 +67,10 @@ describe.each(PAGES)("the page at %s", (page) => {
   });
 
   test("returns 304 for a matching ETag", async () => {
-    const etag = (await fetchWhole(page)).headers.get("etag") ?? "";
-    const again = await fetchWhole(page, { headers: { "if-none-match": etag } });
+    const etag = (await fetchFullBody(page)).headers.get("etag") ?? "";
+    const again = await fetchFullBody(page, { headers: { "if-none-match": etag } });
     expect([again.status, await again.text()]).toEqual([304, ""]);
-    const other = await fetchWhole(page, { headers: { "if-none-match": 'W/"other"' } });
+    const other = await fetchFullBody(page, { headers: { "if-none-match": 'W/"other"' } });
     expect(other.status).toBe(200);
   });
 });
@@ -83,8 +83,8 @@ test.each([
   ["br;q=0.000, gzip; q=0", null],
 ])("Accept-Encoding %j gets Content-Encoding %j", async (accepted, coding) => {
   const [script = ""] = (await assetsOf("/")).filter((file) => file.endsWith(".js"));
-  const plain = await fetchWhole(script, { headers: { "accept-encoding": "identity" } });
-  const sent = await fetchWhole(script, { headers: { "accept-encoding": accepted } });
+  const plain = await fetchFullBody(script, { headers: { "accept-encoding": "identity" } });
+  const sent = await fetchFullBody(script, { headers: { "accept-encoding": accepted } });
   expect(sent.headers.get("content-encoding")).toBe(coding);
   const length = ({ headers }: Response): number => Number(headers.get("content-length"));
   expect(length(sent) < length(plain) / 2).toBe(coding !== null);
@@ -97,14 +97,14 @@ test("redirects common aliases to the pages, and rejects other paths and methods
     ["/console/", "/"],
     ["/playground", "/playground/"],
   ] as const) {
-    const { status, headers } = await fetchWhole(typed);
+    const { status, headers } = await fetchFullBody(typed);
     const location = new URL(headers.get("location") ?? "", `http://node${typed}`).pathname;
     expect([typed, status, location]).toEqual([typed, 308, page]);
   }
   for (const path of ["/console/index.html", "/console/../package.json", "/playground/x.js"]) {
-    expect(await statusOf(await fetchWhole(path))).toMatchObject({ code: "route-not-found" });
+    expect(await statusOf(await fetchFullBody(path))).toMatchObject({ code: "route-not-found" });
   }
-  const posted = await fetchWhole("/", { method: "POST" });
+  const posted = await fetchFullBody("/", { method: "POST" });
   expect([posted.status, posted.headers.get("allow")]).toEqual([405, "GET, HEAD"]);
 });
 

@@ -16,11 +16,11 @@ afterAll(() => api.drain());
 
 async function statuses(method: string, target: string): Promise<readonly number[]> {
   const { port } = api.address;
-  const requests = [{ port, method, target }, ...BODIES.map((headers) => bodied(headers))];
+  const requests = [{ port, method, target }, ...BODIES.map((headers) => requestWithBody(headers))];
   const responses = await Promise.all(requests.map((request) => send(request)));
   return responses.map(({ status }) => status);
 
-  function bodied(headers: Readonly<Record<string, string>>) {
+  function requestWithBody(headers: Readonly<Record<string, string>>) {
     return { port, method, target, headers, body: "x" };
   }
 }

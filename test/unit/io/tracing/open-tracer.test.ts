@@ -75,7 +75,7 @@ test.each([
 });
 
 test.each([HEADERS, "OTEL_EXPORTER_OTLP_TRACES_HEADERS"])(
-  "only the malformed header of %s is not sent",
+  "a malformed header in %s is dropped, and the others are sent",
   async (name) => {
     const { collector } = await traceWith({ [name]: "cookie=a=1;b=2,tenant=a%3Bb" });
     expect(collector.exports[0]?.headers).not.toHaveProperty("cookie");

@@ -5,10 +5,10 @@ import { tracingSettings } from "../../../../src/node/io/tracing/settings.ts";
 import { OtelVariables } from "../../../../src/node/io/tracing/variables.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 
-const DRAWS = 20_000;
+const REQUESTS = 20_000;
 
 /** The fraction of requests that is sampled: without a header, with a sampled one, and with an unsampled one. */
-function sampledBy(sampler: string, ratio: string): readonly number[] {
+function sampledFractions(sampler: string, ratio: string): readonly number[] {
   const env = {
     OTEL_EXPORTER_ZIPKIN_ENDPOINT: "http://collector.invalid",
     OTEL_TRACES_SAMPLER: sampler,
@@ -22,13 +22,13 @@ function sampledBy(sampler: string, ratio: string): readonly number[] {
   );
   return [undefined, "01", "00"].map((flags) => {
     let sampled = 0;
-    for (let i = 0; i < DRAWS; i++) {
-      const traceId = Math.floor((i / DRAWS) * 2 ** 32)
+    for (let i = 0; i < REQUESTS; i++) {
+      const traceId = Math.floor((i / REQUESTS) * 2 ** 32)
         .toString(16)
         .padStart(32, "0");
       if (tracer.samples(flags && `00-${traceId}-b7ad6b7169203331-${flags}`)) sampled += 1;
     }
-    return Math.round((sampled / DRAWS) * 10) / 10;
+    return Math.round((sampled / REQUESTS) * 10) / 10;
   });
 }
 
@@ -39,5 +39,5 @@ test.each([
   ["always_on", "", [1, 1, 1]],
   ["always_off", "", [0, 0, 0]],
 ])("the sampler %s %s samples %j", (sampler, ratio, fractions) => {
-  expect(sampledBy(sampler, ratio)).toEqual(fractions);
+  expect(sampledFractions(sampler, ratio)).toEqual(fractions);
 });

@@ -51,7 +51,7 @@ test.each([
     { OTEL_EXPORTER_OTLP_ENDPOINT: "c:4317", OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: "http://c/t" },
     { url: "http://c/t" },
   ],
-])("%j gives %j", (env, settings) => {
+])("the environment %j produces the settings %j", (env, settings) => {
   expect(read(env)).toMatchObject({ settings, warnings: [] });
 });
 
@@ -89,6 +89,6 @@ test.each([
   ["OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"],
   ["OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4318"],
   ["OTEL_EXPORTER_OTLP_ENDPOINT", "http://user:password@collector"],
-])("%s=%s is rejected by name", (name, value) => {
+])("%s=%s is rejected with an error that names the variable", (name, value) => {
   expect(() => read({ ...ON, [name]: value })).toThrow(name);
 });

@@ -195,17 +195,18 @@ describe("a bucket change (3 nodes)", () => {
   test("keeps earlier buckets when n1 has lost its disk and its heartbeats are dropped", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const fate = isolateAfterChange(cluster, n3);
+    const isolationPolicy = isolateAfterChange(cluster, n3);
     await cluster.run(n2.change(CREATE));
     n1.kill();
     n1.disk = new MemoryDisk();
-    cluster.deliveryPolicy = (message) => (isHeartbeat(message, n1) ? [] : fate(message));
+    cluster.deliveryPolicy = (message) =>
+      isHeartbeat(message, n1) ? [] : isolationPolicy(message);
     await cluster.run(n1.start());
     await cluster.time.advance(2_000);
     const other = { ...CREATE, name: parseBucketName("other") };
     const { buckets } = await cluster.run(n2.change(other));
     expect([...buckets.keys()]).toEqual(["default", "carts", "other"]);
-    cluster.deliveryPolicy = fate;
+    cluster.deliveryPolicy = isolationPolicy;
     await converge(cluster);
     for (const node of [n1, n3]) expect(clusterConfigOf(node)).toBe(clusterConfigOf(n2));
   });
@@ -213,7 +214,7 @@ describe("a bucket change (3 nodes)", () => {
   test("converges when n1 loses its disk while another member is still storing the previous change", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const fate = isolateAfterChange(cluster, n2);
+    const isolationPolicy = isolateAfterChange(cluster, n2);
     let resumeDisk = (): void => {};
     const diskResumed = new Promise<void>((resolve) => {
       resumeDisk = resolve;
@@ -224,7 +225,7 @@ describe("a bucket change (3 nodes)", () => {
     await cluster.time.advance(50);
     n1.kill();
     n1.disk = new MemoryDisk();
-    cluster.deliveryPolicy = fate;
+    cluster.deliveryPolicy = isolationPolicy;
     await cluster.run(n1.start());
     await cluster.time.advance(500);
     const changed = n1.change({ ...CREATE, name: parseBucketName("other") });

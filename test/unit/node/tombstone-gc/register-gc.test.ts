@@ -96,8 +96,8 @@ test.each([1, 3, 5])(
     expect(keys.map((key) => holders(cluster, key))).toEqual([0, 0, 0, n, n]);
     expect(repairs(cluster)).toBe(0);
     expect(valueOf(await cluster.run(node.get("expired")))).toBeUndefined();
-    await cluster.run(node.put("deleted", "anew", IF_ABSENT));
-    expect(valueOf(await cluster.run(node.get("deleted")))).toBe("anew");
+    await cluster.run(node.put("deleted", "recreated", IF_ABSENT));
+    expect(valueOf(await cluster.run(node.get("deleted")))).toBe("recreated");
   },
 );
 
@@ -122,8 +122,8 @@ test("a value that a majority has collected stays expired when all clocks are se
   // The prepare phase must hear from the replica that still has the value.
   cluster.node(3).kill();
   expect(cluster.node(1).register(key)?.version?.content).toBeDefined();
-  await cluster.run(cluster.node(1).put(key, "anew", IF_ABSENT));
-  expect(valueOf(await cluster.run(cluster.node(2).get(key)))).toBe("anew");
+  await cluster.run(cluster.node(1).put(key, "recreated", IF_ABSENT));
+  expect(valueOf(await cluster.run(cluster.node(2).get(key)))).toBe("recreated");
 });
 
 test("a node that lost its disk stores the others' fence before it votes again", async () => {

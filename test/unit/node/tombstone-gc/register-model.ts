@@ -149,11 +149,11 @@ export class RegisterModel {
     const nodes = isStrict ? NODES : this.#some();
     const stored = nodes.map((node) => this.#at(node)).filter(({ promised }) => promised > 0);
     const [first] = stored;
-    const isAlike =
+    const areReplicasEqual =
       first === undefined ||
       (stored.every((it) => it.promised === first.promised && it.accepted === first.accepted) &&
         (stored.length === nodes.length || this.#isCollectable(first)));
-    if (!isAlike) {
+    if (!areReplicasEqual) {
       const repair = this.#begin();
       this.#deliver(repair, nodes, true);
       if (isStrict && repair.proposal?.votes.size !== NODES.length) return;

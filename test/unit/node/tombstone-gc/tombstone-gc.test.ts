@@ -40,9 +40,9 @@ describe.each([1, 3, 5])("%i nodes", (nodes) => {
     await cluster.time.advance(10_000);
     expect(["deleted", "expired", "living"].map((key) => holders(cluster, key))).toEqual([0, 0, n]);
     expect(valueOf(await cluster.run(node.get("deleted")))).toBeUndefined();
-    await cluster.run(node.put("deleted", "anew"));
+    await cluster.run(node.put("deleted", "recreated"));
     await cluster.time.advance(10_000);
-    expect(valueOf(await cluster.run(node.get("deleted")))).toBe("anew");
+    expect(valueOf(await cluster.run(node.get("deleted")))).toBe("recreated");
     const floor = node.telemetry.gauge("floor") ?? 0;
     await cluster.run(node.stop());
     await cluster.run(node.start());
@@ -75,9 +75,9 @@ describe("a record that is never collected", () => {
       0,
     );
     expect(repairs).toBe(1);
-    await cluster.run(node.put("expired", "anew"));
+    await cluster.run(node.put("expired", "recreated"));
     await cluster.time.advance(10_000);
-    expect(valueOf(await cluster.run(cluster.node(nodes).get("expired")))).toBe("anew");
+    expect(valueOf(await cluster.run(cluster.node(nodes).get("expired")))).toBe("recreated");
   });
 });
 

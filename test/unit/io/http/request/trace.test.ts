@@ -10,22 +10,22 @@ import { fetchFrom, openApi } from "../api.ts";
 
 const TRACE = "0af7651916cd43dd8448eb211c80319c";
 const PARENT = "b7ad6b7169203331";
-const GIVEN = `00-${TRACE}-${PARENT}-01`;
+const VALID = `00-${TRACE}-${PARENT}-01`;
 
-const repeated = (traceparent?: string): string | undefined =>
+const parse = (traceparent?: string): string | undefined =>
   traceparentOf({ headers: { traceparent } } as unknown as IncomingMessage);
 
 describe("traceparent", () => {
-  test("is repeated, and a later version as the one that is known", () => {
-    expect(repeated(GIVEN)).toBe(GIVEN);
-    expect(repeated(`00-${TRACE}-${PARENT}-00`)).toBe(`00-${TRACE}-${PARENT}-00`);
-    expect(repeated(`cc-${TRACE}-${PARENT}-01`)).toBe(GIVEN);
-    expect(repeated(`cc-${TRACE}-${PARENT}-01-what the future brings`)).toBe(GIVEN);
+  test("is returned unchanged if valid, and a later version is converted to version 00", () => {
+    expect(parse(VALID)).toBe(VALID);
+    expect(parse(`00-${TRACE}-${PARENT}-00`)).toBe(`00-${TRACE}-${PARENT}-00`);
+    expect(parse(`cc-${TRACE}-${PARENT}-01`)).toBe(VALID);
+    expect(parse(`cc-${TRACE}-${PARENT}-01-what the future brings`)).toBe(VALID);
   });
 
-  test("that is sent twice for one trace counts as the last", () => {
+  test("uses the last value if it is sent twice with the same trace id", () => {
     const inner = `00-${TRACE}-${"1".repeat(16)}-01`;
-    expect(repeated(`${GIVEN}, ${inner}`)).toBe(inner);
+    expect(parse(`${VALID}, ${inner}`)).toBe(inner);
   });
 
   test.each([
@@ -41,56 +41,58 @@ describe("traceparent", () => {
     `00-${TRACE}-${"0".repeat(16)}-01`,
     `00-${TRACE.toUpperCase()}-${PARENT}-01`,
     `00_${TRACE}_${PARENT}_01`,
-    ` ${GIVEN}`,
-    `${GIVEN}\n`,
-    `${GIVEN}, 00-${"1".repeat(32)}-${PARENT}-01`,
-    `${GIVEN}, junk`,
-  ])("'%s' is ignored", (given) => {
-    expect(repeated(given)).toBeUndefined();
+    ` ${VALID}`,
+    `${VALID}\n`,
+    `${VALID}, 00-${"1".repeat(32)}-${PARENT}-01`,
+    `${VALID}, junk`,
+  ])("'%s' is ignored", (header) => {
+    expect(parse(header)).toBeUndefined();
   });
 
-  test("of any text is ignored or comes back well-formed", () => {
+  test("is either ignored or returned well-formed, for any input", () => {
     const digits = (length: number) =>
       fc.string({
         unit: charOf("0123456789abcdefF-"),
         minLength: length - 1,
         maxLength: length,
       });
-    const near = fc.tuple(digits(2), digits(32), digits(16), digits(2)).map((it) => it.join("-"));
-    forAll([fc.oneof(near, fc.string())], (given) => {
-      const answer = repeated(given);
-      expect(answer ?? GIVEN).toMatch(/^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/);
+    const almostValid = fc
+      .tuple(digits(2), digits(32), digits(16), digits(2))
+      .map((it) => it.join("-"));
+    forAll([fc.oneof(almostValid, fc.string())], (header) => {
+      const parsed = parse(header);
+      expect(parsed ?? VALID).toMatch(/^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/);
     });
   });
 });
 
-describe("an answer", () => {
+describe("a response", () => {
   let api: HttpApi | undefined;
   afterEach(() => api?.drain());
 
-  test("tells how long the body and the replicas took, also when it is a refusal", async () => {
+  test("has Server-Timing and traceparent headers even if the write is rejected", async () => {
     api = await openApi({});
-    const init = { method: "PUT", body: "v", headers: { traceparent: GIVEN } };
+    const init = { method: "PUT", body: "v", headers: { traceparent: VALID } };
     const { headers } = await fetchFrom(api, "/v1/kv/default/k", init);
     expect(headers.get("server-timing")).toMatch(
       /^body;dur=\d+\.\d, quorum;dur=\d+\.\d, total;dur=\d+\.\d$/,
     );
-    expect(headers.get("traceparent")).toBe(GIVEN);
+    expect(headers.get("traceparent")).toBe(VALID);
   });
 
-  test("that a bug spoiled is in the log under both ids", async () => {
+  test("with status 500 is logged with the request id and the traceparent", async () => {
     const telemetry = new RecordingTelemetry();
     api = await openApi({ telemetry });
-    const headers = { "kv-request-id": "r-1", traceparent: GIVEN };
+    const headers = { "kv-request-id": "r-1", traceparent: VALID };
     expect((await fetchFrom(api, "/v1/kv/default/k", { headers })).status).toBe(500);
     expect(telemetry.lines.at(-1)).toMatchObject({
       level: "error",
-      fields: { requestId: "r-1", traceparent: GIVEN },
+      fields: { requestId: "r-1", traceparent: VALID },
     });
   });
 });
 
-test("a part of the time lasts until the next one begins, the last until the answer", () => {
+test("Timing lists the started phases in order, followed by the total", () => {
   const timing = new Timing();
   expect(timing.text()).toMatch(/^total;dur=\d+\.\d$/);
   timing.begin("body");

@@ -128,7 +128,7 @@ describe("GET /v1/changes/{bucket}", () => {
   );
 
   test("returns 410 if the cursor is too old", async () => {
-    const changes = () => Promise.reject(new KvError("cursor-too-old", "begin anew"));
+    const changes = () => Promise.reject(new KvError("cursor-too-old", "take a new snapshot"));
     api = await openApi({ operations: { changes } });
     const response = await statusOf(await fetchFrom(api, "/v1/changes/b?since=x"));
     expect(response).toMatchObject({ status: 410, code: "cursor-too-old" });

@@ -123,7 +123,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   });
 
   test("reports an initial error as an HTTP status, and a later one as an event", async () => {
-    const tooOld = new KvError("cursor-too-old", "begin anew");
+    const tooOld = new KvError("cursor-too-old", "take a new snapshot");
     const { operations } = stubFeed(tooOld, page("c1"), tooOld);
     api = await openApi({ operations });
     const accept = { headers: { accept: "text/event-stream" } };

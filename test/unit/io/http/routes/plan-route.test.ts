@@ -21,12 +21,12 @@ async function open(clusterConfig: ClusterConfig = configWithVoters(FOUR)) {
     view: { clusterConfig },
   });
   api = opened;
-  const ask = (method: string, body?: unknown): Promise<Response> =>
+  const requestPlan = (method: string, body?: unknown): Promise<Response> =>
     fetchFrom(opened, "/v1/plan", {
       method,
       ...(body !== undefined && { body: JSON.stringify(body) }),
     });
-  return { ask, asked };
+  return { ask: requestPlan, asked };
 }
 
 test("GET /v1/plan returns the plan in progress, or null", async () => {
