@@ -74,7 +74,11 @@ export class Mirroring {
     this.member = new MirrorMember({
       ...environment,
       fence: () => ownership.tombstoneGc.highestFence,
-      timestamp: () => highest(timestamps.lastAssigned, timestamps.reading()),
+      timestamp: () =>
+        highest(
+          timestamps.lastAssigned,
+          membership.clockGuard.problem === undefined ? timestamps.reading() : undefined,
+        ),
       isQuiescent: () => {
         const { layout } = clusterConfig();
         const arePrompt = layout.others(self).every((peer) => membership.isAtLeast(peer, "prompt"));

@@ -50,6 +50,7 @@ export class RecordFeed {
     bucket: BucketName,
     mirror: Mirror,
     since: string | undefined,
+    isDrain: boolean,
   ): Promise<RecordPage> {
     const { clock, clusterWatermark } = this.#modules;
     const { inbound, role } = mirror;
@@ -61,8 +62,8 @@ export class RecordFeed {
     let next = since;
     do {
       const watermark = bucketWatermark(isUncapped ? undefined : mirror, clusterWatermark());
-      const end = { wallMs: clock.wallMs(), watermark };
-      const page = await this.#page(bucket, mirror, next, records);
+      const end = { wallMs: clock.wallMs(), watermark, isDrain };
+      const page = await this.#page(bucket, { role, isDrain }, next, records);
       next = page.next;
       if (page.isCurrent) return { records, next, end };
     } while (
@@ -89,7 +90,7 @@ export class RecordFeed {
 
   #page(
     bucket: BucketName,
-    { role, phase }: Mirror,
+    { role, isDrain }: Pick<Mirror, "role"> & { readonly isDrain: boolean },
     since: string | undefined,
     records: KeyedRecord[],
   ): Promise<{ readonly next: string; readonly isCurrent: boolean }> {
@@ -97,7 +98,7 @@ export class RecordFeed {
       // A drain reads every replica. An unacknowledged write on one of them would later appear at this site alone.
       const replicasOf: ChangesPlan["replicasOf"] = (partition) => {
         const replicas = usual.replicasOf(partition);
-        return phase === "demoting" ? { ...replicas, r: replicas.n } : replicas;
+        return isDrain ? { ...replicas, r: replicas.n } : replicas;
       };
       const plan = { ...usual, replicasOf, withoutMirrored: role === "two-way" };
       const from =

@@ -152,7 +152,14 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
   const buckets = new Map(config.buckets);
   buckets.delete(name);
   const removed = new Set(config.removed).add(name);
-  const next = { ...config, version: config.version + 1, buckets, removed };
+  const mirrors = new Map(config.mirrors);
+  const next = {
+    ...config,
+    version: config.version + 1,
+    buckets,
+    removed,
+    ...(mirrors.delete(name) && { mirrors: mirrors.size === 0 ? undefined : mirrors }),
+  };
   const segments = config.buckets.get(name)?.partitionSegments;
   if (segments === undefined) return next;
   return { ...next, removedSegments: new Map(config.removedSegments).set(name, segments) };
@@ -188,7 +195,10 @@ export function changedMirror(
 
 /** JSON that does not depend on the order of the fields. */
 function textOf(mirror: Mirror | undefined): string {
-  return JSON.stringify(mirror ?? null, Object.keys({ ...mirror, ...mirror?.inbound }).toSorted());
+  return JSON.stringify(
+    mirror ?? null,
+    Object.keys({ ...mirror, ...mirror?.inbound, ...mirror?.collected }).toSorted(),
+  );
 }
 
 /** Releases these names of removed buckets for reuse. */

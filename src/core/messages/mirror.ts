@@ -28,7 +28,7 @@ export function decodeSiteRequest(bytes: Uint8Array): SiteRequest {
     // Reported below.
   }
   const [format, kind, after] = ["format", "kind", "after"].map((name) => fields?.get(name));
-  const isKnown = kind === "state" || kind === "changes" || kind === "scan";
+  const isKnown = kind === "state" || kind === "changes" || kind === "drain" || kind === "scan";
   if (format === FORMAT && isKnown && (after === undefined || typeof after === "string"))
     return { kind, after };
   throw new KvError("request-invalid", `the body is not a mirror request of format ${FORMAT}`);

@@ -14,6 +14,8 @@ export interface Checkpoint {
   readonly ceiling: HlcTimestamp;
   /** This site has everything that the peer's clients wrote up to this timestamp. */
   readonly watermark: HlcTimestamp;
+  /** The revision of the promotion in which this site last reached the end of every replica's log. */
+  readonly drainedRevision?: number | undefined;
   readonly receivedRecords: number;
   /** Of this site's copy, and of the peer's. */
   readonly complete?: CompletePoint | undefined;

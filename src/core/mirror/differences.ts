@@ -10,6 +10,7 @@ import type { KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 import type { Version } from "../version/version.ts";
 import type { KeyedRecord } from "./site-messages.ts";
+import type { CollectedDeletes } from "./mirror.ts";
 
 export interface RecordPair {
   readonly key: RecordKey;
@@ -62,9 +63,8 @@ export function isSameWrite(a: Version, b: Version): boolean {
 }
 
 export interface ReconcileLimits {
-  /** A value up to this timestamp that the site lacks may have been deleted there. 0 unless the site has detached. */
-  readonly localCollected: HlcTimestamp;
-  readonly peerCollected: HlcTimestamp;
+  readonly local: CollectedDeletes;
+  readonly peer: CollectedDeletes;
   /** This site's write fence. */
   readonly fence: HlcTimestamp;
 }
@@ -83,11 +83,15 @@ export function reconciled(
     const isNewer =
       local?.mode === "lww"
         ? !isSameWrite(mergeLww(key, local, peer).version, local.version)
-        : peer.stamp > limits.localCollected;
+        : !wasDeleted(peer.version, limits.local);
     const stamp = Math.max(lowest, peer.stamp) as HlcTimestamp;
     return isNewer ? encodeRecord(key, { ...peer.version, stamp }, peer.recent) : undefined;
   }
-  if (local?.mode !== "lww" || local.stamp > limits.peerCollected) return undefined;
+  if (local?.mode !== "lww" || !wasDeleted(local.version, limits.peer)) return undefined;
   const tombstone = { stamp: lowest as HlcTimestamp, content: undefined, expiresAt: undefined };
   return encodeRecord(key, { ...local.version, ...tombstone }, local.recent);
+}
+
+function wasDeleted({ stamp, actor }: Version, { upTo, directories }: CollectedDeletes): boolean {
+  return stamp <= upTo || directories.some((directory) => actor.startsWith(directory));
 }

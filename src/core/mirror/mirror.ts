@@ -37,6 +37,14 @@ export interface InboundFence {
   readonly settlesAt?: HlcTimestamp | undefined;
 }
 
+/** Describes the values that a detached site has had. If it lacks one, it has deleted it and collected the tombstone. */
+export interface CollectedDeletes {
+  /** It may have received any value up to this timestamp. */
+  readonly upTo: HlcTimestamp;
+  /** The ids of its data directories, with which the actors of its members begin. */
+  readonly directories: readonly string[];
+}
+
 /** One site's half of a mirror, as stored in its cluster configuration. See docs/design/015-mirrors.md. */
 export interface Mirror {
   /** Random, so that a rebuilt cluster or a mirror that was added again is not mistaken for the peer. */
@@ -63,8 +71,8 @@ export interface Mirror {
   readonly inbound?: InboundFence | undefined;
   /** Where the peer starts in this site's change feed; undefined: with a snapshot. */
   readonly startCursor?: string | undefined;
-  /** Set while joining after a reseed: the last checkpoint's ceiling. */
-  readonly ceiling?: HlcTimestamp | undefined;
+  /** Set while joining after a reseed. */
+  readonly collected?: CollectedDeletes | undefined;
   /** While clearing: the bucket had records, so copies of them may be in flight. */
   readonly hadRecords?: boolean | undefined;
   /** As in `MirrorStatus`, at the last promotion or at the end of the first copy. */
@@ -124,8 +132,12 @@ export function keyWatermark(
 export function checkReadable({ mirrors }: MirrorConfig, bucket: BucketName): void {
   const mirror = mirrors?.get(bucket);
   if (mirror === undefined) return;
-  const { phase, ceiling, peerUrls } = mirror;
-  if (phase !== "clearing" && phase !== "copying" && (phase !== "joining" || ceiling !== undefined))
+  const { phase, collected, peerUrls } = mirror;
+  if (
+    phase !== "clearing" &&
+    phase !== "copying" &&
+    (phase !== "joining" || collected !== undefined)
+  )
     return;
   const detail = `bucket '${bucket}' is still being copied from ${peerUrls.join(", ")}; use that site until 'kv mirror status' shows that the copy is complete`;
   throw new KvError("bucket-not-ready", detail);

@@ -8,8 +8,11 @@ import type { Mirror } from "./mirror.ts";
 // The messages between two sites. `messages/mirror.ts` encodes them.
 
 export interface SiteRequest {
-  /** `changes` reads the change feed from a cursor. `scan` reads all keys in order, after a key in base64url. */
-  readonly kind: "state" | "changes" | "scan";
+  /**
+   * `changes` reads the change feed from a cursor, and `drain` does so from every replica if all are available. `scan`
+   * reads all keys in order, after a key in base64url.
+   */
+  readonly kind: "state" | "changes" | "drain" | "scan";
   readonly after?: string | undefined;
 }
 
@@ -34,7 +37,9 @@ export interface RecordPage {
   /** The `after` of the next request; undefined at the end of a scan, and if the site sends no changes now. */
   readonly next?: string | undefined;
   /** Set if the page reaches the end of the change feed: the site's clock and GC watermark before it read the logs. */
-  readonly end?: { readonly wallMs: number; readonly watermark: HlcTimestamp } | undefined;
+  readonly end?:
+    | { readonly wallMs: number; readonly watermark: HlcTimestamp; readonly isDrain: boolean }
+    | undefined;
 }
 
 export type SiteResponse = SiteState & RecordPage;

@@ -1,4 +1,4 @@
-import { NO_TIMESTAMP, timestampOfMs } from "../hlc.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { isReceiving, isSending, isWritable } from "./mirror.ts";
@@ -56,7 +56,7 @@ function newEpoch(epoch: number, peer: Mirror): Partial<Mirror> {
     isDetached: false,
     startCursor: undefined,
     completeUpToMs: undefined,
-    ceiling: undefined,
+    collected: undefined,
   };
 }
 
@@ -70,14 +70,25 @@ export function highest(...timestamps: readonly (number | undefined)[]): HlcTime
   return Math.max(NO_TIMESTAMP, ...timestamps.map((each) => each ?? 0)) as HlcTimestamp;
 }
 
-function floorAbove(own: Mirror, peer: SiteState): HlcTimestamp {
-  return highest(own.timestampFloor, peer.timestamp, peer.mirror.inbound?.start);
+/** Above the peer's inbound fence, and above its fencing tokens. */
+function floorAbove(
+  own: Mirror,
+  { mirror, properties, timestamp }: SiteState,
+  ceiling?: HlcTimestamp,
+): HlcTimestamp {
+  const receives = mirror.role === "two-way" || mirror.phase === "demoting";
+  const tokens = properties.mode === "strong" ? highest(timestamp, ceiling) : NO_TIMESTAMP;
+  return highest(
+    own.timestampFloor,
+    tokens,
+    ...(receives ? [timestamp, mirror.inbound?.start] : []),
+  );
 }
 
 /** Starts keeping tombstones for a joining peer. */
 export function accepted(own: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
   const mayHaveIssuedTokens =
-    peer.properties.mode === "strong" && peer.mirror.ceiling !== undefined;
+    peer.properties.mode === "strong" && peer.mirror.collected !== undefined;
   return enter(own, "active", {
     ...newEpoch(Math.max(own.epoch, peer.mirror.epoch) + 1, peer.mirror),
     ...(own.role === "two-way" && { inbound: inboundFrom(own, timestamp) }),
@@ -111,7 +122,7 @@ export function promoted(
     role: "source",
     startCursor,
     completeUpToMs: checkpoint.complete?.localMs,
-    timestampFloor: highest(floorAbove(own, peer), checkpoint.ceiling),
+    timestampFloor: floorAbove(own, peer, checkpoint.ceiling),
   });
 }
 
@@ -125,17 +136,18 @@ export function following(own: Mirror, peer: SiteState): Mirror {
   });
 }
 
-/** A floor above the timestamps of a source that cannot be queried, unless its clocks have jumped since. */
-export function extrapolatedFloor(
-  own: Mirror,
-  checkpoint: Checkpoint,
-  latestMs: number,
-): HlcTimestamp {
-  const sourceMs = latestMs + Math.max(0, checkpoint.timestampOffsetMs ?? 0);
-  return highest(own.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
+/** Also pins the peer, so that a reseed copies from the site with which the differences were saved. */
+export function diverged(own: Mirror, peer: Mirror): Mirror {
+  const pinned = { peerId: peer.id, peerRevision: 0 };
+  if (own.role !== "source") return enter(own, "diverged", pinned);
+  const wasReplaced = peer.id === own.peerId && peer.epoch > own.epoch;
+  return enter(own, "diverged", {
+    ...pinned,
+    completeUpToMs: wasReplaced ? peer.completeUpToMs : undefined,
+  });
 }
 
-export function forced(own: Mirror, checkpoint: Checkpoint, latestMs: number): Mirror {
+export function forced(own: Mirror, checkpoint: Checkpoint, timestampFloor: HlcTimestamp): Mirror {
   return enter(own, "waiting", {
     role: "source",
     // Above the epoch of a planned promotion that the peer may have completed.
@@ -143,7 +155,7 @@ export function forced(own: Mirror, checkpoint: Checkpoint, latestMs: number): M
     isPaused: false,
     completeUpToMs:
       own.role === "target" ? (checkpoint.complete?.senderMs ?? own.completeUpToMs) : undefined,
-    timestampFloor: extrapolatedFloor(own, checkpoint, latestMs),
+    timestampFloor,
   });
 }
 
@@ -151,7 +163,7 @@ export function forced(own: Mirror, checkpoint: Checkpoint, latestMs: number): M
 export function obstacleOf(own: Mirror, peer: Mirror | undefined): string | undefined {
   const reseed = "run 'kv mirror reseed'";
   if (own.phase === "diverged")
-    return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer`;
+    return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer, or 'kv mirror rm' to continue without it`;
   if (peer?.id === own.id) return "the peer's address is this cluster's own";
   if (own.phase === "joining" && peer?.id === own.peerId) return undefined;
   if (peer?.phase === "joining") return undefined;

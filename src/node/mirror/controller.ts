@@ -1,4 +1,4 @@
-import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
+import { timestampOfMs } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
@@ -16,6 +16,7 @@ import {
   following,
   highest,
   reactionTo,
+  diverged,
 } from "../../core/mirror/transitions.ts";
 import { awakeNow } from "../../ports/clock.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
@@ -85,19 +86,18 @@ export class Controller {
         return accepted(own, peer, (await local.quorum(own, { bucket })).timestamp);
       case "clear":
         return clearing(own, peer, (await local.barrier(bucket, own, "check")).isEmpty !== true);
-      case "demote":
-        // The drain needs every member, so writes continue while one is down.
-        return demoting(own, peer.mirror, (await local.barrier(bucket, own)).timestamp);
+      case "demote": {
+        // Writes continue until the target has shown that it can read every replica's log, so that the drain is short.
+        const { timestamp } = await local.barrier(bucket, own, "check");
+        const isReady = peer.checkpoint.drainedRevision === peer.mirror.revision;
+        return isReady ? demoting(own, peer.mirror, timestamp) : own;
+      }
       case "undemote":
         return enter(own, "active");
       case "follow":
         return following(own, peer);
       case "diverge":
-        return enter(
-          own,
-          "diverged",
-          own.role === "source" ? { completeUpToMs: peer.mirror.completeUpToMs } : {},
-        );
+        return diverged(own, peer.mirror);
       case undefined: {
         const { watermark } = peer.checkpoint;
         const isDue = arePaired(own, peer.mirror) && watermark > own.peerFence + this.#fenceStep;
@@ -124,8 +124,9 @@ export class Controller {
 
   /** Takes over the changes of a two-way peer before it deletes its copy. @returns whether that is complete */
   async #mergeFrom(own: Mirror, frozen: Mirror): Promise<boolean> {
-    const wasMerged = own.peerId === frozen.id && frozen.epoch < own.epoch;
-    if (own.role !== "two-way" || frozen.ceiling === undefined || wasMerged) return true;
+    const { collected } = frozen;
+    // Without a common epoch the changes are already merged, or there is no way to distinguish them from stale keys.
+    if (own.role !== "two-way" || collected === undefined || !arePaired(own, frozen)) return true;
     const { clock, local, peer, writer } = this.#modules;
     const bucket = this.#bucket;
     const id = [own.id, own.revision, frozen.id, frozen.revision].join();
@@ -134,15 +135,12 @@ export class Controller {
     do {
       const page = await peer.compare(bucket, own, this.#merge.after);
       if (page.peer.id !== frozen.id || page.peer.revision !== frozen.revision) return false;
-      const { checkpoint, fence } = await local.quorum(own, { bucket });
+      const summary = await local.quorum(own, { bucket });
       if (local.mirror(bucket).revision !== own.revision) return false;
-      const crossed = arePaired(own, frozen)
-        ? highest(checkpoint.ceiling, frozen.ceiling)
-        : NO_TIMESTAMP;
       const limits = {
-        localCollected: own.isDetached ? crossed : NO_TIMESTAMP,
-        peerCollected: frozen.isDetached ? crossed : NO_TIMESTAMP,
-        fence,
+        local: local.collectedDeletes(bucket, own, summary),
+        peer: collected,
+        fence: summary.fence,
       };
       const records = page.differences.flatMap((pair) => {
         const record = reconciled(pair, limits);

@@ -8,7 +8,7 @@ import { decodeReportResponse } from "../../core/messages/response.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
 import { mirrorOf } from "../../core/mirror/mirror.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { Mirror, CollectedDeletes } from "../../core/mirror/mirror.ts";
 import { highest } from "../../core/mirror/transitions.ts";
 import { reasonText } from "../../core/response.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
@@ -17,10 +17,10 @@ import { requestPeer } from "../request-peer.ts";
 import type { PeerRequestModules } from "../request-peer.ts";
 import type { MemberRequest, MemberState, MirrorMember } from "./mirror-member.ts";
 import { decodeMeta } from "../store/meta.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 
 const TIMEOUT_MS = 4_000;
-/** For requests that look at every partition. */
-const SCAN_TIMEOUT_MS = 30_000;
+const PURGE_TIMEOUT_MS = 30_000;
 
 interface LocalSiteModules extends PeerRequestModules {
   readonly self: NodeId;
@@ -84,9 +84,25 @@ export class LocalSite {
     );
   }
 
+  /** Which of the values that this site lacks count as deleted here. */
+  collectedDeletes(
+    bucket: BucketName,
+    { isDetached }: Mirror,
+    { checkpoint, fence }: SiteSummary,
+  ): CollectedDeletes {
+    if (!isDetached) return { upTo: NO_TIMESTAMP, directories: [] };
+    const { clock, clusterConfig } = this.#modules;
+    const { buckets, voters, gone = [] } = clusterConfig();
+    const received = highest(checkpoint.ceiling, timestampOfMs(checkpoint.complete?.senderMs ?? 0));
+    // A newer value's tombstone would still be here.
+    const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
+    const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
+    return { upTo, directories: [...(voters?.values() ?? []), ...gone] };
+  }
+
   #query(query: MemberRequest, needed: number): Promise<readonly MemberState[]> {
     const { clock, clusterConfig, member, self } = this.#modules;
-    const timeoutMs = query.records === undefined ? TIMEOUT_MS : SCAN_TIMEOUT_MS;
+    const timeoutMs = query.records === "purge" ? PURGE_TIMEOUT_MS : TIMEOUT_MS;
     const request = { kind: "mirror", json: utf8(JSON.stringify(query)) } as const;
     const pending = new Set(clusterConfig().layout.members.map(({ id }) => id));
     const who = needed === pending.size ? "every member" : "a majority of the members";

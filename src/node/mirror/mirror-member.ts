@@ -64,12 +64,14 @@ interface MirrorMemberModules {
   /** No resync or rebalance is copying records to this member, and no message to a peer is overdue. */
   readonly isQuiescent: () => boolean;
   readonly retainedBytes: (bucket: BucketName) => number;
-  readonly store: Pick<Store, "commits" | "put" | "storage">;
+  readonly store: Pick<Store, "commits" | "put" | "renewActor" | "storage">;
   readonly telemetry: Telemetry;
 }
 
 interface BucketState {
   isLoaded: boolean;
+  /** The revision of the mirror in which this member last took a new actor. */
+  renewedIn?: number;
   checkpoint?: Checkpoint | undefined;
   stored?: { readonly checkpoint: Checkpoint; readonly at: Instant };
   readonly reports: Map<NodeId, { readonly report: WorkerReport; readonly at: Instant }>;
@@ -158,6 +160,7 @@ export class MirrorMember {
     if (checkpoint !== undefined && !(await this.#store(bucket, checkpoint))) return OUTDATED;
     if (records !== undefined && !isQuiescent())
       return { kind: "refused", reason: "resynchronising" };
+    if (records === "purge") await this.#renewActor(bucket);
     const isEmpty = records && (await this.#isEmpty(bucket, records === "purge"));
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
   }
@@ -179,6 +182,20 @@ export class MirrorMember {
     return true;
   }
 
+  /** An actor must have all of its `siblings` versions on its own disk (see `ActorTrust`), and a purge removes them. */
+  async #renewActor(bucket: BucketName): Promise<void> {
+    const { buckets, mirrors } = this.#modules.clusterConfig();
+    const [mirror, state] = [mirrors?.get(bucket), this.#bucket(bucket)];
+    if (
+      buckets.get(bucket)?.mode !== "siblings" ||
+      mirror === undefined ||
+      state.renewedIn === mirror.revision
+    )
+      return;
+    await this.#modules.store.renewActor();
+    state.renewedIn = mirror.revision;
+  }
+
   /** Whether this member stores no record of the bucket. With `purges`, it deletes records for a limited time. */
   async #isEmpty(bucket: BucketName, purges: boolean): Promise<boolean> {
     const { clock, clusterConfig, store } = this.#modules;
@@ -187,7 +204,8 @@ export class MirrorMember {
     for (let partition = 0; partition < PARTITION_COUNT;) {
       const range = recordKeysOf(partition, bucket);
       const { keys, damaged } = await store.storage.scanKeys(range, purges ? PURGE_KEYS_MAX : 1);
-      if (damaged || this.#isClosed) return false;
+      if (damaged) throw new Error("part of the bucket is unreadable");
+      if (this.#isClosed) return false;
       if (keys.length === 0) {
         partition += 1;
         continue;

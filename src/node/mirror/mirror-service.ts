@@ -91,12 +91,17 @@ export class MirrorService implements Mirrors {
     const request = decodeSiteRequest(bytes);
     await this.#awaitConfig();
     const mirror = local.mirror(bucket);
-    const isDrain = request.kind === "changes" && mirror.phase === "demoting";
-    const { checkpoint, report, timestamp } = isDrain
-      ? await local.barrier(bucket, mirror)
-      : (local.cached(bucket, mirror) ?? (await local.quorum(mirror, { bucket })));
+    // The peer takes its timestamp floor and its recovery point from this node's clock.
+    this.#modules.checkClock();
+    // Without all members the mirror continues as usual, and the worker reports why the promotion waits.
+    const all =
+      request.kind === "drain"
+        ? await local.barrier(bucket, mirror, "check").catch(() => undefined)
+        : undefined;
+    const { checkpoint, report, timestamp } =
+      all ?? local.cached(bucket, mirror) ?? (await local.quorum(mirror, { bucket }));
     const wallMs = clock.wallMs();
-    let page = await this.#page(bucket, mirror, request);
+    let page = await this.#page(bucket, mirror, request, all !== undefined);
     const { id, revision } = local.mirror(bucket);
     if (id !== mirror.id || revision !== mirror.revision) {
       if (request.kind === "scan")
@@ -120,6 +125,7 @@ export class MirrorService implements Mirrors {
     bucket: BucketName,
     mirror: Mirror,
     { kind, after }: SiteRequest,
+    isDrain: boolean,
   ): Promise<RecordPage> {
     const { clusterConfig, feed } = this.#modules;
     if (kind === "scan") {
@@ -128,7 +134,9 @@ export class MirrorService implements Mirrors {
       return this.#limit.run(bucket, () => feed.scan(bucket, key));
     }
     if (kind === "state" || !isSending(mirror) || mirror.isPaused) return NO_RECORDS;
-    return this.#limit.run(bucket, () => feed.changes(bucket, mirror, after ?? mirror.startCursor));
+    return this.#limit.run(bucket, () =>
+      feed.changes(bucket, mirror, after ?? mirror.startCursor, isDrain),
+    );
   }
 
   async #retrying(bucket: BucketName, act: () => Promise<void>): Promise<void> {

@@ -14,15 +14,19 @@ import { Controller } from "./controller.ts";
 import type { ControllerModules } from "./controller.ts";
 import { TAKEOVER_MS } from "./mirror-member.ts";
 import { Puller, updateCheckpoint } from "./puller.ts";
+import { msOfTimestamp } from "../../core/hlc.ts";
 
 const TICK_MS = 500;
 const RETRY_MS = 1_000;
 /** How many members try to run a mirror while none succeeds. One may lack a route to the peer, or its token. */
 const CANDIDATES = 3;
+/** What a member retains for the peer while its disk is nearly full. Freeing less would not be worth a reseed. */
+const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface MirrorWorkerModules extends ControllerModules {
   readonly self: NodeId;
   readonly clusterConfig: () => ClusterConfig;
+  readonly checkClock: () => void;
   readonly isUp: (member: NodeId) => boolean;
   readonly isDiskLow: () => boolean;
   readonly telemetry: Telemetry;
@@ -108,6 +112,7 @@ export class MirrorWorker {
       return TICK_MS;
     }
     try {
+      this.#modules.checkClock();
       if (!this.#hasCheckpoint)
         member.remember(bucket, (await local.quorum(own, { bucket })).checkpoint);
       this.#hasCheckpoint = true;
@@ -125,17 +130,19 @@ export class MirrorWorker {
 
   #notePeer(
     own: Mirror,
-    { mirror, checkpoint: { complete }, wallMs }: SiteState,
+    { mirror, checkpoint: { complete }, wallMs, timestamp }: SiteState,
     requestedMs: number,
   ): void {
-    if (!arePaired(own, mirror)) return;
+    if (mirror.id !== own.peerId) return;
     const { clock, member } = this.#modules;
     updateCheckpoint(this.#bucket, own, member, () => ({
       clockOffsetMs: Math.round(wallMs - (requestedMs + clock.wallMs()) / 2),
+      timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
       // This site is the sender, so the point is already by its clock.
-      ...(complete && {
-        peerComplete: { senderMs: complete.senderMs, localMs: complete.senderMs },
-      }),
+      ...(complete &&
+        arePaired(own, mirror) && {
+          peerComplete: { senderMs: complete.senderMs, localMs: complete.senderMs },
+        }),
     }));
   }
 
@@ -144,6 +151,9 @@ export class MirrorWorker {
     this.#puller = undefined;
     if (!isReceiving(own) || !this.#isWorker) return TICK_MS;
     if (this.#peer === undefined || !canReplicate(this.#peer.mirror, own)) return TICK_MS;
+    // Replicas accept mirrored registers as repairs, which may use the reserve of a full disk.
+    if (this.#modules.isDiskLow())
+      throw new KvError("no-space", `${this.#modules.self} has no disk space`);
     const puller =
       previous?.isFor(own) === true ? previous : new Puller(this.#bucket, own, this.#modules);
     const pauseMs = await puller.step();
@@ -155,7 +165,11 @@ export class MirrorWorker {
     const { isDiskLow, member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
     // Every member watches its own disk. A site that is read-only retains no further tombstones.
-    if (own.phase === "active" && retainedBytes > (isDiskLow() ? 0 : own.retainedBytesMax)) {
+    if (
+      own.phase === "active" &&
+      retainedBytes >
+        (isDiskLow() ? Math.min(own.retainedBytesMax, LOW_DISK_BYTES_MAX) : own.retainedBytesMax)
+    ) {
       telemetry.log.warn(
         { bucket: this.#bucket, retainedBytes },
         "detaching a mirror to free its tombstones",

@@ -2,7 +2,7 @@ import { propertiesOf } from "../../coordinator/target.ts";
 import type { BucketProperties } from "../../core/buckets/bucket.ts";
 import { EMPTY_BYTES, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isWritable, mirrorOf } from "../../core/mirror/mirror.ts";
@@ -12,15 +12,18 @@ import type { MirrorAction } from "../../core/mirror/status.ts";
 import {
   canReplicate,
   enter,
-  extrapolatedFloor,
   forced,
+  highest,
   obstacleOf,
+  diverged,
 } from "../../core/mirror/transitions.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Operations } from "../../ports/operations.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { LocalSite } from "./local-site.ts";
 import type { PeerSite } from "./peer-site.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
 
 const RETAINED_BYTES_MAX = 1024 ** 3;
 const PEER_URLS_MAX = 16;
@@ -31,6 +34,7 @@ const PROMOTION_LAG_MS_MAX = 30_000;
 const SIBLINGS_REPLICAS_MAX = 7;
 
 export interface ActionModules {
+  readonly checkClock: () => void;
   readonly clock: Clock;
   readonly clockOffsetMaxMs: number;
   readonly clusterConfig: () => ClusterConfig;
@@ -85,7 +89,7 @@ export async function removeMirror(bucket: BucketName, modules: ActionModules): 
   // A target becomes writable, as in a forced promotion.
   const timestampFloor =
     own.role === "target"
-      ? extrapolatedFloor(own, checkpoint, latestMs(modules))
+      ? extrapolatedFloor(bucket, own, checkpoint, modules)
       : own.timestampFloor;
   await local.change(bucket, own, enter(own, "removed", { timestampFloor, peerUrls: [] }));
 }
@@ -188,7 +192,7 @@ async function promote(
   if (!hasCopy || own.phase === "joining")
     throw refused("this site has no complete copy; 'kv mirror rm' makes what it has writable");
   const { checkpoint } = await local.quorum(own, { bucket });
-  if (isForced) return forced(own, checkpoint, latestMs(modules));
+  if (isForced) return forced(own, checkpoint, extrapolatedFloor(bucket, own, checkpoint, modules));
   const { mirror: source } = await peer.request(bucket, own);
   if (!canReplicate(source, own)) {
     const why =
@@ -211,8 +215,7 @@ async function freeze(bucket: BucketName, own: Mirror, modules: ActionModules): 
   const { mirror: source } = await writablePeer(bucket, own, modules);
   await local.barrier(bucket, own);
   if (own.phase === "diverged" && own.peerId === source.id) return;
-  // Pins the peer, so that the copy comes from the site with which the differences were saved.
-  await local.change(bucket, own, enter(own, "diverged", { peerId: source.id, peerRevision: 0 }));
+  await local.change(bucket, own, diverged(own, source));
   await local.barrier(bucket, own);
 }
 
@@ -227,9 +230,9 @@ async function reseed(
     throw refused(
       "the mirror has changed since it was frozen, so the saved differences may be incomplete; start again",
     );
-  const { ceiling } = (await local.barrier(bucket, own)).checkpoint;
+  const collected = local.collectedDeletes(bucket, own, await local.barrier(bucket, own));
   const role = own.role === "two-way" ? own.role : "target";
-  await local.change(bucket, own, enter(own, "joining", { role, ceiling, isPaused: false }));
+  await local.change(bucket, own, enter(own, "joining", { role, collected, isPaused: false }));
 }
 
 /** The peer's state, provided that this site can be seeded from it. */
@@ -295,9 +298,20 @@ function settingsOf(
   return { peerUrls: [...new Set(origins)], retainedBytesMax };
 }
 
-/** Allows for the offsets among the members of both sites. */
-function latestMs({ clock, clockOffsetMaxMs }: ActionModules): number {
-  return clock.wallMs() + 2 * clockOffsetMaxMs;
+/** A floor above the fencing tokens of a source that cannot be queried, unless its clocks have jumped since. */
+function extrapolatedFloor(
+  bucket: BucketName,
+  own: Mirror,
+  checkpoint: Checkpoint,
+  modules: ActionModules,
+): HlcTimestamp {
+  const { checkClock, clock, clockOffsetMaxMs, clusterConfig } = modules;
+  if (propertiesOf(clusterConfig(), bucket).mode !== "strong") return own.timestampFloor;
+  checkClock();
+  // The members of each site may differ by the maximum offset.
+  const sourceMs =
+    clock.wallMs() + Math.max(0, checkpoint.timestampOffsetMs ?? 0) + 2 * clockOffsetMaxMs;
+  return highest(own.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
 }
 
 function refused(detail: string): KvError {

@@ -1,6 +1,6 @@
 import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
 import type { RecordWriter } from "../../coordinator/mirror/record-writer.ts";
-import { msOfTimestamp, NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
@@ -101,7 +101,7 @@ export class Puller {
     const { clock, local, peer } = this.#modules;
     const requestedMs = clock.wallMs();
     const page = await peer.request(this.#bucket, local.mirror(this.#bucket), {
-      kind: "changes",
+      kind: this.#mirror.phase === "promoting" ? "drain" : "changes",
       after,
     });
     return { ...page, requestedMs };
@@ -121,11 +121,11 @@ export class Puller {
     await writer.write(records, { bucket, mirror, origin: "peer" });
   }
 
-  #advance({ records, next, end, requestedMs, timestamp }: Pulled): Checkpoint {
+  #advance({ records, next, end, requestedMs }: Pulled): Checkpoint {
     return updateCheckpoint(this.#bucket, this.#mirror, this.#modules.member, (before) => ({
       cursor: next,
       receivedRecords: before.receivedRecords + records.length,
-      timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
+      ...(end?.isDrain === true && { drainedRevision: this.#mirror.revision }),
       ...(end && {
         watermark: highest(before.watermark, end.watermark),
         complete: { senderMs: end.wallMs, localMs: requestedMs },
@@ -138,8 +138,11 @@ export class Puller {
     const { feed, local } = this.#modules;
     const bucket = this.#bucket;
     const { phase, revision, role } = this.#mirror;
-    const isDrained = page.mirror.phase === "demoting" && page.mirror.peerRevision === revision;
-    if (phase !== "copying" && !(phase === "promoting" && isDrained)) return;
+    const isDrained =
+      page.end?.isDrain === true &&
+      page.mirror.phase === "demoting" &&
+      page.mirror.peerRevision === revision;
+    if (phase !== "copying" && !isDrained) return;
     await local.quorum(this.#mirror, { bucket, checkpoint });
     // No client has written here yet, so the peer needs nothing before this cursor.
     const cursor = await feed.end(bucket);

@@ -186,7 +186,7 @@ export class Sweeper {
   }
 }
 
-/** A size no longer applies once the peer has confirmed more. */
-function retentionId({ id, epoch, peerFence }: Mirror): string {
-  return `${id} ${epoch} ${peerFence}`;
+/** A size does not apply to a later epoch. */
+function retentionId({ id, epoch }: Mirror): string {
+  return `${id} ${epoch}`;
 }

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
+import { msOfTimestamp } from "../../../../src/core/hlc.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -34,8 +35,9 @@ describe("a planned promotion", () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
     await sites.apply("b", { action: "promote" });
-    sites.network.cut(["b"]);
+    sites.network.delayOf = () => 200;
     await sites.until("a", ({ state }) => state === "demoting");
+    sites.network.cut(["b"]);
     await sites.apply("b", { action: "cancel-promotion" });
 
     expect(await sites.until("a", ({ writable }) => writable)).toMatchObject({ role: "source" });
@@ -93,3 +95,33 @@ test.each([false, true])(
     expect(after.fencingToken).toBeGreaterThan(before.fencingToken ?? Infinity);
   },
 );
+
+test("one member's wrong clock does not raise the new source's timestamps", async () => {
+  const sites = await TwoSites.open({ options: { clockOffsetMaxMs: 500 } });
+  const { a, b } = sites;
+  await sites.mirror();
+  a.node(3).wallOffsetMs = HOUR_MS;
+  await sites.time.advance(10_000);
+  await sites.apply("b", { action: "promote" });
+  await sites.until("b", ({ writable }) => writable);
+
+  const { version } = await b.run(b.node(1).put("k", "1"));
+  expect(msOfTimestamp(version.stamp)).toBeLessThanOrEqual(b.node(1).clock.wallMs());
+});
+
+test("the members of a siblings bucket write as new actors after a reseed", async () => {
+  const sites = await TwoSites.open({
+    nodes: 1,
+    bucket: { mode: "siblings" },
+    options: { requestTimeoutMaxMs: 2_000 },
+  });
+  await sites.mirror({ twoWay: true });
+  await writeAt(sites, "b", { before: "1" });
+  await reseed(sites, "b");
+  await writeAt(sites, "b", { after: "1" });
+
+  const versions = ["before", "after"].flatMap(
+    (key) => sites.b.node(1).siblings(key)?.versions ?? [],
+  );
+  expect(new Set(versions.map(({ actor }) => actor)).size).toBe(2);
+});

@@ -70,3 +70,33 @@ test("a removed mirror leaves a writable bucket, and eventually leaves the confi
   expect(sites.b.node(1).clusterConfig.mirrors).toBeUndefined();
   expect(sites.b.node(1).record("k")).toBeUndefined();
 });
+
+test("after one direction has failed, a reseed keeps the keys that never arrived and the deletes of those that did", async () => {
+  const sites = await openSites();
+  await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
+  sites.network.cut(["b"]);
+  await sites.time.advance(5_000);
+  await writeAt(sites, "a", { neverArrived: "1" });
+  await writeAt(sites, "b", { arrived: "1" });
+  await sites.caughtUp("a");
+  sites.network.cut();
+  await writeAt(sites, "b", { arrived: undefined });
+  await passRetention(sites);
+  expect(sites.b.node(1).record("arrived")).toBeUndefined();
+
+  sites.network.heal();
+  await reseed(sites, "b");
+  expect(await valuesAt(sites, "a", "neverArrived", "arrived")).toEqual(["1", undefined]);
+});
+
+test("a two-way site that replaces its own keys does not send them to the peer", async () => {
+  const sites = await openSites();
+  await writeAt(sites, "b", { stale: "1" });
+  const add = { action: "add", twoWay: true } as const;
+  await sites.apply("a", { ...add, direction: "to", peerUrls: sites.urls("b") });
+  await sites.apply("b", { ...add, direction: "from", peerUrls: sites.urls("a"), replace: true });
+  expect(await differingKeys(sites, "b")).toEqual(["stale"]);
+
+  await reseed(sites, "b");
+  expect(await valuesAt(sites, "a", "stale")).toEqual([undefined]);
+});
