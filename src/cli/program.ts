@@ -21,6 +21,7 @@ import { addLock } from "./commands/leases/lock.ts";
 import { addRegister } from "./commands/leases/register.ts";
 import { addLs } from "./commands/ls.ts";
 import { addMemberCommands } from "./commands/member.ts";
+import { addMirrorCommands } from "./commands/bucket/mirror.ts";
 import { addPlanCommands } from "./commands/plan.ts";
 import { addProfileCommands } from "./commands/profile.ts";
 import { addProxyConfig } from "./commands/proxy-config.ts";
@@ -115,6 +116,7 @@ const GROUPS = [
       addPlanCommands,
       addUpgradeCommands,
       addBackupCommands,
+      addMirrorCommands,
       addDebugCommands,
     ],
   ],

@@ -15,7 +15,7 @@ import {
   UNFIT_FOR_DELETE,
 } from "./arguments.ts";
 import { batchableRead, batchableWrite } from "./calls/batchable.ts";
-import { GET_ONCE, SHARED_START } from "./calls/call-options.ts";
+import { GET_ONCE, IDEMPOTENT, SHARED_START } from "./calls/call-options.ts";
 import type {
   RequestOptions,
   CallOptions,
@@ -245,7 +245,7 @@ export class KvClient implements AsyncDisposable {
       yield reading;
       const call = watchCall(targetOf(key, bucket, { r, wait: "" }), reading);
       let next: Reading | undefined;
-      while (next === undefined) next = await this.#idempotent(call, waiting);
+      while (next === undefined) next = await this[IDEMPOTENT](call, waiting);
       reading = next;
     }
   }
@@ -527,7 +527,7 @@ export class KvClient implements AsyncDisposable {
   ): AsyncGenerator<Followed<Change>, never, undefined> {
     const indefinitely = { timeoutMs: Infinity, signal: this.#untilClosed(options.signal) };
     return subscribe(options, (query) =>
-      this.#idempotent(changesCall(bucket, query), indefinitely),
+      this[IDEMPOTENT](changesCall(bucket, query), indefinitely),
     );
   }
 
@@ -541,12 +541,12 @@ export class KvClient implements AsyncDisposable {
     const call = changesCall(bucket, options);
     const { waitMs = 0, timeoutMs = this.#limits.timeoutMs } = options;
     const signal = waitMs > 0 ? this.#untilClosed(options.signal) : options.signal;
-    return this.#idempotent(call, { timeoutMs: timeoutMs + waitMs, signal });
+    return this[IDEMPOTENT](call, { timeoutMs: timeoutMs + waitMs, signal });
   }
 
   /** Lists all buckets. The supplied proxies do not forward this call, so the endpoints must be nodes. */
   async buckets(options: RequestOptions = {}): Promise<BucketList> {
-    return this.#idempotent(LIST_BUCKETS, options);
+    return this[IDEMPOTENT](LIST_BUCKETS, options);
   }
 
   /**
@@ -554,7 +554,7 @@ export class KvClient implements AsyncDisposable {
    * @throws KvError `bucket-not-found`
    */
   async bucket(name: string, options: RequestOptions = {}): Promise<Bucket> {
-    return this.#idempotent(showBucketCall(name), options);
+    return this[IDEMPOTENT](showBucketCall(name), options);
   }
 
   /**
@@ -567,17 +567,17 @@ export class KvClient implements AsyncDisposable {
     given: BucketGiven,
     { expect, ...options }: RequestOptions & { readonly expect?: BucketExpectation } = {},
   ): Promise<Bucket> {
-    return this.#idempotent(putBucketCall(name, given, expect), options);
+    return this[IDEMPOTENT](putBucketCall(name, given, expect), options);
   }
 
   /** Permanently removes a bucket and its keys. The name can be reused once the data is deleted from all disks. */
   async removeBucket(name: string, options: RequestOptions = {}): Promise<void> {
-    await this.#idempotent(removeBucketCall(name), options);
+    await this[IDEMPOTENT](removeBucketCall(name), options);
   }
 
   /** Lists all members. The supplied proxies do not forward this call, so the endpoints must be nodes. */
   async members(options: RequestOptions = {}): Promise<MemberList> {
-    return this.#idempotent(LIST_MEMBERS, options);
+    return this[IDEMPOTENT](LIST_MEMBERS, options);
   }
 
   /**
@@ -589,7 +589,7 @@ export class KvClient implements AsyncDisposable {
     place: MemberPlace,
     options: RequestOptions = {},
   ): Promise<MemberList> {
-    return this.#idempotent(addMemberCall(id, place), options);
+    return this[IDEMPOTENT](addMemberCall(id, place), options);
   }
 
   /** Starts removing a member, which serves requests until it has left. For a joining member, cancels the join. */
@@ -597,12 +597,12 @@ export class KvClient implements AsyncDisposable {
     id: string,
     { acceptDataLoss, dead, ...options }: RequestOptions & Removal = {},
   ): Promise<MemberList> {
-    return this.#idempotent(removeMemberCall(id, { acceptDataLoss, dead }), options);
+    return this[IDEMPOTENT](removeMemberCall(id, { acceptDataLoss, dead }), options);
   }
 
   /** Returns the rebalance in progress. Requires the role `operator`, as do `makePlan` and `cancelPlan`. */
   async plan(options: RequestOptions = {}): Promise<PlanStatus> {
-    return this.#idempotent(SHOW_PLAN, options);
+    return this[IDEMPOTENT](SHOW_PLAN, options);
   }
 
   /**
@@ -610,17 +610,17 @@ export class KvClient implements AsyncDisposable {
    * `dryRun`, it only returns what each member would own.
    */
   async makePlan(given: PlanGiven, options: RequestOptions = {}): Promise<PlanStatus> {
-    return this.#idempotent(makePlanCall(given), options);
+    return this[IDEMPOTENT](makePlanCall(given), options);
   }
 
   /** Cancels the rebalance in progress. The previous replicas keep all keys until a rebalance completes. */
   async cancelPlan(options: RequestOptions = {}): Promise<PlanStatus> {
-    return this.#idempotent(CANCEL_PLAN, options);
+    return this[IDEMPOTENT](CANCEL_PLAN, options);
   }
 
   /** Returns the cluster's rate limit for rebalances and resyncs. */
   async transferLimit(options: RequestOptions = {}): Promise<TransferLimit> {
-    return this.#idempotent(SHOW_TRANSFER_LIMIT, options);
+    return this[IDEMPOTENT](SHOW_TRANSFER_LIMIT, options);
   }
 
   /** Sets that limit, also for transfers in progress; null restores each member's option. Requires the role `operator`. */
@@ -628,7 +628,7 @@ export class KvClient implements AsyncDisposable {
     bytesPerSecond: number | null,
     options: RequestOptions = {},
   ): Promise<TransferLimit> {
-    return this.#idempotent(setTransferLimitCall(bytesPerSecond), options);
+    return this[IDEMPOTENT](setTransferLimitCall(bytesPerSecond), options);
   }
 
   /**
@@ -636,7 +636,7 @@ export class KvClient implements AsyncDisposable {
    * back. All members must run the release (otherwise `upgrade-incomplete`).
    */
   async finaliseUpgrade(release: string, options: RequestOptions = {}): Promise<UpgradeStatus> {
-    return this.#idempotent(finaliseUpgradeCall(release), options);
+    return this[IDEMPOTENT](finaliseUpgradeCall(release), options);
   }
 
   /** Returns the cluster status as the node at this endpoint sees it. Not retried. */
@@ -656,7 +656,7 @@ export class KvClient implements AsyncDisposable {
     endpoint,
     ...options
   }: RequestOptions & { readonly endpoint?: string } = {}): Promise<ClusterUsage> {
-    if (endpoint === undefined) return this.#idempotent(SHOW_USAGE, options);
+    if (endpoint === undefined) return this[IDEMPOTENT](SHOW_USAGE, options);
     return this.#runner.requestOnce(endpoint, SHOW_USAGE.target, options, (response) => {
       const interpreted = interpretUsage(response);
       if ("error" in interpreted) throw interpreted.error;
@@ -666,7 +666,7 @@ export class KvClient implements AsyncDisposable {
 
   /** Makes all members fetch missed writes in the background. It does not detect bit rot. `repair` repairs a single key. */
   async startRepair(options: RequestOptions = {}): Promise<RepairStatus> {
-    return this.#idempotent(START_REPAIR, options);
+    return this[IDEMPOTENT](START_REPAIR, options);
   }
 
   /** Reports which members are behind, and when each was last verified. `endpoint` works as in `usage`. */
@@ -674,7 +674,7 @@ export class KvClient implements AsyncDisposable {
     endpoint,
     ...options
   }: RequestOptions & { readonly endpoint?: string } = {}): Promise<RepairStatus> {
-    if (endpoint === undefined) return this.#idempotent(SHOW_REPAIR, options);
+    if (endpoint === undefined) return this[IDEMPOTENT](SHOW_REPAIR, options);
     return this.#runner.requestOnce(endpoint, SHOW_REPAIR.target, options, (response) => {
       const interpreted = interpretRepairStatus(response);
       if ("error" in interpreted) throw interpreted.error;
@@ -751,11 +751,11 @@ export class KvClient implements AsyncDisposable {
     interpret: Call<T>["interpret"],
   ): Promise<T> {
     const call = { method: "GET", target, headers: {}, body: undefined, interpret } as const;
-    return this.#idempotent(call, options);
+    return this[IDEMPOTENT](call, options);
   }
 
-  /** Performs a call that writes no key. It is safe to repeat, so it needs no write id. */
-  async #idempotent<T>(
+  /** Internal: performs a call that writes no key. It is safe to repeat, so it needs no write id. */
+  async [IDEMPOTENT]<T>(
     call: Omit<Call<T>, "writeId" | "timeoutMs" | "signal" | "session">,
     options: RequestOptions & Pick<Call<T>, "session">,
   ): Promise<T> {

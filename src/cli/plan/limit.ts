@@ -4,6 +4,7 @@ import { hasCode } from "../../core/errors.ts";
 import { isTransferLimit } from "../../core/limits/transfer-limit.ts";
 import { bytesText } from "../../health/usage-text.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
+import { byteSizeOf } from "../byte-size.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
@@ -15,20 +16,6 @@ import { planFlags } from "./options.ts";
 
 /** Bytes per second. */
 type Rate = number | "default";
-
-/** Case matters: `Mb` would be megabits. */
-const UNITS: ReadonlyMap<string, number> = new Map(
-  Object.entries({
-    "": 1,
-    kB: 1e3,
-    KB: 1e3,
-    MB: 1e6,
-    GB: 1e9,
-    KiB: 2 ** 10,
-    MiB: 2 ** 20,
-    GiB: 2 ** 30,
-  }),
-);
 
 export function addLimit(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
@@ -67,8 +54,7 @@ export function addLimit(group: KvCommand, shell: Shell, wrapAction: ActionWrapp
 
 function parseRate(text: string): Rate {
   if (text === "default") return text;
-  const [, amount, unit = ""] = /^(\d+(?:\.\d+)?) ?([A-Za-z]*)(?:\/s)?$/.exec(text) ?? [];
-  const rate = Math.round(Number(amount) * (UNITS.get(unit) ?? Number.NaN));
+  const rate = byteSizeOf(text.replace(/\/s$/, ""));
   if (isTransferLimit(rate)) return rate;
   throw new InvalidArgumentError(
     "It must be from 1KiB to 64GiB, such as 50MiB or 80MB, or the word default.",

@@ -11,6 +11,8 @@ export type QuorumChoice = number | "one" | "quorum" | "all";
 export const SHARED_START = Symbol("course");
 /** Internal method through which `kv` requests the debug routes, which are not part of the client's interface. */
 export const GET_ONCE = Symbol("get once");
+/** Internal method through which `kv` sends calls that have no public method. */
+export const IDEMPOTENT = Symbol("idempotent");
 
 /** Options of every call. */
 export interface RequestOptions {

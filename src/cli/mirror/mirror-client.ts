@@ -1,0 +1,113 @@
+import { interpretObject } from "../../client/calls/config-call.ts";
+import type { ConfigCall } from "../../client/calls/config-call.ts";
+import { IDEMPOTENT } from "../../client/calls/call-options.ts";
+import type { RequestOptions } from "../../client/calls/call-options.ts";
+import type { KvClient } from "../../client/client.ts";
+import { refusalOf } from "../../client/responses/response.ts";
+import { hasCode } from "../../core/errors.ts";
+import { parseBucketName } from "../../core/ids.ts";
+import type { MirrorAction, MirrorStatus } from "../../core/mirror/status.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { sentChange } from "../interrupted-change.ts";
+
+export interface ComparedVersion {
+  readonly timestamp: number;
+  readonly writtenAtMs: number;
+  readonly writeId: string;
+  readonly deleted: boolean;
+  readonly valueBase64?: string;
+  readonly contentType?: string;
+  readonly contentEncoding?: string;
+  readonly expiresAtMs?: number;
+}
+
+/** All versions of a key at both sites. */
+export interface Difference {
+  readonly keyBase64: string;
+  readonly local: readonly ComparedVersion[];
+  readonly peer: readonly ComparedVersion[];
+}
+
+export interface ComparedPage {
+  readonly compared: number;
+  /** In base64url; null at the end. */
+  readonly next: string | null;
+  readonly differences: readonly Difference[];
+}
+
+/** The routes under `/v1/mirrors`, which are not part of the client's interface. */
+export class MirrorClient {
+  readonly #client: KvClient;
+  readonly #options: RequestOptions;
+
+  constructor(client: KvClient, options: RequestOptions) {
+    this.#client = client;
+    this.#options = options;
+  }
+
+  /** For requests that must be completed even after Ctrl-C. */
+  uninterruptible(): MirrorClient {
+    return new MirrorClient(this.#client, { timeoutMs: this.#options.timeoutMs });
+  }
+
+  list(): Promise<{ readonly mirrors: readonly MirrorStatus[] }> {
+    return this.#send(getCall("/v1/mirrors", "mirrors"));
+  }
+
+  status(bucket: string): Promise<MirrorStatus> {
+    return this.#send(getCall(pathOf(bucket), "role"));
+  }
+
+  compare(bucket: string, after: string | null): Promise<ComparedPage> {
+    const query = after === null ? "" : `?after=${after}`;
+    return this.#send(getCall(`${pathOf(bucket)}/differences${query}`, "differences"));
+  }
+
+  apply(bucket: string, action: MirrorAction): Promise<MirrorStatus> {
+    return this.#change({
+      method: "POST",
+      target: pathOf(bucket),
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(action),
+      interpret: (response) => interpretObject<MirrorStatus>(response, "role"),
+    });
+  }
+
+  remove(bucket: string): Promise<undefined> {
+    return this.#change({
+      method: "DELETE",
+      target: pathOf(bucket),
+      headers: {},
+      body: undefined,
+      interpret: (response) =>
+        response.status === 204 ? { value: undefined } : refusalOf(response),
+    });
+  }
+
+  #change<T>(call: ConfigCall<T>): Promise<T> {
+    return sentChange(this.#send({ ...call, changes: true }), "kv mirror ls");
+  }
+
+  async #send<T>(call: ConfigCall<T>): Promise<T> {
+    try {
+      return await this.#client[IDEMPOTENT](call, this.#options);
+    } catch (error) {
+      if (!hasCode(error, "route-not-found")) throw error;
+      const cause = "the endpoint is a proxy, or a node with a release before 0.7.0";
+      throw new CliError(EXIT.conflict, cause, "Pass an upgraded node with -e.");
+    }
+  }
+}
+
+export function differenceKey({ keyBase64 }: Pick<Difference, "keyBase64">): Buffer {
+  return Buffer.from(keyBase64, "base64");
+}
+
+function pathOf(bucket: string): string {
+  return `/v1/mirrors/${parseBucketName(bucket)}`;
+}
+
+function getCall<T>(target: string, field: string): ConfigCall<T> {
+  const interpret: ConfigCall<T>["interpret"] = (response) => interpretObject(response, field);
+  return { method: "GET", target, headers: {}, body: undefined, interpret };
+}

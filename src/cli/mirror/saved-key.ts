@@ -1,0 +1,63 @@
+import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { rowText } from "../rows/row.ts";
+import type { Content } from "../rows/row.ts";
+import { differenceKey } from "./mirror-client.ts";
+import type { ComparedVersion, Difference } from "./mirror-client.ts";
+
+/** See "Reseed" in docs/operate/mirrors.md. */
+export type SavedKind = "unreplicated" | "conflict" | "superseded" | "peer-only";
+
+/** A write gets its timestamp before it is acknowledged, so one from just before the last pull may have missed it. */
+const IN_FLIGHT_MS = 5_000;
+
+/** @returns undefined if a reseed cannot lose any version of the key. Timestamps never decide that. */
+export function savedKindOf(
+  { local, peer }: Difference,
+  frozen: MirrorStatus,
+): SavedKind | undefined {
+  if (local.length === 0) return frozen.role === "two-way" ? "peer-only" : undefined;
+  const [ours, theirs] = [newestMissing(local, peer), newestMissing(peer, local)];
+  if (ours === undefined) return theirs === undefined ? "conflict" : "superseded";
+  const isNewer = theirs !== undefined && ours.timestamp > theirs.timestamp;
+  // A target has no writes of its own, unless the bucket had them before its first copy.
+  if (frozen.role === "target" && frozen.epoch > 0) return isNewer ? "conflict" : "superseded";
+  if (!isNewer && ours.writtenAtMs < sentUpToMs(frozen) - IN_FLIGHT_MS) return "superseded";
+  if (theirs === undefined) return "unreplicated";
+  return isNewer && theirs.writtenAtMs <= (frozen.completeUpToMs ?? 0)
+    ? "unreplicated"
+    : "conflict";
+}
+
+/** One line of the file. Its `row` is in the format of `kv import`. */
+export function savedLine(bucket: string, kind: SavedKind, difference: Difference): string {
+  const { local, peer } = difference;
+  const contents = (kind === "peer-only" ? peer : local).map(contentOf);
+  const row: unknown = JSON.parse(rowText({ bucket, key: differenceKey(difference), contents }));
+  return `${JSON.stringify({ kind, row, local, peer })}\n`;
+}
+
+/** Up to when the peer has this site's writes, by this site's clock; 0 if that is unknown. */
+function sentUpToMs(frozen: MirrorStatus): number {
+  const { role, completeUpToMs, lagSeconds, peerLagSeconds, clockOffsetMs } = frozen;
+  if (role !== "two-way") return completeUpToMs ?? 0;
+  if (completeUpToMs === null || lagSeconds === null || peerLagSeconds === null) return 0;
+  return completeUpToMs - (clockOffsetMs ?? 0) + (lagSeconds - peerLagSeconds) * 1_000;
+}
+
+/** The newest of the versions that `others` lacks. */
+function newestMissing(
+  versions: readonly ComparedVersion[],
+  others: readonly ComparedVersion[],
+): ComparedVersion | undefined {
+  return versions
+    .filter((a) => !others.some((b) => a.timestamp === b.timestamp && a.writeId === b.writeId))
+    .toSorted((a, b) => a.timestamp - b.timestamp)
+    .at(-1);
+}
+
+function contentOf(version: ComparedVersion): Content {
+  const { deleted, valueBase64 = "", contentType, contentEncoding, expiresAtMs } = version;
+  const value = deleted ? null : Buffer.from(valueBase64, "base64");
+  const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
+  return { value, contentType, contentEncoding, expiresAt };
+}

@@ -1,0 +1,40 @@
+import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { bytesText } from "../../health/usage-text.ts";
+import type { Output } from "../output/output.ts";
+
+export async function showMirrors(output: Output, mirrors: readonly MirrorStatus[]): Promise<void> {
+  const rows = mirrors.map(({ bucket, role, state, lagSeconds, peerUrls }) => [
+    bucket,
+    role,
+    state,
+    lagText(lagSeconds),
+    peerUrls.join(","),
+  ]);
+  await output.table(["BUCKET", "ROLE", "STATE", "LAG", "PEER"], rows);
+  for (const { bucket, problem } of mirrors)
+    if (problem !== null) await output.note(`${bucket}: ${problem}`);
+}
+
+export function showDetails(output: Output, status: MirrorStatus): Promise<void> {
+  if (output.forPrograms) return output.json(status);
+  const { completeUpToMs, clockOffsetMs } = status;
+  const rows = Object.entries({
+    role: status.role,
+    state: status.state,
+    writable: status.writable ? "yes" : "no",
+    peer: status.peerUrls.join(","),
+    lag: lagText(status.lagSeconds),
+    ...(status.role === "two-way" && { "peer's lag": lagText(status.peerLagSeconds) }),
+    "complete up to": completeUpToMs === null ? "-" : new Date(completeUpToMs).toISOString(),
+    "records received": `${status.receivedRecords}`,
+    "retained for peer": `${bytesText(status.retainedBytes)} of ${bytesText(status.retainedBytesMax)}`,
+    "clock offset": clockOffsetMs === null ? "-" : `${clockOffsetMs} ms`,
+    worker: status.worker ?? "-",
+    problem: status.problem ?? "-",
+  });
+  return output.table(["PROPERTY", "VALUE"], rows);
+}
+
+function lagText(seconds: number | null): string {
+  return seconds === null ? "-" : `${seconds.toFixed(1)} s`;
+}

@@ -1,0 +1,116 @@
+import { hash } from "node:crypto";
+import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { EXIT } from "../exit-code.ts";
+import { keyFields, keyName } from "../output/json-bytes.ts";
+import { differenceKey } from "./mirror-client.ts";
+import type { ComparedVersion, Difference } from "./mirror-client.ts";
+import { checkActive, waitFor } from "./wait.ts";
+import type { MirrorContext } from "./wait.ts";
+
+/** The scan stops for a re-check when it has collected this many differences. */
+const SUSPECTS_MAX = 20_000;
+/** `-o json` prints one object, so its list is held in memory. */
+const LISTED_MAX = 1_000;
+/** Allows for writes that were visible but not yet acknowledged, and for clock offsets among members. */
+const MARGIN_MS = 2_000;
+
+/** A page whose differences may be due to lag. */
+interface SuspectPage {
+  readonly after: string | null;
+  readonly lastKey: Buffer;
+  readonly digests: ReadonlySet<string>;
+}
+
+/** Reports the keys that still have the same differing versions after the mirror has caught up. @returns the exit code */
+export async function verify(context: MirrorContext): Promise<number> {
+  const { bucket, output } = context;
+  const differences: object[] = [];
+  let [compared, suspected, different] = [0, 0, 0];
+  let after: string | null = null;
+  do {
+    const batch: Batch = await scan(context, after);
+    compared += batch.compared;
+    suspected += batch.suspected;
+    after = batch.next;
+    for await (const difference of recheck(context, batch.pages)) {
+      different += 1;
+      const [key, kind] = [differenceKey(difference), kindOf(difference)];
+      const item = { ...keyFields(key), kind };
+      if (output.format === "table") await output.data(`${kind} ${output.plain(keyName(key))}\n`);
+      else if (output.format === "jsonl") await output.json(item);
+      else if (different <= LISTED_MAX) differences.push(item);
+    }
+  } while (after !== null);
+  const changing = suspected - different;
+  const summary = `compared ${compared}, different ${different}, changing ${changing}`;
+  if (output.format === "table") await output.data(`${summary}\n`);
+  else if (output.format === "jsonl") await output.note(summary);
+  else await output.json({ bucket, compared, different, changing, differences });
+  return different === 0 ? EXIT.ok : EXIT.checkFailed;
+}
+
+interface Batch {
+  readonly pages: SuspectPage[];
+  compared: number;
+  suspected: number;
+  next: string | null;
+}
+
+async function scan({ bucket, client }: MirrorContext, after: string | null): Promise<Batch> {
+  const batch: Batch = { pages: [], compared: 0, suspected: 0, next: after };
+  do {
+    const { compared, differences, next } = await client.compare(bucket, batch.next);
+    const last = differences.at(-1);
+    const digests = new Set(differences.map(digestOf));
+    if (last !== undefined)
+      batch.pages.push({ after: batch.next, lastKey: differenceKey(last), digests });
+    batch.compared += compared;
+    batch.suspected += differences.length;
+    batch.next = next;
+  } while (batch.next !== null && batch.suspected < SUSPECTS_MAX);
+  return batch;
+}
+
+async function* recheck(
+  context: MirrorContext,
+  pages: readonly SuspectPage[],
+): AsyncGenerator<Difference> {
+  if (pages.length === 0) return;
+  const since = performance.now() + MARGIN_MS;
+  await waitFor(context, {
+    what: "the mirror to catch up",
+    isReached(status, requestedAt) {
+      checkActive(status, "some keys differ, but cannot be re-checked");
+      return requestedAt - lagMsOf(status) >= since;
+    },
+  });
+  for (const { after: start, lastKey, digests } of pages) {
+    let after = start;
+    // New keys may have split the page.
+    do {
+      const { differences, next } = await context.client.compare(context.bucket, after);
+      yield* differences.filter((difference) => digests.has(digestOf(difference)));
+      after = next;
+    } while (after !== null && lastKey.compare(Buffer.from(after, "base64url")) > 0);
+  }
+}
+
+/** The lag of the slower direction. Unlike `completeUpToMs`, it needs no comparison with this machine's wall clock. */
+function lagMsOf({ role, lagSeconds, peerLagSeconds }: MirrorStatus): number {
+  return (
+    1_000 * Math.max(lagSeconds ?? Infinity, role === "two-way" ? (peerLagSeconds ?? Infinity) : 0)
+  );
+}
+
+function digestOf(difference: Difference): string {
+  return hash("sha256", JSON.stringify(difference), "base64");
+}
+
+function kindOf({ local, peer }: Difference): string {
+  if (!hasValue(peer)) return "local-only";
+  return hasValue(local) ? "different" : "peer-only";
+}
+
+function hasValue(versions: readonly ComparedVersion[]): boolean {
+  return versions.some(({ deleted }) => !deleted);
+}
