@@ -29,7 +29,7 @@ function dependenciesOf(file: string): readonly Dependency[] {
     .map((imported) => ({
       from: moduleOf(file),
       to: moduleOf(imported),
-      sentence: `${file} imports ${imported}`,
+      description: `${file} imports ${imported}`,
     }))
     .filter(({ from, to }) => from !== to);
 }
