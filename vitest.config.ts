@@ -56,6 +56,7 @@ const E2E_ALONE = [
   "test/e2e/front/failover.test.ts",
   "test/e2e/locks.test.ts",
   "test/e2e/members-under-load.test.ts",
+  "test/e2e/mirror/{partition,promotion}.test.ts",
   "test/e2e/upgrade.test.ts",
   "test/jepsen-like/pause-and-kill.test.ts",
   "test/jepsen-like/network-partitions.test.ts",

@@ -141,6 +141,22 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--rows 150000", "--rounds 1", "--before COMMIT"],
   },
   {
+    name: "mirror",
+    summary:
+      "two sites 80 ms apart: local latency, lag, and the first copy compared with a restore",
+    options: [
+      "--only latency,lag,copy",
+      "--mode lww|strong",
+      "--value-bytes 100",
+      "--rate 200",
+      "--rounds 7",
+      "--seconds 20",
+      "--load single|batched",
+      "--keys 500000",
+    ],
+    nodeFlags: ["--max-semi-space-size=32"],
+  },
+  {
     name: "counter",
     summary: "one hot counter while a node is killed, compared with update() and with etcd",
     options: ["--seconds 10", "--clients 64"],

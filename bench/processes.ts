@@ -47,13 +47,16 @@ export function familyOf(roots: readonly number[]): readonly number[] {
 
 function usageOfOne(pid: number): Usage {
   const stat = statOf(pid);
-  const kilobytes = /^VmRSS:\s+(\d+) kB$/m.exec(textOf(`/proc/${pid}/status`))?.[1];
   const written = /^write_bytes: (\d+)$/m.exec(textOf(`/proc/${pid}/io`))?.[1];
   return {
     cpuSeconds: secondsIn(stat),
-    residentBytes: Number(kilobytes ?? 0) * 1024,
+    residentBytes: residentBytesOf(pid),
     writtenBytes: Number(written ?? 0),
   };
+}
+
+export function residentBytesOf(pid: number): number {
+  return Number(/^VmRSS:\s+(\d+) kB$/m.exec(textOf(`/proc/${pid}/status`))?.[1] ?? 0) * 1024;
 }
 
 /** Resident memory without mapped files, which the kernel can evict. */
