@@ -6,8 +6,8 @@ import type { Concurrency } from "./concurrency.ts";
 const ROWS_MIN = 8;
 
 /**
- * Decides when to give up on the remaining rows: no node responds, too few replicas do, the bucket is at its quota, or
- * the rows mix buckets.
+ * Decides when to give up on the remaining rows: no node responds, too few replicas do, the bucket is at its quota or
+ * closed by its mirror, or the rows mix buckets.
  */
 export class Outage {
   readonly #rowsMax: number;
@@ -24,7 +24,7 @@ export class Outage {
 
   /** Records a failed row. @returns whether to give up on the remaining rows */
   failed(error: unknown): boolean {
-    if (hasCode(error, "unreachable", "quota-exceeded") || error instanceof MixedBuckets)
+    if (hasCode(error, "unreachable", "quota-exceeded", "bucket-read-only", "bucket-not-ready") || error instanceof MixedBuckets)
       return true;
     const isUnavailable = hasCode(error, "read-unavailable", "read-timeout", "write-unavailable");
     this.#rows = isUnavailable ? this.#rows + 1 : 0;

@@ -1,0 +1,187 @@
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { Interrupted } from "../../../../src/cli/exit-code.ts";
+import type { ComparedVersion, Difference } from "../../../../src/cli/mirror/mirror-client.ts";
+import { savedKindOf } from "../../../../src/cli/mirror/saved-key.ts";
+import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
+import { FakeNode, problem } from "../../../support/fakes/fake-node.ts";
+import type { Behaviour } from "../../../support/fakes/fake-node.ts";
+import { kv } from "../../../support/processes/shell.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
+
+const TARGET: MirrorStatus = {
+  bucket: "b", role: "target", state: "active", writable: false, peerUrls: ["http://peer.invalid"], epoch: 1, revision: 7,
+  lagSeconds: 0, peerLagSeconds: null, completeUpToMs: 100_000, receivedRecords: 0, retainedBytes: 0, retainedBytesMax: 1,
+  clockOffsetMs: 0, worker: "n1", problem: null,
+};
+const SOURCE = { role: "source", writable: true } as const;
+
+function json(body: object): Behaviour {
+  return () => ({ status: 200, body: JSON.stringify(body) });
+}
+
+function status(changes: Partial<MirrorStatus> = {}): Behaviour {
+  return json({ ...TARGET, ...changes });
+}
+
+function page(next: string | null, ...differences: Difference[]): Behaviour {
+  return json({ compared: 10, next: next && Buffer.from(next).toString("base64url"), differences });
+}
+
+/** A value that was written at this second. A negative number stands for a delete. */
+function version(second: number): ComparedVersion {
+  const ms = Math.abs(second) * 1_000;
+  const content = second < 0 ? { deleted: true } : { deleted: false, valueBase64: btoa("v") };
+  return { timestamp: ms * 2048, writtenAtMs: ms, writeId: `w${ms}`, ...content };
+}
+
+function difference(key: string, local: readonly number[], peer: readonly number[]): Difference {
+  return { keyBase64: btoa(key), local: local.map(version), peer: peer.map(version) };
+}
+
+interface Result {
+  readonly exitCode: number;
+  readonly stdout: string;
+  readonly stderr: string;
+  readonly actions: readonly unknown[];
+}
+
+async function mirror(line: string, script: [Behaviour, ...Behaviour[]], signal = new AbortController().signal): Promise<Result> {
+  await using node = await FakeNode.open(...script);
+  const ran = await kv(["-e", node.url, "mirror", ...line.split(" ")], { signal });
+  const actions = node.requests.filter(({ method }) => method !== "GET").map(({ body }): unknown => JSON.parse(body.toString()));
+  return { ...ran, stdout: ran.stdout.toString(), actions };
+}
+
+test.for(["add b", "add b --to x --from y", "set b", "set b --retained-bytes-max 1Gb", "rm b", "promote b --force", "reseed b --save f", "reseed b --save - --yes"])(
+  "`kv mirror %s` exits with 2 and changes nothing", async (line) => {
+  expect(await mirror(line, [status()])).toMatchObject({ exitCode: 2, actions: [] });
+});
+
+test("add --to sends its settings and prints the command for the other site", async () => {
+  const ran = await mirror("add b --to x,y --two-way --retained-bytes-max 2KiB", [status({ state: "waiting" })]);
+  expect(ran.actions).toEqual([{ action: "add", direction: "to", peerUrls: ["x", "y"], twoWay: true, retainedBytesMax: 2048 }]);
+  expect(ran.stderr).toMatch(/kv mirror add b --from http:\S+ --two-way/);
+});
+
+test.for([["active", 0], ["diverged", 4], ["copying", 6]] as const)("add --wait on a mirror that ends up %s exits with %d", async ([state, exitCode]) => {
+  const ran = await mirror("add b --from x --wait --timeout 1", [status({ state: "joining" }), status({ state })]);
+  expect(ran.exitCode).toBe(exitCode);
+});
+
+test("an import into a read-only mirror stops instead of trying every row", async () => {
+  await using node = await FakeNode.open(() => problem("bucket-read-only"));
+  const stdin = '{"key":"a","value":"1"}\n'.repeat(5);
+  const ran = await kv(["-e", node.url, "import", "-", "--concurrency", "1"], { stdin });
+  expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("stopped before the end")]);
+});
+
+describe("promote", () => {
+  const promoting = status({ state: "promoting" });
+  const actions = [{ action: "promote" }, { action: "cancel-promotion" }];
+
+  test.for<[number, string, Behaviour]>([
+    [5, "succeeds", status()],
+    [0, "finds it complete", status(SOURCE)],
+    [6, "fails", () => problem("forbidden")],
+  ])("exits with %d after a timeout if the cancellation %s", async ([exitCode, , cancel]) => {
+    expect(await mirror("promote b --timeout 1", [promoting, promoting, cancel])).toMatchObject({ exitCode, actions });
+  });
+
+  test("is cancelled after an interrupt", async () => {
+    const stop = new AbortController();
+    const interrupt: Behaviour = (request) => {
+      stop.abort(new Interrupted("SIGINT"));
+      return promoting(request);
+    };
+    expect(await mirror("promote b", [interrupt, status()], stop.signal)).toMatchObject({ exitCode: 130, actions });
+  });
+
+  test("--force reports the recovery point and the risk of a partition, even with -q", async () => {
+    const ran = await mirror("promote b --force --yes -q", [status({ ...SOURCE, state: "waiting" })]);
+    expect(ran.stderr).toMatch(/complete up to 1970-01-01T00:01:40.000Z.*merely partitioned/);
+  });
+});
+
+describe("verify", () => {
+  const stable = difference("c", [1], []);
+
+  test("reports only the keys that are unchanged after catching up, although their page has split", async () => {
+    const now = vi.spyOn(performance, "now").mockReturnValue(0);
+    onTestFinished(() => now.mockRestore());
+    const later: Behaviour = (request) => {
+      now.mockReturnValue(3_000);
+      return status()(request);
+    };
+    const ran = await mirror("verify b -o json", [
+      page("c", difference("a", [], [1]), difference("b", [1], [2]), stable),
+      page(null), later, status(),
+      page("b", difference("b", [2], [3])),
+      page("d", stable, difference("d", [], [3])),
+    ]);
+    expect(ran.exitCode).toBe(9);
+    expect(JSON.parse(ran.stdout)).toMatchObject({ compared: 20, changing: 2, differences: [{ key: "c", kind: "local-only" }] });
+  });
+
+  test.for<[string, Partial<MirrorStatus>, number]>([
+    ["the mirror is paused", { state: "paused" }, 4],
+    // The negative lag cancels the safety margin, so that only the peer's lag matters.
+    ["the other direction lags", { role: "two-way", lagSeconds: -9, peerLagSeconds: 900 }, 6],
+  ])("fails without listing a key if %s", async ([, changes, exitCode]) => {
+    const ran = await mirror("verify b --timeout 1", [page(null, stable), status(changes), page(null, stable)]);
+    expect(ran).toMatchObject({ exitCode, stdout: "" });
+  });
+});
+
+describe("reseed", () => {
+  const frozen = status({ role: "source", state: "diverged" });
+
+  test.for([
+    ["source", [110], [], "unreplicated"],
+    ["source", [99], [], "unreplicated"],
+    ["source", [-110], [50], "unreplicated"],
+    ["source", [50, 110], [50], "unreplicated"],
+    ["source", [110], [120], "conflict"],
+    ["source", [130], [-120], "conflict"],
+    ["source", [50], [120], "superseded"],
+    ["source", [50], [], "superseded"],
+    ["source", [], [120], undefined],
+    ["target", [99], [], "superseded"],
+    ["two-way", [], [120], "peer-only"],
+    ["two-way", [50], [], "unreplicated"],
+    ["two-way", [20], [120], "superseded"],
+  ] as const)("at a %s that is complete up to 100, labels %j against the peer's %j as %s", ([role, local, peer, kind]) => {
+    expect(savedKindOf(difference("k", local, peer), { ...TARGET, role, peerLagSeconds: 60 })).toBe(kind);
+  });
+
+  test("saves the values and deletes of all pages before it starts the copy", async () => {
+    const file = join(temporaryFolder(), "saved");
+    let lines: readonly string[] = [];
+    const start: Behaviour = (request) => {
+      lines = readFileSync(file, "utf8").trim().split("\n");
+      return status({ state: "joining" })(request);
+    };
+    const pages = [page("a", difference("a", [110], [])), page(null, difference("b", [-110], [120]))];
+    const ran = await mirror(`reseed b --yes --save ${file}`, [frozen, frozen, ...pages, start]);
+    expect(ran.actions).toEqual([{ action: "freeze" }, { action: "reseed", revision: 7 }]);
+    expect(lines.map((line): unknown => JSON.parse(line))).toMatchObject([
+      { kind: "unreplicated", row: { bucket: "b", key: "a", value: "v" } },
+      { kind: "conflict", row: { key: "b", siblings: [{ value: null }] }, peer: [version(120)] },
+    ]);
+  });
+
+  test("starts no copy and leaves no file if the comparison fails", async () => {
+    const file = join(temporaryFolder(), "saved");
+    const ran = await mirror(`reseed b --yes --save ${file}`, [frozen, frozen, () => problem("mirror-peer-failed")]);
+    expect(ran).toMatchObject({ exitCode: 5, actions: [{ action: "freeze" }] });
+    expect(readdirSync(dirname(file))).toEqual([]);
+  });
+
+  test.for([["diverged", 2], ["copying", 0]] as const)("keeps an existing file while the mirror is %s, and exits with %d", async ([state, exitCode]) => {
+    const file = join(temporaryFolder(), "saved");
+    writeFileSync(file, "earlier");
+    expect(await mirror(`reseed b --yes --save ${file}`, [status({ state })])).toMatchObject({ exitCode, actions: [] });
+    expect(readFileSync(file, "utf8")).toBe("earlier");
+  });
+});
