@@ -24,7 +24,10 @@ export class Outage {
 
   /** Records a failed row. @returns whether to give up on the remaining rows */
   failed(error: unknown): boolean {
-    if (hasCode(error, "unreachable", "quota-exceeded", "bucket-read-only", "bucket-not-ready") || error instanceof MixedBuckets)
+    if (
+      hasCode(error, "unreachable", "quota-exceeded", "bucket-read-only", "bucket-not-ready") ||
+      error instanceof MixedBuckets
+    )
       return true;
     const isUnavailable = hasCode(error, "read-unavailable", "read-timeout", "write-unavailable");
     this.#rows = isUnavailable ? this.#rows + 1 : 0;

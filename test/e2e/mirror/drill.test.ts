@@ -7,30 +7,34 @@ import { freeDevPort } from "../../support/processes/dev-run.ts";
 import { KV, kv, RealKv } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
-test.skipIf(!needs("jq"))("the drill of docs/operate/mirrors.md fails over, recovers the unreplicated write and fails back", async () => {
-  const [cwd, port] = [temporaryFolder(), await freeDevPort()];
-  await symlink(KV, join(cwd, "kv"));
-  const start = async (...flags: string[]): Promise<RealKv> => {
-    // Shortens the reseed's wait for requests in flight.
-    const env = { KV_REQUEST_TIMEOUT_MAX_MS: "5000" };
-    const dev = new RealKv(["dev", "--port", `${port}`, ...flags], { cwd, env });
-    onTestFinished(async () => {
-      dev.child.kill("SIGTERM");
-      await dev.ended;
-    });
-    await dev.waitForOutput(/Ctrl-C/);
-    return dev;
-  };
-  const run = async (script = ""): Promise<string> => {
-    const moved = script.replaceAll(/:(7[02]80)\b/g, (_, old) => `:${Number(old) - 7080 + port}`);
-    const { exitCode, stdout, stderr } = await kv(["-ec", moved], { command: "sh", cwd });
-    expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr });
-    return stdout.toString();
-  };
-  const [failover, failback] = documentedScripts("operate/mirrors.md", "Failover drill");
-  const sites = await start("--sites", "2");
-  expect(await run(failover)).toMatch(/\nfirst\nthird\n$/);
-  await sites.waitForOutput(/dev .*--data data\/a/);
-  await start("--data", "data/a");
-  expect(await run(failback)).toMatch(/different 0.*source +active.*\nfirst\nsecond\nthird\n$/s);
-}, 180_000);
+test.skipIf(!needs("jq"))(
+  "the drill of docs/operate/mirrors.md fails over, recovers the unreplicated write and fails back",
+  async () => {
+    const [cwd, port] = [temporaryFolder(), await freeDevPort()];
+    await symlink(KV, join(cwd, "kv"));
+    const start = async (...flags: string[]): Promise<RealKv> => {
+      // Shortens the reseed's wait for requests in flight.
+      const env = { KV_REQUEST_TIMEOUT_MAX_MS: "5000" };
+      const dev = new RealKv(["dev", "--port", `${port}`, ...flags], { cwd, env });
+      onTestFinished(async () => {
+        dev.child.kill("SIGTERM");
+        await dev.ended;
+      });
+      await dev.waitForOutput(/Ctrl-C/);
+      return dev;
+    };
+    const run = async (script = ""): Promise<string> => {
+      const moved = script.replaceAll(/:(7[02]80)\b/g, (_, old) => `:${Number(old) - 7080 + port}`);
+      const { exitCode, stdout, stderr } = await kv(["-ec", moved], { command: "sh", cwd });
+      expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr });
+      return stdout.toString();
+    };
+    const [failover, failback] = documentedScripts("operate/mirrors.md", "Failover drill");
+    const sites = await start("--sites", "2");
+    expect(await run(failover)).toMatch(/\nfirst\nthird\n$/);
+    await sites.waitForOutput(/dev .*--data data\/a/);
+    await start("--data", "data/a");
+    expect(await run(failback)).toMatch(/different 0.*source +active.*\nfirst\nsecond\nthird\n$/s);
+  },
+  180_000,
+);

@@ -11,9 +11,22 @@ import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 const TARGET: MirrorStatus = {
-  bucket: "b", role: "target", state: "active", writable: false, peerUrls: ["http://peer.invalid"], epoch: 1, revision: 7,
-  lagSeconds: 0, peerLagSeconds: null, completeUpToMs: 100_000, receivedRecords: 0, retainedBytes: 0, retainedBytesMax: 1,
-  clockOffsetMs: 0, worker: "n1", problem: null,
+  bucket: "b",
+  role: "target",
+  state: "active",
+  writable: false,
+  peerUrls: ["http://peer.invalid"],
+  epoch: 1,
+  revision: 7,
+  lagSeconds: 0,
+  peerLagSeconds: null,
+  completeUpToMs: 100_000,
+  receivedRecords: 0,
+  retainedBytes: 0,
+  retainedBytesMax: 1,
+  clockOffsetMs: 0,
+  worker: "n1",
+  problem: null,
 };
 const SOURCE = { role: "source", writable: true } as const;
 
@@ -47,26 +60,51 @@ interface Result {
   readonly actions: readonly unknown[];
 }
 
-async function mirror(line: string, script: [Behaviour, ...Behaviour[]], signal = new AbortController().signal): Promise<Result> {
+async function mirror(
+  line: string,
+  script: [Behaviour, ...Behaviour[]],
+  signal = new AbortController().signal,
+): Promise<Result> {
   await using node = await FakeNode.open(...script);
   const ran = await kv(["-e", node.url, "mirror", ...line.split(" ")], { signal });
-  const actions = node.requests.filter(({ method }) => method !== "GET").map(({ body }): unknown => JSON.parse(body.toString()));
+  const actions = node.requests
+    .filter(({ method }) => method !== "GET")
+    .map(({ body }): unknown => JSON.parse(body.toString()));
   return { ...ran, stdout: ran.stdout.toString(), actions };
 }
 
-test.for(["add b", "add b --to x --from y", "set b", "set b --retained-bytes-max 1Gb", "rm b", "promote b --force", "reseed b --save f", "reseed b --save - --yes"])(
-  "`kv mirror %s` exits with 2 and changes nothing", async (line) => {
+test.for([
+  "add b",
+  "add b --to x --from y",
+  "set b",
+  "set b --retained-bytes-max 1Gb",
+  "rm b",
+  "promote b --force",
+  "reseed b --save f",
+  "reseed b --save - --yes",
+])("`kv mirror %s` exits with 2 and changes nothing", async (line) => {
   expect(await mirror(line, [status()])).toMatchObject({ exitCode: 2, actions: [] });
 });
 
 test("add --to sends its settings and prints the command for the other site", async () => {
-  const ran = await mirror("add b --to x,y --two-way --retained-bytes-max 2KiB", [status({ state: "waiting" })]);
-  expect(ran.actions).toEqual([{ action: "add", direction: "to", peerUrls: ["x", "y"], twoWay: true, retainedBytesMax: 2048 }]);
+  const ran = await mirror("add b --to x,y --two-way --retained-bytes-max 2KiB", [
+    status({ state: "waiting" }),
+  ]);
+  expect(ran.actions).toEqual([
+    { action: "add", direction: "to", peerUrls: ["x", "y"], twoWay: true, retainedBytesMax: 2048 },
+  ]);
   expect(ran.stderr).toMatch(/kv mirror add b --from http:\S+ --two-way/);
 });
 
-test.for([["active", 0], ["diverged", 4], ["copying", 6]] as const)("add --wait on a mirror that ends up %s exits with %d", async ([state, exitCode]) => {
-  const ran = await mirror("add b --from x --wait --timeout 1", [status({ state: "joining" }), status({ state })]);
+test.for([
+  ["active", 0],
+  ["diverged", 4],
+  ["copying", 6],
+] as const)("add --wait on a mirror that ends up %s exits with %d", async ([state, exitCode]) => {
+  const ran = await mirror("add b --from x --wait --timeout 1", [
+    status({ state: "joining" }),
+    status({ state }),
+  ]);
   expect(ran.exitCode).toBe(exitCode);
 });
 
@@ -74,7 +112,10 @@ test("an import into a read-only mirror stops instead of trying every row", asyn
   await using node = await FakeNode.open(() => problem("bucket-read-only"));
   const stdin = '{"key":"a","value":"1"}\n'.repeat(5);
   const ran = await kv(["-e", node.url, "import", "-", "--concurrency", "1"], { stdin });
-  expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("stopped before the end")]);
+  expect([ran.exitCode, ran.stderr]).toEqual([
+    4,
+    expect.stringContaining("stopped before the end"),
+  ]);
 });
 
 describe("promote", () => {
@@ -86,7 +127,10 @@ describe("promote", () => {
     [0, "finds it complete", status(SOURCE)],
     [6, "fails", () => problem("forbidden")],
   ])("exits with %d after a timeout if the cancellation %s", async ([exitCode, , cancel]) => {
-    expect(await mirror("promote b --timeout 1", [promoting, promoting, cancel])).toMatchObject({ exitCode, actions });
+    expect(await mirror("promote b --timeout 1", [promoting, promoting, cancel])).toMatchObject({
+      exitCode,
+      actions,
+    });
   });
 
   test("is cancelled after an interrupt", async () => {
@@ -95,11 +139,16 @@ describe("promote", () => {
       stop.abort(new Interrupted("SIGINT"));
       return promoting(request);
     };
-    expect(await mirror("promote b", [interrupt, status()], stop.signal)).toMatchObject({ exitCode: 130, actions });
+    expect(await mirror("promote b", [interrupt, status()], stop.signal)).toMatchObject({
+      exitCode: 130,
+      actions,
+    });
   });
 
   test("--force reports the recovery point and the risk of a partition, even with -q", async () => {
-    const ran = await mirror("promote b --force --yes -q", [status({ ...SOURCE, state: "waiting" })]);
+    const ran = await mirror("promote b --force --yes -q", [
+      status({ ...SOURCE, state: "waiting" }),
+    ]);
     expect(ran.stderr).toMatch(/complete up to 1970-01-01T00:01:40.000Z.*merely partitioned/);
   });
 });
@@ -116,12 +165,18 @@ describe("verify", () => {
     };
     const ran = await mirror("verify b -o json", [
       page("c", difference("a", [], [1]), difference("b", [1], [2]), stable),
-      page(null), later, status(),
+      page(null),
+      later,
+      status(),
       page("b", difference("b", [2], [3])),
       page("d", stable, difference("d", [], [3])),
     ]);
     expect(ran.exitCode).toBe(9);
-    expect(JSON.parse(ran.stdout)).toMatchObject({ compared: 20, changing: 2, differences: [{ key: "c", kind: "local-only" }] });
+    expect(JSON.parse(ran.stdout)).toMatchObject({
+      compared: 20,
+      changing: 2,
+      differences: [{ key: "c", kind: "local-only" }],
+    });
   });
 
   test.for<[string, Partial<MirrorStatus>, number]>([
@@ -129,7 +184,11 @@ describe("verify", () => {
     // The negative lag cancels the safety margin, so that only the peer's lag matters.
     ["the other direction lags", { role: "two-way", lagSeconds: -9, peerLagSeconds: 900 }, 6],
   ])("fails without listing a key if %s", async ([, changes, exitCode]) => {
-    const ran = await mirror("verify b --timeout 1", [page(null, stable), status(changes), page(null, stable)]);
+    const ran = await mirror("verify b --timeout 1", [
+      page(null, stable),
+      status(changes),
+      page(null, stable),
+    ]);
     expect(ran).toMatchObject({ exitCode, stdout: "" });
   });
 });
@@ -151,9 +210,14 @@ describe("reseed", () => {
     ["two-way", [], [120], "peer-only"],
     ["two-way", [50], [], "unreplicated"],
     ["two-way", [20], [120], "superseded"],
-  ] as const)("at a %s that is complete up to 100, labels %j against the peer's %j as %s", ([role, local, peer, kind]) => {
-    expect(savedKindOf(difference("k", local, peer), { ...TARGET, role, peerLagSeconds: 60 })).toBe(kind);
-  });
+  ] as const)(
+    "at a %s that is complete up to 100, labels %j against the peer's %j as %s",
+    ([role, local, peer, kind]) => {
+      expect(
+        savedKindOf(difference("k", local, peer), { ...TARGET, role, peerLagSeconds: 60 }),
+      ).toBe(kind);
+    },
+  );
 
   test("saves the values and deletes of all pages before it starts the copy", async () => {
     const file = join(temporaryFolder(), "saved");
@@ -162,7 +226,10 @@ describe("reseed", () => {
       lines = readFileSync(file, "utf8").trim().split("\n");
       return status({ state: "joining" })(request);
     };
-    const pages = [page("a", difference("a", [110], [])), page(null, difference("b", [-110], [120]))];
+    const pages = [
+      page("a", difference("a", [110], [])),
+      page(null, difference("b", [-110], [120])),
+    ];
     const ran = await mirror(`reseed b --yes --save ${file}`, [frozen, frozen, ...pages, start]);
     expect(ran.actions).toEqual([{ action: "freeze" }, { action: "reseed", revision: 7 }]);
     expect(lines.map((line): unknown => JSON.parse(line))).toMatchObject([
@@ -173,15 +240,28 @@ describe("reseed", () => {
 
   test("starts no copy and leaves no file if the comparison fails", async () => {
     const file = join(temporaryFolder(), "saved");
-    const ran = await mirror(`reseed b --yes --save ${file}`, [frozen, frozen, () => problem("mirror-peer-failed")]);
+    const ran = await mirror(`reseed b --yes --save ${file}`, [
+      frozen,
+      frozen,
+      () => problem("mirror-peer-failed"),
+    ]);
     expect(ran).toMatchObject({ exitCode: 5, actions: [{ action: "freeze" }] });
     expect(readdirSync(dirname(file))).toEqual([]);
   });
 
-  test.for([["diverged", 2], ["copying", 0]] as const)("keeps an existing file while the mirror is %s, and exits with %d", async ([state, exitCode]) => {
-    const file = join(temporaryFolder(), "saved");
-    writeFileSync(file, "earlier");
-    expect(await mirror(`reseed b --yes --save ${file}`, [status({ state })])).toMatchObject({ exitCode, actions: [] });
-    expect(readFileSync(file, "utf8")).toBe("earlier");
-  });
+  test.for([
+    ["diverged", 2],
+    ["copying", 0],
+  ] as const)(
+    "keeps an existing file while the mirror is %s, and exits with %d",
+    async ([state, exitCode]) => {
+      const file = join(temporaryFolder(), "saved");
+      writeFileSync(file, "earlier");
+      expect(await mirror(`reseed b --yes --save ${file}`, [status({ state })])).toMatchObject({
+        exitCode,
+        actions: [],
+      });
+      expect(readFileSync(file, "utf8")).toBe("earlier");
+    },
+  );
 });
