@@ -3,6 +3,9 @@ import { expect, onTestFinished } from "vitest";
 import type { KeyValue, Reading } from "../../../src/client/client.ts";
 import type { Site } from "../../support/processes/sites.ts";
 
+/** Only ends a hang. */
+const LIST_TIMEOUT_MS = 30_000;
+
 /** Sorted. Empty if the key is absent. */
 export function valuesOf(reading: Reading | KeyValue): readonly string[] {
   const versions = reading.kind === "siblings" ? reading.siblings : [reading];
@@ -15,7 +18,7 @@ export async function contentsOf(
   bucket: string,
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   const contents: Record<string, readonly string[]> = {};
-  for await (const page of client.list({ bucket, values: true })) {
+  for await (const page of client.list({ bucket, values: true, timeoutMs: LIST_TIMEOUT_MS })) {
     for (const item of page.entries) contents[String(item.key)] = valuesOf(item);
   }
   return contents;
