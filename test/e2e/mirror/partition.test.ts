@@ -47,7 +47,7 @@ test(
     await sleep((2 * CUT_MS) / 3);
     await restoreLink(sites, models);
 
-    expect(await stopLoad()).toEqual([]);
+    expect.soft(await stopLoad()).toEqual([]);
     await expectConverged(sites, models);
     // The killed nodes still store the values that were deleted since.
     await Promise.all([sites.a.cluster.recoverNodes(), sites.b.cluster.recoverNodes()]);
@@ -89,7 +89,7 @@ test(
       expect(await isStored(site, model.bucket, key), `${model.bucket}/${key}`).toBe(true);
     await restoreLink(sites, models);
 
-    expect(await stopLoad()).toEqual([]);
+    expect.soft(await stopLoad()).toEqual([]);
     await expectConverged(sites, models);
     for (const { model, key } of probes)
       for (const site of both) await untilCollected(site, model.bucket, key);

@@ -92,7 +92,7 @@ describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behin
       expect(writers.map(({ site }) => site === to)).toEqual([true, true, true]);
     }
 
-    expect(await stopLoad()).toEqual([]);
+    expect.soft(await stopLoad()).toEqual([]);
     await expectComplete(sites, writers);
   });
 
@@ -105,7 +105,7 @@ describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behin
     await Promise.all(MODES.map((bucket) => b.caughtUp(bucket)));
     relay.cut();
     await Promise.all(writers.map((writer) => writer.untilMoreWrites()));
-    expect(await stopLoad()).toEqual([]);
+    expect.soft(await stopLoad()).toEqual([]);
     const unreplicatedToken = await fencingToken(a);
     await Promise.all(Object.values(a.cluster.nodes).map((node) => node.kill()));
 
@@ -150,7 +150,7 @@ describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behin
     await Promise.all(writers.map((writer) => writer.untilMoreWrites()));
 
     expect(await fencingToken(a)).toBeGreaterThan(promotedToken);
-    expect(await stopFailbackLoad()).toEqual([]);
+    expect.soft(await stopFailbackLoad()).toEqual([]);
     await expectComplete(sites, writers);
   });
 });
