@@ -97,9 +97,8 @@ async function* recheck(
 
 /** The lag of the slower direction. Unlike `completeUpToMs`, it needs no comparison with this machine's wall clock. */
 function lagMsOf({ role, lagSeconds, peerLagSeconds }: MirrorStatus): number {
-  return (
-    1_000 * Math.max(lagSeconds ?? Infinity, role === "two-way" ? (peerLagSeconds ?? Infinity) : 0)
-  );
+  const lags = role === "two-way" ? [lagSeconds, peerLagSeconds] : [lagSeconds];
+  return 1_000 * Math.max(...lags.map((lag) => lag ?? Infinity));
 }
 
 function digestOf(difference: Difference): string {

@@ -36,5 +36,4 @@ test.skipIf(!needs("jq"))(
     await start("--data", "data/a");
     expect(await run(failback)).toMatch(/different 0.*source +active.*\nfirst\nsecond\nthird\n$/s);
   },
-  180_000,
 );
