@@ -3256,6 +3256,12 @@ components:
           description: Coordinator-only nodes that are connected to this node.
           type: array
           items: { type: string }
+        mirrors:
+          description: >-
+            This member's latest view of the mirrors of the user's buckets. Absent if there are none, and on a
+            coordinator-only node.
+          type: array
+          items: { $ref: "#/components/schemas/MirrorStatus" }
     ClusterBuckets:
       properties:
         bucketsShown:

@@ -6,6 +6,7 @@ import { endpointProblems } from "./endpoint-problems.ts";
 import { about } from "./report.ts";
 import type { EndpointReport, Health, Problem } from "./report.ts";
 import { memberProblems, peerViewsOf } from "./member-problems.ts";
+import { mirrorFindings, mirrorsOf } from "./mirrors.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems } from "./lost-data.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
@@ -15,7 +16,7 @@ import { isShutOut, upgradeNotes } from "./upgrade.ts";
 
 /**
  * Assesses the health of the cluster from the reports of all endpoints. Pure.
- * @param relayed the statuses of other members, which only complete the progress of a rebalance
+ * @param relayed the statuses of other members, which only complete the mirrors and the progress of a rebalance
  */
 export function assessHealth(
   reports: readonly EndpointReport[],
@@ -37,6 +38,7 @@ export function assessHealth(
   const isStarting = statuses.every(({ state }) => state === "starting");
   // For a node that was queried through another, the members' "cannot reach" finding is more precise.
   const unreached = new Set(peerViewsOf(statuses, "unreachable").map(([{ to }]) => to));
+  const mirrors = mirrorFindings(mirrorsOf([...statuses, ...relayed]));
   const problems = [
     ...(isStarting ? [] : effectProblems(effects, absent)),
     ...reports
@@ -54,12 +56,14 @@ export function assessHealth(
     ...statuses.flatMap((status) => about(status.node, damageProblems(status))),
     ...statuses.flatMap((status) => about(status.node, resyncProblems(status, statuses))),
     ...disagreements(statuses),
+    ...mirrors.problems,
   ];
   const transfer = progressText([...statuses, ...relayed]) ?? null;
   const found = {
     problems,
     notes: [
       ...suspected.notes,
+      ...mirrors.notes,
       ...(isStarting ? [] : upgradeNotes(statuses)),
       ...(newest === undefined ? [] : lowReplicationNotes(newest)),
     ],

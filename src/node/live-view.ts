@@ -44,6 +44,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get arrivingProgress() {
       return status?.arrivingProgress;
     },
+    get mirrors() {
+      return node.mirrors.latest();
+    },
     get resync() {
       return status?.resync;
     },

@@ -39,6 +39,7 @@ import type { SystemTelemetry } from "./io/telemetry.ts";
 import { openTracer } from "./io/tracing/open-tracer.ts";
 import type { OtelTracer } from "./io/tracing/otel-tracer.ts";
 import { TrafficLog } from "./io/traffic/traffic-log.ts";
+import { showMirrorMetrics } from "./io/mirror-metrics.ts";
 import { showUsageMetrics } from "./io/usage-metrics.ts";
 import { liveView } from "./live-view.ts";
 import { Node } from "./node.ts";
@@ -148,6 +149,7 @@ function showState(node: ServedNode, telemetry: SystemTelemetry): void {
   node.showState();
   const { buckets } = node.clusterConfig;
   showUsageMetrics(telemetry, node.memberStatus?.latestUsage(), (name) => buckets.has(name));
+  showMirrorMetrics(telemetry, node.mirrors.latest());
 }
 
 function processOf({ listen }: Config, node: ServedNode): ProcessView {

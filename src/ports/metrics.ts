@@ -495,6 +495,48 @@ export const METRICS = {
     help: "Bytes of the records copied from other replicas, keys included",
     labels: [],
   },
+  mirrorState: {
+    kind: "gauge",
+    name: "kv_mirror_state",
+    help: "Always 1; the labels give this site's role in a bucket's mirror, and the mirror's state",
+    labels: ["bucket", "role", "state"],
+  },
+  mirrorLag: {
+    kind: "gauge",
+    name: "kv_mirror_lag_seconds",
+    help: "Age of a mirror's receiving copy: this site's, or the target's on a one-way source. Absent without a complete copy; take the minimum across members",
+    labels: ["bucket"],
+  },
+  mirrorProblem: {
+    kind: "gauge",
+    name: "kv_mirror_problem",
+    help: "1 if a mirror cannot make progress; kv status prints the cause",
+    labels: ["bucket"],
+  },
+  mirrorReceivedRecords: {
+    kind: "gauge",
+    name: "kv_mirror_received_records",
+    help: "Records that this site has received since the mirror's last promotion or reseed; take the maximum across members",
+    labels: ["bucket"],
+  },
+  mirrorRetainedBytes: {
+    kind: "gauge",
+    name: "kv_mirror_retained_bytes",
+    help: "Size of the tombstones and expired values that this member keeps only for the other site, as of its last sweep",
+    labels: ["bucket"],
+  },
+  mirrorRetainedLimit: {
+    kind: "gauge",
+    name: "kv_mirror_retained_limit_bytes",
+    help: "The value of kv_mirror_retained_bytes above which the mirror detaches",
+    labels: ["bucket"],
+  },
+  mirrorClockOffset: {
+    kind: "gauge",
+    name: "kv_mirror_clock_offset_seconds",
+    help: "How far the other site's clock was ahead at the last contact",
+    labels: ["bucket"],
+  },
 } as const satisfies Record<string, MetricSpec>;
 
 export type MetricName = keyof typeof METRICS;

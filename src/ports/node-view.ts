@@ -1,3 +1,4 @@
+import type { MirrorStatus } from "../core/mirror/status.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { DiskLack } from "../core/limits/free-space.ts";
 import type { BucketName, NodeId } from "../core/ids.ts";
@@ -97,6 +98,8 @@ export interface NodeView {
   readonly cutOff: string | undefined;
   /** Why the state is `read-only`. */
   readonly diskLacks: DiskLack | undefined;
+  /** See `Mirrors.latest`. */
+  readonly mirrors: readonly MirrorStatus[];
   /** The copy of the partitions in `arriving`; undefined unless it is running. */
   readonly arrivingProgress: CopyView | undefined;
   /** undefined if the data directory is in sync, as far as the node knows. */

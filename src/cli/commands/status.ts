@@ -10,6 +10,8 @@ import type { KvCommand } from "../kv-command.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
+import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { lagText, mirrorsOf, readOnlyCaveat } from "../../health/mirrors.ts";
 import { examine } from "../status/examine.ts";
 import { relayedStatuses } from "../status/peer-reports.ts";
 import type { EndpointReport, Health } from "../../health/report.ts";
@@ -26,6 +28,7 @@ interface StatusFlags extends GlobalFlags {
 interface Supplements {
   readonly usage: ClusterUsage | undefined;
   readonly replicas: RepairStatus | undefined;
+  readonly mirrors: readonly MirrorStatus[];
 }
 
 export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -36,7 +39,7 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
       "Queries every endpoint in -e for its state and the members that it reaches. Prints what is wrong, " +
         "which buckets clients cannot read or write, and what to do. " +
         "Also prints the estimated keys and size of the largest buckets and of each member, " +
-        "which members are behind, and when each was last verified. " +
+        "which members are behind, when each was last verified, and the state and lag of each mirror. " +
         "A member that has been slow for under a minute is reported, but does not fail the check. " +
         "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint responded.",
     )
@@ -56,7 +59,9 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
         const reports = await Promise.all(
           endpoints.map((endpoint) => examine(client, endpoint, options)),
         );
-        const health = assessHealth(reports, await relayedStatuses(client, reports, options));
+        const relayed = await relayedStatuses(client, reports, options);
+        const health = assessHealth(reports, relayed);
+        const mirrors = mirrorsOf([...reports.flatMap(({ status }) => status ?? []), ...relayed]);
         const endpoint = newestEndpointOf(reports);
         const [usage, replicas] =
           endpoint === undefined
@@ -66,9 +71,9 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
                 ifAvailable(client.repairStatus({ ...options, endpoint }), options),
               ]);
         await output.list(
-          { ...health, endpoints: reports, usage, replicas: replicas?.members },
-          statusLines(reports, health, { usage, replicas }),
-          () => printTable(output, reports, health, { usage, replicas }),
+          { ...health, endpoints: reports, usage, replicas: replicas?.members, mirrors },
+          statusLines(reports, health, { usage, replicas, mirrors }),
+          () => printTable(output, reports, health, { usage, replicas, mirrors }),
         );
         return { healthy: EXIT.ok, unhealthy: EXIT.checkFailed, unreachable: EXIT.unreachable }[
           health.verdict
@@ -88,7 +93,7 @@ async function printTable(
   output: Output,
   reports: readonly EndpointReport[],
   { verdict, summary, problems, notes, transfer }: Health,
-  { usage, replicas }: Supplements,
+  { usage, replicas, mirrors }: Supplements,
 ): Promise<void> {
   const head = ["ENDPOINT", "NODE", "STATE", "VERSION", "EPOCH", "REACHES"];
   const rows = reports.map(({ endpoint, state, status }) => {
@@ -105,6 +110,18 @@ async function printTable(
     await output.data("\n");
     await printConvergence(output, replicas);
   }
+  if (mirrors.length > 0) {
+    await output.data("\n");
+    await output.table(
+      ["MIRROR", "ROLE", "STATE", "LAG"],
+      mirrors.map(({ bucket, role, state, lagSeconds }) => [
+        bucket,
+        role,
+        state,
+        lagText(lagSeconds),
+      ]),
+    );
+  }
   await printProblems(output, problems);
   for (const note of notes) await output.data(`\n${output.plain(note)}\n`);
   const statuses = reports.flatMap(({ status }) => status ?? []);
@@ -112,7 +129,7 @@ async function printTable(
     const which = statuses.some(({ bucketsShown }) => bucketsShown === "own")
       ? "the buckets that you may use"
       : "every bucket at its R and W";
-    await output.data(`\nClients can still read and write ${which}.\n`);
+    await output.data(`\nClients can still read and write ${which}.${readOnlyCaveat(mirrors)}\n`);
   }
   if (transfer !== null) await output.data(`\n${transfer}\n`);
   const paint = verdict === "healthy" ? green : red;
@@ -120,13 +137,13 @@ async function printTable(
 }
 
 /**
- * `-o jsonl`: one line for each endpoint, problem, note, rebalance, bucket and replica, then one for the sizes and one for
- * the verdict. `kind` identifies each line.
+ * `-o jsonl`: one line for each endpoint, problem, note, rebalance, bucket, replica and mirror, then one for the sizes
+ * and one for the verdict. `kind` identifies each line.
  */
 function statusLines(
   reports: readonly EndpointReport[],
   { verdict, summary, problems, notes, transfer, effects }: Health,
-  { usage, replicas }: Supplements,
+  { usage, replicas, mirrors }: Supplements,
 ): readonly object[] {
   return [
     ...reports.map((report) => ({ kind: "endpoint", ...report })),
@@ -135,6 +152,7 @@ function statusLines(
     ...(transfer === null ? [] : [{ kind: "transfer", what: transfer }]),
     ...effects.map((effect) => ({ kind: "bucket", ...effect })),
     ...(replicas?.members ?? []).map((member) => ({ kind: "replica", ...member })),
+    ...mirrors.map((mirror) => ({ kind: "mirror", ...mirror })),
     ...(usage === undefined ? [] : [{ kind: "usage", ...usage }]),
     { kind: "verdict", verdict, summary },
   ];

@@ -67,7 +67,7 @@ export function twoSitesWelcome(
     `  B=${urls(b)}`,
     `  ${kv} put greeting hello -e $A`,
     `  ${kv} mirror add default --to $B -e $A`,
-    `  ${kv} mirror add default --from $A -e $B`,
+    `  ${kv} mirror add default --from $A --wait -e $B`,
     `  ${kv} get greeting -e $B`,
     "",
     `Kill site a:    kill -9 $(cat ${typedDirectory(a)}/*.pid)`,

@@ -30,8 +30,8 @@ export async function peerReports(
 }
 
 /**
- * While partitions move: the statuses of the members that are not among the endpoints, such as a joining node. Each
- * member knows only its own progress. Empty if they cannot be fetched.
+ * The statuses of the members that are not among the endpoints, if they are needed: each member knows only its own
+ * progress in a rebalance, and coordinator-only nodes report no mirrors. Empty if they cannot be fetched.
  */
 export async function relayedStatuses(
   client: KvClient,
@@ -44,7 +44,8 @@ export async function relayedStatuses(
   if (newest === undefined || endpoint === undefined) return [];
   const isMissing = (id: string): boolean => !statuses.some(({ node }) => node === id);
   const isCopying = newest.transfer?.awaited?.some(({ why }) => why === "copying") === true;
-  if (!isCopying || !newest.members.some(({ id }) => isMissing(id))) return [];
+  const isNeeded = isCopying || statuses.every(({ role }) => role === "coordinator");
+  if (!isNeeded || !newest.members.some(({ id }) => isMissing(id))) return [];
   const peers = await peerReports(client, endpoint, options).catch(() => []);
   options.signal?.throwIfAborted();
   return peers

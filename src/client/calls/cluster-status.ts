@@ -1,3 +1,4 @@
+import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { jsonObject } from "../responses/response.ts";
 import type { Bucket } from "./bucket-calls.ts";
 
@@ -44,6 +45,8 @@ export interface ClusterStatus {
   readonly members: readonly MemberStatus[];
   /** Coordinator-only nodes that are connected to this node. Older nodes omit it. */
   readonly coordinators?: readonly string[];
+  /** The mirrors of the caller's buckets. Absent if there are none, and on coordinator-only and older nodes. */
+  readonly mirrors?: readonly MirrorStatus[];
   /** `own`: only the buckets that the caller may use are listed. Older nodes omit it, and list all. */
   readonly bucketsShown?: string;
   readonly buckets: readonly BucketStatus[];

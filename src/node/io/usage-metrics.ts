@@ -4,6 +4,7 @@ import type { BucketName } from "../../core/ids.ts";
 import { logicalUsage, quotaUsedBytes, totalUsage } from "../../core/usage/usage.ts";
 import type { MemberUsage, Usage } from "../../core/usage/usage.ts";
 import { METRICS } from "../../ports/metrics.ts";
+import { MIRROR_METRIC_NAMES } from "./mirror-metrics.ts";
 import type { SystemTelemetry } from "./telemetry.ts";
 
 /** Limits the cardinality of the label `bucket`. The buckets with the least data share one series. */
@@ -50,14 +51,18 @@ export function showUsageMetrics(
 const NAMES = [
   ...GAUGES.flatMap(({ bucket, node }) => [METRICS[bucket].name, METRICS[node].name]),
   METRICS.bucketQuotaUsed.name,
+  ...MIRROR_METRIC_NAMES,
 ];
-const USAGE_SERIES = new RegExp(`^(?:${NAMES.join("|")})(?:\\{bucket="(.*)"\\})? .*\\n`, "gm");
+const BUCKET_SERIES = new RegExp(
+  `^(?:${NAMES.join("|")})(?:\\{bucket="([^"]*)".*\\})? .*\\n`,
+  "gm",
+);
 
-/** Removes the usage series that describe buckets to which the user has no access, except for a monitoring user. */
+/** Removes the usage and mirror series of buckets to which the user has no access, except for a monitoring user. */
 export function metricsVisibleTo(user: User, exposition: string): string {
   const { buckets } = user;
   if (buckets === undefined || isMonitoringUser(user)) return exposition;
-  return exposition.replaceAll(USAGE_SERIES, (line, bucket: string | undefined) =>
+  return exposition.replaceAll(BUCKET_SERIES, (line, bucket: string | undefined) =>
     buckets.has(bucket as BucketName) ? line : "",
   );
 }

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { parse } from "yaml";
 import { startCluster } from "../../support/processes/cluster.ts";
+import { addMirror } from "../../support/http/add-mirror.ts";
 import { needs } from "../../support/needs.ts";
 import { startPrometheus } from "../../support/processes/prometheus.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
@@ -91,6 +92,8 @@ describe.skipIf(!needs("prometheus"))("Prometheus on three nodes under load", ()
       body: JSON.stringify({ mode: "siblings" }),
     });
     expect(created.ok).toBe(true);
+    await using target = await startCluster({ nodes: 1 });
+    await addMirror("side", cluster.urls, target.urls);
     await using prometheus = await startPrometheus({
       targets: cluster.urls.map((url) => new URL(url).host),
       ruleFiles: [join(RULES, "recording.yml"), join(RULES, "alerts.yml")],

@@ -4,7 +4,9 @@ import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { openBrowser } from "../../support/browser.ts";
+import { addMirror } from "../../support/http/add-mirror.ts";
 import { needs } from "../../support/needs.ts";
+import { startCluster } from "../../support/processes/cluster.ts";
 import { DevRun } from "../../support/processes/dev-run.ts";
 import { PROJECT } from "../../support/project.ts";
 
@@ -15,8 +17,10 @@ const RENEWS = process.env["RENEW_PICTURES"] === "true";
 const LOAD_MS = 180_000;
 
 describe.skipIf(!RENEWS || !needs("chromium"))("npm run pictures", () => {
-  test("takes a screenshot of the console after client load, with one node dead", async () => {
+  test("takes a screenshot of the console after client load, with a mirror and one node dead", async () => {
     await using dev = await DevRun.open();
+    await using target = await startCluster({ nodes: 1 });
+    await addMirror("default", [dev.url(0), dev.url(1)], target.urls);
     const browser = await openBrowser();
     try {
       const begun = performance.now();
@@ -29,7 +33,7 @@ describe.skipIf(!RENEWS || !needs("chromium"))("npm run pictures", () => {
         if (nth % 20 === 0) await sleep(5);
       }
       const page = await browser.newPage({
-        viewport: { width: 1200, height: 720 },
+        viewport: { width: 1200, height: 880 },
         deviceScaleFactor: 2,
       });
       await page.goto(dev.url(0));

@@ -1,4 +1,5 @@
 import type { ClusterStatus } from "../../../src/client/client.ts";
+import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 
 /** The status that a node reports in a healthy three-node cluster. */
 export function statusOf(node: string, fields: Partial<ClusterStatus> = {}): ClusterStatus {
@@ -23,6 +24,29 @@ export function statusOf(node: string, fields: Partial<ClusterStatus> = {}): Clu
     clockOffsetMaxMs: 500,
     resync: null,
     buckets: [],
+    ...fields,
+  };
+}
+
+/** A healthy target of the bucket `shop`. */
+export function mirrorStatusOf(fields: Partial<MirrorStatus> = {}): MirrorStatus {
+  return {
+    bucket: "shop",
+    role: "target",
+    state: "active",
+    writable: false,
+    peerUrls: ["http://127.0.0.1:7280"],
+    epoch: 1,
+    revision: 3,
+    lagSeconds: 0.5,
+    peerLagSeconds: null,
+    completeUpToMs: 1_000,
+    receivedRecords: 7,
+    retainedBytes: 0,
+    retainedBytesMax: 100,
+    clockOffsetMs: -20,
+    worker: "n1",
+    problem: null,
     ...fields,
   };
 }

@@ -84,11 +84,14 @@ export class DevRun implements AsyncDisposable {
   }
 }
 
-/** A `--port` for three nodes of `kv dev`: their client ports and their peer ports, 100 above, are free. */
-export function freeDevPort(): Promise<number> {
-  return waitFor("two free ranges", async () => {
+/** A `--port` for `kv dev` at which the client and peer ports of three nodes per site are free. */
+export function freeDevPort(sites = 1): Promise<number> {
+  const offsets = Array.from({ length: 2 * sites }, (_, range) =>
+    [0, 1, 2].map((n) => 100 * range + n),
+  ).flat();
+  return waitFor("free port ranges", async () => {
     const [first = 0] = await freePorts(1);
-    const sockets = await Promise.all([0, 1, 2, 100, 101, 102].map((n) => isOpen(first + n)));
+    const sockets = await Promise.all(offsets.map((n) => isOpen(first + n)));
     return sockets.includes(true) ? undefined : first;
   });
 }

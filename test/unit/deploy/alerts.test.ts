@@ -47,6 +47,12 @@ function histogram(name: string, labels: string, perMinute: Readonly<Record<stri
 const SLOW = { "0.25": 90, "0.5": 95, "1": 100, "+Inf": 100 };
 const QUICK = { "0.25": 100, "0.5": 100, "1": 100, "+Inf": 100 };
 
+const OF_MIRROR = { job: "quorate", bucket: "shop" };
+const mirror = (name: string, node = "kv1"): string =>
+  `kv_mirror_${name}{job="quorate",instance="${node}:7080",bucket="shop"}`;
+const mirrorState = (state: string, role = "target"): string =>
+  `kv_mirror_state{${NODE},bucket="shop",role="${role}",state="${state}"}`;
+
 const CASES: Readonly<Record<string, Case>> = {
   KvNodeDown: {
     fires: [{ series: { [`up{${NODE}}`]: "1x4 0x10" }, notYet: "5m", at: "7m", labels: OF_NODE }],
@@ -506,6 +512,65 @@ const CASES: Readonly<Record<string, Case>> = {
       },
     ],
     quiet: [{ [`kv_bucket_quota_used_ratio{${NODE},bucket="logs"}`]: "0.8x100" }],
+  },
+  KvMirrorLag: {
+    fires: [
+      { [mirror("lag_seconds")]: "1x4 61+60x20" },
+      { [mirrorState("waiting", "source")]: "1x30", [mirror("problem")]: "0x4 1x20" },
+      { [mirrorState("copying")]: "1x30", [mirror("received_records")]: "0 500x30" },
+    ].map((series) => ({ series, notYet: "9m", at: "12m", labels: OF_MIRROR })),
+    quiet: [
+      // An idle mirror, with one isolated member.
+      {
+        [mirrorState("active")]: "1x100",
+        [mirror("received_records")]: "7x100",
+        [mirror("lag_seconds")]: "1x100",
+        [mirror("lag_seconds", "kv2")]: "0+60x100",
+        [mirror("problem", "kv2")]: "1x100",
+      },
+      {
+        [mirrorState("copying")]: "1x100",
+        [mirror("received_records")]: "0+500x100",
+        [mirror("problem")]: "0x100",
+      },
+    ],
+  },
+  KvMirrorNeedsOperator: {
+    fires: ["detached", "diverged", "promoting", "demoting"].map((state) => ({
+      series: { [mirrorState(state)]: "1x10" },
+      notYet: "4m",
+      at: "6m",
+      labels: { ...OF_MIRROR, state },
+    })),
+    quiet: [{ [mirrorState("promoting")]: "1x2 stale", [mirrorState("active")]: "_x3 1x100" }],
+  },
+  KvMirrorRetentionNearlyFull: {
+    fires: [
+      {
+        series: { [mirror("retained_bytes")]: "81x10", [mirror("retained_limit_bytes")]: "100x10" },
+        notYet: "4m",
+        at: "6m",
+        labels: OF_MIRROR,
+      },
+    ],
+    quiet: [{ [mirror("retained_bytes")]: "79x100", [mirror("retained_limit_bytes")]: "100x100" }],
+  },
+  KvMirrorClockOffset: {
+    fires: [
+      {
+        series: {
+          [mirror("clock_offset_seconds")]: "-0.6x20",
+          [mirrorState("active", "two-way")]: "1x20",
+        },
+        notYet: "9m",
+        at: "11m",
+        labels: OF_MIRROR,
+      },
+    ],
+    quiet: [
+      { [mirror("clock_offset_seconds")]: "0.4x100", [mirrorState("active", "two-way")]: "1x100" },
+      { [mirror("clock_offset_seconds")]: "5x100", [mirrorState("active")]: "1x100" },
+    ],
   },
   KvRateLimited: {
     fires: [

@@ -1,5 +1,6 @@
 import "./health.css";
 import { FirstSteps } from "./first-steps/first-steps.tsx";
+import { Mirrors } from "./mirrors.tsx";
 import { NodeCards } from "./nodes/node-cards.tsx";
 import { NodeDetails } from "./nodes/node-details.tsx";
 import { Traffic } from "./traffic/traffic.tsx";
@@ -22,6 +23,7 @@ export function Health() {
       </div>
       <div class="stack">
         <NodeCards />
+        <Mirrors />
         <Traffic />
         <NodeDetails />
       </div>

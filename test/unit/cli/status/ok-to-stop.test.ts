@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-detector.ts";
 import { FakeNode, problem } from "../../../support/fakes/fake-node.ts";
 import type { Behaviour } from "../../../support/fakes/fake-node.ts";
+import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { bucket, clusterOf } from "./support.ts";
 
@@ -43,6 +44,10 @@ const ONE_REPLICA = { buckets: [bucket("default"), bucket("cache", { n: 1, r: 1,
 describe("kv member ok-to-stop", () => {
   test.each([
     ["the cluster is healthy", reports()],
+    [
+      "a mirror has diverged",
+      reports({ mirrors: [mirrorStatusOf({ state: "diverged", problem: "reseed" })] }),
+    ],
     ["it is down", reports({ down: ["n3"] })],
     [
       "it is down, and a bucket has lost its only replica",

@@ -146,6 +146,7 @@ export function openApi(given: {
         clockProblem: undefined,
         cutOff: undefined,
         diskLacks: undefined,
+        mirrors: [],
         arrivingProgress: undefined,
         resync: undefined,
         isDamaged: false,

@@ -1,18 +1,25 @@
 import { addressText } from "../../../../core/address.ts";
 import { mayUse } from "../../../../core/access/users.ts";
 import type { User } from "../../../../core/access/users.ts";
+import type { BucketName } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../../core/layout/finalisation.ts";
 import { epochHashText } from "../../../../core/layout/layout.ts";
 import type { Member } from "../../../../core/layout/layout.ts";
 import { finalisationBlocker } from "../../../../core/layout/member-releases.ts";
 import { refusalKindOf } from "../../../../core/membership/refusal-kind.ts";
+import type { MirrorStatus } from "../../../../core/mirror/status.ts";
 import { requestedBy } from "../../../../core/plans/requested-changes.ts";
 import { FORMAT_RELEASE } from "../../../../core/releases/features.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 
-/** The body of `GET /v1/cluster`, without the buckets. */
-export function clusterJson(view: NodeView): object {
+export interface ClusterJson {
+  readonly [field: string]: unknown;
+  readonly mirrors?: readonly MirrorStatus[] | undefined;
+}
+
+/** The body of `GET /v1/cluster`, without the buckets. Clients get it through `statusVisibleTo`. */
+export function clusterJson(view: NodeView): ClusterJson {
   const { layout, version } = view.clusterConfig;
   const { arrivingProgress } = view;
   const since = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
@@ -55,7 +62,14 @@ export function clusterJson(view: NodeView): object {
       };
     }),
     coordinators: view.coordinators,
+    mirrors: view.mirrors,
   };
+}
+
+/** Removes the mirrors of buckets that the user may not access, and the field if none is left. */
+export function statusVisibleTo(user: User, { mirrors = [], ...status }: ClusterJson): ClusterJson {
+  const visible = mirrors.filter(({ bucket }) => mayUse(user, bucket as BucketName));
+  return visible.length === 0 ? status : { ...status, mirrors: visible };
 }
 
 /** The buckets that the user may access. */

@@ -4,6 +4,7 @@ import type { Report } from "../../../../core/messages/report.ts";
 import type { NodeView, PeerReport, ProcessView } from "../../../../ports/node-view.ts";
 import type { Traffic } from "../../traffic/traffic-log.ts";
 import { clusterJson } from "./cluster-json.ts";
+import type { ClusterJson } from "./cluster-json.ts";
 
 const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
   ["starting", "the node is new and has not reached its cluster yet"],
@@ -34,7 +35,7 @@ interface NodeReport {
   readonly node: string;
   readonly state: "ready" | "not-ready" | "unreachable";
   readonly reason: string | null;
-  readonly status: object | null;
+  readonly status: ClusterJson | null;
   readonly traffic: Traffic | null;
   /** Absent from the reports of releases before 0.6.0. */
   readonly process?: ProcessView;

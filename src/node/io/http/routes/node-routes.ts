@@ -3,7 +3,7 @@ import { ERRORS, isErrorCode, KvError } from "../../../../core/errors.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { SystemTelemetry } from "../../telemetry.ts";
 import { metricsVisibleTo } from "../../usage-metrics.ts";
-import { bucketsJson, clusterJson } from "../response/cluster-json.ts";
+import { bucketsJson, clusterJson, statusVisibleTo } from "../response/cluster-json.ts";
 import { notReadyReason } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
@@ -52,7 +52,7 @@ export function showCluster(exchange: Exchange, { view }: NodeRouteModules): voi
   checkPlain(exchange);
   exchange.respondOverBudget();
   respondJson(exchange, {
-    ...clusterJson(view),
+    ...statusVisibleTo(exchange.access.user, clusterJson(view)),
     ...bucketsJson(view.clusterConfig, exchange.access.user),
   });
 }

@@ -3,7 +3,7 @@ import { utf8 } from "../../../../core/encoding/bytes.ts";
 import type { DevNodes } from "../../../../ports/dev-nodes.ts";
 import type { NodeView, ProcessView } from "../../../../ports/node-view.ts";
 import type { TrafficLog } from "../../traffic/traffic-log.ts";
-import { bucketsJson } from "../response/cluster-json.ts";
+import { bucketsJson, statusVisibleTo } from "../response/cluster-json.ts";
 import { codingFor, compressed } from "../response/coding.ts";
 import { peerReport, nodeReport } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
@@ -24,14 +24,17 @@ export async function showNodes(
   checkPlain(exchange);
   exchange.respondOverBudget();
   const reports = await view.reports();
+  const caller = exchange.access.user;
   const own = nodeReport(view, traffic.recent, process());
   // Only this node lists the buckets: the other lists would be identical, and there may be thousands.
-  const status = { ...own.status, ...bucketsJson(view.clusterConfig, exchange.access.user) };
+  const status = { ...own.status, ...bucketsJson(view.clusterConfig, caller) };
   const ids = view.clusterConfig.layout.members.map(({ id }) => id);
-  const nodes = [{ ...own, status }, ...reports.map(peerReport)].toSorted(
-    (a, b) => placeOf(a.node, ids) - placeOf(b.node, ids),
-  );
-  const caller = exchange.access.user;
+  const nodes = [{ ...own, status }, ...reports.map(peerReport)]
+    .map((report) => ({
+      ...report,
+      status: report.status && statusVisibleTo(caller, report.status),
+    }))
+    .toSorted((a, b) => placeOf(a.node, ids) - placeOf(b.node, ids));
   const user =
     caller === ANYBODY
       ? undefined

@@ -4,6 +4,7 @@ import { hasProperty, PROPERTIES } from "../../../../core/buckets/bucket-propert
 import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts";
 import { go, linkTo } from "../../frame/place.ts";
 import { newest } from "../known.ts";
+import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { isOperator } from "../../node/user.ts";
 import { BucketForm } from "./form.tsx";
 import { guaranteesOf } from "./guarantees.ts";
@@ -31,7 +32,9 @@ export function BucketItem({
         aria-expanded={isOpen}
         onClick={() => (isOpen ? go("cluster", "buckets") : go("cluster", "buckets", name))}
       >
-        <strong>{name}</strong>
+        <strong>
+          {name} <ReadOnlyMark bucket={name} />
+        </strong>
         <span class="small soft">
           {mode} · {sizes}
           {next !== undefined && ` · changing to N=${next}`}

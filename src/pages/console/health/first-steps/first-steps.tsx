@@ -27,7 +27,7 @@ export function FirstSteps() {
       </Card>
     );
   }
-  if (!isEmpty || !canWrite.value) return null;
+  if (!isEmpty || !canWrite(BUCKET)) return null;
   return (
     <Card title="Store your first key">
       <FirstKey onStored={setStored} />

@@ -1,4 +1,6 @@
 import "./clients.css";
+import { readOnlyCaveat } from "../../../../health/mirrors.ts";
+import { mirrors } from "../../node/mirrors.ts";
 import { nodes } from "../../node/nodes.ts";
 import { abilitiesText } from "./abilities.ts";
 import { abilities } from "./current.ts";
@@ -17,6 +19,7 @@ export function Clients() {
       </div>
       <p role="status">
         {abilitiesText(known)}
+        {readOnlyCaveat(mirrors.value)}
         {isPart && " This covers only the buckets that you can access."}
       </p>
       {known.troubles.length > 0 && <Troubles troubles={known.troubles} />}

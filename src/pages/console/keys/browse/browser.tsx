@@ -12,6 +12,7 @@ import { linkToFolder } from "../names/place.ts";
 import type { KeysPlace } from "../names/place.ts";
 import { KeyView } from "../value/key-view.tsx";
 import { NewKey } from "../write/new-key.tsx";
+import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { canWrite } from "../../node/user.ts";
 import { folderFor } from "./folder-for.ts";
 import { Folder } from "./folder.tsx";
@@ -47,7 +48,8 @@ export function Browser({ bucket, place }: BrowserProps) {
           onValue={setWanted}
         />
         <div class="row actions">
-          {canWrite.value && (
+          <ReadOnlyMark bucket={bucket.name} />
+          {canWrite(bucket.name) && (
             <a class="button" href={linkToFolder(bucket.name, folder, "new")}>
               New key
             </a>
@@ -115,7 +117,7 @@ interface PaneProps {
 function Pane({ bucket, place: { key, pane }, folder }: PaneProps) {
   if (pane === "changes") return <Changes key={folder} bucket={bucket} prefix={key ?? folder} />;
   // A draft stays open if the user loses the role while typing.
-  if (pane === "new" && (canWrite.value || hasUnsaved()))
+  if (pane === "new" && (canWrite(bucket.name) || hasUnsaved()))
     return <NewKey key={folder} bucket={bucket} folder={folder} />;
   if (key === undefined) return <AboutBucket bucket={bucket} />;
   return <KeyView key={key} bucket={bucket} keyName={key} pane={pane} />;

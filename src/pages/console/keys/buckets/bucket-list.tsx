@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { Empty } from "../../../parts/notice.tsx";
 import { linkTo } from "../../frame/place.ts";
+import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { bucketSizeText, useUsage } from "../../node/use-usage.ts";
 import { linkToFolder } from "../names/place.ts";
 import { modeText } from "./format.ts";
@@ -42,7 +43,9 @@ export function BucketList({ buckets }: { buckets: readonly Bucket[] }) {
           {found.map(({ name, mode, n, changes }) => (
             <li key={name}>
               <a href={linkToFolder(name, "")}>
-                <strong>{name}</strong>
+                <strong>
+                  {name} <ReadOnlyMark bucket={name} />
+                </strong>
                 <span class="soft small">
                   {modeText(mode)} · {n} {n === 1 ? "replica" : "replicas"}
                   {changes === "on" && " · change feed on"}

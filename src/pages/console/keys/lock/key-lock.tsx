@@ -44,7 +44,7 @@ export function KeyLock({ address }: { readonly address: KeyAddress }) {
           <strong>Nobody holds this lock.</strong> As an election, it has no leader.
         </Notice>
       )}
-      {canWrite.value && (
+      {canWrite(bucket.name) && (
         <div>
           <button
             type="button"

@@ -33,14 +33,14 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
         <p>
           <strong>This key has {siblings.length} siblings.</strong> Clients wrote them concurrently,
           without seeing each other’s writes.
-          {canWrite.value &&
+          {canWrite(bucket.name) &&
             " Keep one or merge them. Either action replaces only the siblings shown here."}
         </p>
       </Notice>
       <WriteProblem writing={writing} />
       {action !== "merge" ? (
         <>
-          {canWrite.value && (
+          {canWrite(bucket.name) && (
             <div class="row">
               {canMerge && (
                 <button type="button" class="primary" onClick={() => onAction("merge")}>
@@ -84,7 +84,9 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
             lines={found[index]?.text === undefined ? undefined : lines[index]}
             isBusy={writing.isBusy}
             onKeep={
-              action === "merge" || !canWrite.value ? undefined : () => write(contentOf(sibling))
+              action === "merge" || !canWrite(bucket.name)
+                ? undefined
+                : () => write(contentOf(sibling))
             }
           />
         ))}

@@ -15,7 +15,7 @@ export function NoValue(props: AboutValue & { readonly absent: Absent }) {
         <strong>This key has no value.</strong> {absenceText(absent)}
       </Notice>
       {action === undefined ? (
-        canWrite.value && (
+        canWrite(bucket.name) && (
           <div>
             <button type="button" onClick={() => onAction("replace")}>
               Set value

@@ -70,7 +70,7 @@ function Actions({ canEdit, isCounter, onAction, onDownload }: ActionsProps) {
       Download
     </button>
   );
-  if (!canWrite.value) return <div class="row">{downloadButton}</div>;
+  if (!canWrite(bucket.name)) return <div class="row">{downloadButton}</div>;
   return (
     <div class="row">
       {canEdit && (

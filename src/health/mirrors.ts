@@ -1,0 +1,108 @@
+import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import type { MirrorStatus } from "../core/mirror/status.ts";
+import type { Health, Problem } from "./report.ts";
+import { bytesText, durationText } from "./usage-text.ts";
+
+// The same thresholds as in the alert rules.
+const LAG_SECONDS_MAX = 60;
+const RETAINED_RATIO_MAX = 0.8;
+const CLOCK_OFFSET_MS_MAX = 500;
+
+/** Merges the members' views. An isolated member's lag keeps growing, so the view with the least lag counts. */
+export function mirrorsOf(statuses: readonly ClusterStatus[]): readonly MirrorStatus[] {
+  const members = statuses.filter(({ role }) => role !== "coordinator");
+  const version = Math.max(...members.map(({ documentVersion }) => documentVersion));
+  const views = members.flatMap(({ documentVersion, mirrors = [] }) =>
+    documentVersion === version ? mirrors : [],
+  );
+  const merged = new Map<string, MirrorStatus>();
+  for (const view of views) {
+    const other = merged.get(view.bucket) ?? view;
+    const isFresher =
+      other.worker === null || (view.lagSeconds ?? Infinity) < (other.lagSeconds ?? Infinity);
+    const retainedBytes = Math.max(view.retainedBytes, other.retainedBytes);
+    merged.set(view.bucket, { ...(isFresher ? view : other), retainedBytes });
+  }
+  return [...merged.values()];
+}
+
+export function lagText(seconds: number | null): string {
+  if (seconds === null) return "-";
+  return seconds < 10 ? `${seconds.toFixed(1)} s` : durationText(seconds * 1_000);
+}
+
+/** Qualifies a statement about availability, which only counts replicas. */
+export function readOnlyCaveat(mirrors: readonly MirrorStatus[]): string {
+  return mirrors.every(({ writable }) => writable) ? "" : " Read-only mirrors reject writes.";
+}
+
+/** A pause, a first copy and a brief interruption are only notes. */
+export function mirrorFindings(
+  mirrors: readonly MirrorStatus[],
+): Pick<Health, "problems" | "notes"> {
+  const problems: Problem[] = [];
+  const notes: string[] = [];
+  for (const mirror of mirrors) {
+    const { bucket, lagSeconds, problem, state } = mirror;
+    const stalled = replicationProblem(mirror);
+    if (stalled !== undefined) problems.push(stalled);
+    else if (state !== "active" || problem !== null) {
+      const condition = state === "active" ? "interrupted" : state;
+      notes.push(`the mirror of '${bucket}' is ${condition}${causeText(mirror)}`);
+    } else if (lagSeconds === null)
+      notes.push(`the mirror of '${bucket}' has no complete copy yet`);
+    problems.push(...limitProblems(mirror));
+  }
+  return { problems, notes };
+}
+
+function replicationProblem(mirror: MirrorStatus): Problem | undefined {
+  const { bucket, lagSeconds, peerLagSeconds, problem, state } = mirror;
+  const found = (condition: string, advice: string): Problem => ({
+    what: `the mirror of '${bucket}' ${condition}${causeText(mirror)}`,
+    advice,
+  });
+  if (state === "paused" || state === "waiting") return undefined;
+  if (state === "detached" || state === "diverged") {
+    return found(
+      `is ${state}`,
+      `Replication has stopped. Run \`kv mirror reseed ${bucket} --save FILE\` at the site whose copy should be replaced.`,
+    );
+  }
+  if ((state === "promoting" || state === "demoting") && problem !== null) {
+    return found(
+      "cannot finish its promotion",
+      `The bucket may be read-only at both sites. Restore the link and every member of the source, or run \`kv mirror promote ${bucket} --cancel\` at the target.`,
+    );
+  }
+  const check =
+    "Check the link, and run `kv status` at the other site. The mirror catches up automatically.";
+  const lag = Math.max(lagSeconds ?? 0, peerLagSeconds ?? 0);
+  if (lag > LAG_SECONDS_MAX) return found(`is ${lagText(lag)} behind`, check);
+  return lagSeconds === null && problem !== null ? found("has no complete copy", check) : undefined;
+}
+
+function limitProblems(mirror: MirrorStatus): readonly Problem[] {
+  const { bucket, clockOffsetMs, retainedBytes, retainedBytesMax, role, state } = mirror;
+  const problems: Problem[] = [];
+  if (state !== "detached" && retainedBytes > RETAINED_RATIO_MAX * retainedBytesMax) {
+    problems.push({
+      what: `the mirror of '${bucket}' retains ${bytesText(retainedBytes)} of tombstones for the other site; its limit is ${bytesText(retainedBytesMax)}`,
+      advice:
+        "Restore replication, or raise the limit with `kv mirror set`. At the limit the mirror detaches and needs a reseed.",
+    });
+  }
+  const offsetMs = Math.abs(clockOffsetMs ?? 0);
+  if (role === "two-way" && offsetMs > CLOCK_OFFSET_MS_MAX) {
+    problems.push({
+      what: `the clocks of the two sites of '${bucket}' differ by ${offsetMs} ms`,
+      advice:
+        "Check NTP at both sites. With last-write-wins, an earlier write at one site can replace a later write at the other.",
+    });
+  }
+  return problems;
+}
+
+function causeText({ problem }: MirrorStatus): string {
+  return problem === null ? "" : `: ${problem}`;
+}

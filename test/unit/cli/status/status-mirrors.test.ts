@@ -1,0 +1,72 @@
+import { expect, onTestFinished, test } from "vitest";
+import type { ClusterStatus } from "../../../../src/client/client.ts";
+import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
+import { mirrorFindings, mirrorsOf } from "../../../../src/health/mirrors.ts";
+import { startStubNode } from "../../../support/fakes/stub-node.ts";
+import { mirrorStatusOf, statusOf } from "../../../support/processes/cluster-status.ts";
+import { kv } from "../../../support/processes/shell.ts";
+
+type Case = readonly [Partial<MirrorStatus>, string];
+
+function member(node: string, mirror: Partial<MirrorStatus>): ClusterStatus {
+  return statusOf(node, { mirrors: [mirrorStatusOf(mirror)] });
+}
+
+test.each<Case>([
+  [{ lagSeconds: 120, problem: "no link" }, "is 2 min behind: no link"],
+  [{ role: "two-way", peerLagSeconds: 120 }, "is 2 min behind"],
+  [{ state: "copying", lagSeconds: null, problem: "no link" }, "has no complete copy: no link"],
+  [{ state: "detached", retainedBytes: 101 }, "is detached"],
+  [{ state: "diverged" }, "is diverged"],
+  [{ state: "demoting", problem: "n3 is down" }, "cannot finish its promotion: n3 is down"],
+  [{ state: "paused", retainedBytes: 81 }, "retains 81"],
+  [{ role: "two-way", clockOffsetMs: -501 }, "differ by 501 ms"],
+])("a mirror with %j is a problem", (fields, text) => {
+  expect(mirrorFindings([mirrorStatusOf(fields)]).problems).toMatchObject([
+    { what: expect.stringContaining(text) },
+  ]);
+});
+
+test.each<Case>([
+  [{ problem: "no link", lagSeconds: 60 }, "is interrupted: no link"],
+  [{ state: "paused", lagSeconds: 900, clockOffsetMs: 9_000 }, "is paused"],
+  [{ state: "waiting", lagSeconds: null, problem: "no peer" }, "is waiting: no peer"],
+  [{ state: "copying", lagSeconds: null }, "is copying"],
+  [{ role: "source", lagSeconds: null }, "has no complete copy yet"],
+])("a mirror with %j is only a note", (fields, text) => {
+  expect(mirrorFindings([mirrorStatusOf(fields)])).toEqual({
+    problems: [],
+    notes: [`the mirror of 'shop' ${text}`],
+  });
+});
+
+test("if members differ, the least lag and the most retained bytes are shown", () => {
+  const statuses = [
+    member("n1", { lagSeconds: 900, retainedBytes: 9 }),
+    member("n2", {}),
+    statusOf("n3"),
+  ];
+  for (const order of [statuses, statuses.toReversed()])
+    expect(mirrorsOf(order)).toEqual([mirrorStatusOf({ retainedBytes: 9 })]);
+});
+
+test("a mirror that only an outdated configuration lists is not shown", () => {
+  expect(mirrorsOf([member("n1", {}), statusOf("n2", { documentVersion: 99 })])).toEqual([]);
+});
+
+test.each(["member", "coordinator"])(
+  "kv status on a %s prints a lagging mirror and exits with 9",
+  async (role) => {
+    const status = member("n1", { lagSeconds: 120 });
+    const own = role === "member" ? status : statusOf("c1", { role, members: status.members });
+    const node = await startStubNode(({ target }) => {
+      if (/usage|repair/.test(target)) return { status: 404 };
+      const body = JSON.stringify(target.startsWith("/v1/nodes") ? { nodes: [{ status }] } : own);
+      return { status: 200, headers: { "content-type": "application/json" }, body };
+    });
+    onTestFinished(() => node.close());
+    const { exitCode, stdout } = await kv(["status", "-e", node.address]);
+    expect(stdout.toString()).toMatch(/shop\s+target\s+active\s+2 min[^]*is 2 min behind/);
+    expect(exitCode).toBe(9);
+  },
+);
