@@ -3261,7 +3261,7 @@ components:
             This member's latest view of the mirrors of the user's buckets. Absent if there are none, and on a
             coordinator-only node.
           type: array
-          items: { $ref: "#/components/schemas/MirrorStatus" }
+          items: { $ref: "#/components/schemas/Mirror" }
     ClusterBuckets:
       properties:
         bucketsShown:

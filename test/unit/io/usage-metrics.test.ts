@@ -1,6 +1,10 @@
 import { expect, test } from "vitest";
+import { ANYBODY } from "../../../src/core/access/users.ts";
+import { parseBucketName } from "../../../src/core/ids.ts";
+import { showMirrorMetrics } from "../../../src/node/io/mirror-metrics.ts";
 import { systemTelemetry } from "../../../src/node/io/telemetry.ts";
-import { showUsageMetrics } from "../../../src/node/io/usage-metrics.ts";
+import { metricsVisibleTo, showUsageMetrics } from "../../../src/node/io/usage-metrics.ts";
+import { mirrorStatusOf } from "../../support/processes/cluster-status.ts";
 
 test("a thousand buckets have 101 series, and a removed bucket has none", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
@@ -21,4 +25,26 @@ test("a thousand buckets have 101 series, and a removed bucket has none", async 
   ]);
   showUsageMetrics(telemetry, usage, (name) => name === "b1");
   expect(await series()).toEqual(['kv_bucket_keys{bucket="b1"} 2', "kv_stored_keys 1"]);
+});
+
+test("a mirror has series for its known values, which only its users and monitoring see, until it is removed", async () => {
+  const telemetry = systemTelemetry({ level: "silent", base: {} });
+  const series = async (...buckets: string[]): Promise<readonly string[]> => {
+    const user = { ...ANYBODY, role: "reader", buckets: new Set(buckets.map(parseBucketName)) } as const;
+    return metricsVisibleTo(user, (await telemetry.scrape()).body).match(/^kv_mirror_.*/gm) ?? [];
+  };
+  showMirrorMetrics(telemetry, [mirrorStatusOf(), mirrorStatusOf({ bucket: "new", lagSeconds: null })]);
+  expect(await series("shop")).toEqual([
+    'kv_mirror_state{bucket="shop",role="target",state="active"} 1',
+    'kv_mirror_lag_seconds{bucket="shop"} 0.5',
+    'kv_mirror_problem{bucket="shop"} 0',
+    'kv_mirror_received_records{bucket="shop"} 7',
+    'kv_mirror_retained_bytes{bucket="shop"} 0',
+    'kv_mirror_retained_limit_bytes{bucket="shop"} 100',
+    'kv_mirror_clock_offset_seconds{bucket="shop"} -0.02',
+  ]);
+  expect((await series("new")).join()).not.toContain("lag");
+  expect(await series()).toHaveLength(13);
+  showMirrorMetrics(telemetry, []);
+  expect(await series()).toEqual([]);
 });

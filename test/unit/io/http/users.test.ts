@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { ClusterSecret } from "../../../../src/core/access/cluster-secret.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
+import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
-import { parseBucketName } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
@@ -14,6 +15,7 @@ import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { changes, fetchFrom, FIRST, openApi, statusOf } from "./api.ts";
@@ -370,4 +372,18 @@ test("a batch's items use up a rate limit, which then rejects only that user's d
     "the limit to be lifted",
     async () => (await send(shop, "/v1/batch", [write])).ok || undefined,
   );
+});
+
+test("status reports, including those of peers, list only the mirrors of the user's buckets", async () => {
+  const mirrors = ["carts", "orders"].map((bucket) => mirrorStatusOf({ bucket }));
+  const peer = { node: parseNodeId("n2"), report: utf8(JSON.stringify({ status: { mirrors } })) };
+  await api.drain();
+  api = await openApi({ users, view: { mirrors, reports: async () => [peer] } });
+  const token = await add("shop", "--role", "reader", "--buckets", "carts");
+  const bucketsIn = async (path: string): Promise<readonly string[] | null> => {
+    const response = await fetchFrom(api, path, { headers: { authorization: `Bearer ${token}` } });
+    return (await response.text()).match(/carts|orders/g);
+  };
+  expect(await bucketsIn("/v1/cluster")).toEqual(["carts"]);
+  expect(await bucketsIn("/v1/nodes")).toEqual(["carts", "carts"]);
 });

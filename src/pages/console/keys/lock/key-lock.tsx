@@ -44,7 +44,7 @@ export function KeyLock({ address }: { readonly address: KeyAddress }) {
           <strong>Nobody holds this lock.</strong> As an election, it has no leader.
         </Notice>
       )}
-      {canWrite(bucket.name) && (
+      {canWrite(address.bucket) && (
         <div>
           <button
             type="button"

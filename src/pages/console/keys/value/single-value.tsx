@@ -44,7 +44,7 @@ export function SingleValue(props: AboutValue & { readonly found: Found }) {
       )}
       {action !== "edit" && action !== "replace" && (
         <>
-          <Actions
+          <Actions isWritable={canWrite(bucket.name)}
             canEdit={lines !== undefined}
             isCounter={bucket.mode === "strong" && counterOf(found) !== undefined}
             onAction={onAction}
@@ -58,19 +58,20 @@ export function SingleValue(props: AboutValue & { readonly found: Found }) {
 }
 
 interface ActionsProps {
+readonly isWritable: boolean;
   readonly canEdit: boolean;
   readonly isCounter: boolean;
   readonly onAction: (action: Action) => void;
   readonly onDownload: () => void;
 }
 
-function Actions({ canEdit, isCounter, onAction, onDownload }: ActionsProps) {
+function Actions({ isWritable, canEdit, isCounter, onAction, onDownload }: ActionsProps) {
   const downloadButton = (
     <button type="button" onClick={onDownload}>
       Download
     </button>
   );
-  if (!canWrite(bucket.name)) return <div class="row">{downloadButton}</div>;
+  if (!isWritable) return <div class="row">{downloadButton}</div>;
   return (
     <div class="row">
       {canEdit && (
