@@ -71,7 +71,13 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
                 ifAvailable(client.repairStatus({ ...options, endpoint }), options),
               ]);
         await output.list(
-          { ...health, endpoints: reports, usage, replicas: replicas?.members, mirrors },
+          {
+            ...health,
+            endpoints: reports,
+            usage,
+            replicas: replicas?.members,
+            ...(mirrors.length > 0 && { mirrors }),
+          },
           statusLines(reports, health, { usage, replicas, mirrors }),
           () => printTable(output, reports, health, { usage, replicas, mirrors }),
         );

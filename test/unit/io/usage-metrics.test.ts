@@ -30,10 +30,17 @@ test("a thousand buckets have 101 series, and a removed bucket has none", async 
 test("a mirror has series for its known values, which only its users and monitoring see, until it is removed", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const series = async (...buckets: string[]): Promise<readonly string[]> => {
-    const user = { ...ANYBODY, role: "reader", buckets: new Set(buckets.map(parseBucketName)) } as const;
+    const user = {
+      ...ANYBODY,
+      role: "reader",
+      buckets: new Set(buckets.map(parseBucketName)),
+    } as const;
     return metricsVisibleTo(user, (await telemetry.scrape()).body).match(/^kv_mirror_.*/gm) ?? [];
   };
-  showMirrorMetrics(telemetry, [mirrorStatusOf(), mirrorStatusOf({ bucket: "new", lagSeconds: null })]);
+  showMirrorMetrics(telemetry, [
+    mirrorStatusOf(),
+    mirrorStatusOf({ bucket: "new", lagSeconds: null }),
+  ]);
   expect(await series("shop")).toEqual([
     'kv_mirror_state{bucket="shop",role="target",state="active"} 1',
     'kv_mirror_lag_seconds{bucket="shop"} 0.5',

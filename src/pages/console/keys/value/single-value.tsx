@@ -44,7 +44,8 @@ export function SingleValue(props: AboutValue & { readonly found: Found }) {
       )}
       {action !== "edit" && action !== "replace" && (
         <>
-          <Actions isWritable={canWrite(bucket.name)}
+          <Actions
+            isWritable={canWrite(bucket.name)}
             canEdit={lines !== undefined}
             isCounter={bucket.mode === "strong" && counterOf(found) !== undefined}
             onAction={onAction}
@@ -58,7 +59,7 @@ export function SingleValue(props: AboutValue & { readonly found: Found }) {
 }
 
 interface ActionsProps {
-readonly isWritable: boolean;
+  readonly isWritable: boolean;
   readonly canEdit: boolean;
   readonly isCounter: boolean;
   readonly onAction: (action: Action) => void;
