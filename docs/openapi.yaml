@@ -43,6 +43,7 @@ tags:
   - { name: keys, description: Read and write keys. }
   - { name: buckets, description: Named sets of keys that share a mode and replication settings. }
   - { name: members, description: "Cluster membership, rebalancing and upgrades." }
+  - { name: mirrors, description: Asynchronous replication of a bucket between two clusters. }
   - { name: errors, description: Descriptions of error codes. }
   - { name: operators, description: "Status, health checks and metrics." }
 paths:
@@ -763,6 +764,7 @@ paths:
         "403": { $ref: "#/components/responses/Problem403" }
         "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -1334,6 +1336,176 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+  /v1/mirrors:
+    parameters:
+      - $ref: "#/components/parameters/MirrorTimeout"
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+    get:
+      operationId: listMirrors
+      tags: [mirrors]
+      summary: List the mirrors of the user's buckets
+      responses:
+        "200": { $ref: "#/components/responses/Mirrors" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    head:
+      operationId: headMirrors
+      tags: [mirrors]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/Mirrors" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+  /v1/mirrors/{bucket}:
+    parameters:
+      - $ref: "#/components/parameters/Bucket"
+      - $ref: "#/components/parameters/MirrorTimeout"
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+    get:
+      operationId: getMirror
+      tags: [mirrors]
+      summary: Get this site's view of a mirror
+      responses:
+        "200": { $ref: "#/components/responses/Mirror" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    head:
+      operationId: headMirror
+      tags: [mirrors]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/Mirror" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    post:
+      operationId: changeMirror
+      tags: [mirrors]
+      summary: Add, change, pause, promote or reseed a mirror
+      description: Requires the role `operator`. Repeating an action has no further effect.
+      requestBody:
+        required: true
+        content:
+          "*/*":
+            schema: { $ref: "#/components/schemas/MirrorAction" }
+      responses:
+        "200": { $ref: "#/components/responses/Mirror" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "424": { $ref: "#/components/responses/Problem424" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+    delete:
+      operationId: removeMirror
+      tags: [mirrors]
+      summary: Remove this site's half of a mirror
+      description: Requires the role `operator`.
+      responses:
+        "204": { $ref: "#/components/responses/MirrorRemoved" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+  /v1/mirrors/{bucket}/differences:
+    parameters:
+      - $ref: "#/components/parameters/Bucket"
+      - $ref: "#/components/parameters/AfterKey"
+      - $ref: "#/components/parameters/MirrorTimeout"
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+    get:
+      operationId: compareMirror
+      tags: [mirrors]
+      summary: Compare one page of keys with the other site
+      description: Requires the role `operator`. Writes that are still being replicated appear as differences.
+      responses:
+        "200": { $ref: "#/components/responses/MirrorDifferences" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "424": { $ref: "#/components/responses/Problem424" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+  /v1/mirrors/{bucket}/replication:
+    parameters:
+      - $ref: "#/components/parameters/Bucket"
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+    post:
+      operationId: replicateMirror
+      tags: [mirrors]
+      summary: Read a mirror's state and records, for the nodes of the other site
+      description: Requires read access to the bucket, and changes nothing. The format of both bodies is internal.
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {}
+      responses:
+        "200": { $ref: "#/components/responses/MirrorReplication" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
   /livez:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1631,6 +1803,18 @@ components:
       description: The cursor from the previous page of the same bucket, prefix and direction.
       schema: { type: string, pattern: "^[A-Za-z0-9_-]+$" }
       example: AAAA
+    AfterKey:
+      name: after
+      in: query
+      description: The `next` of the previous page, a key in unpadded base64url.
+      schema: { type: string, pattern: "^[A-Za-z0-9_-]+$" }
+      example: aw
+    MirrorTimeout:
+      name: timeout
+      in: query
+      description: Accepted so that a client can always send it. Each step of a mirror request has a fixed time limit instead.
+      schema: { type: integer, minimum: 1 }
+      example: 1000
     Values:
       name: values
       in: query
@@ -2142,6 +2326,51 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Repair" }
+    Mirrors:
+      description: The mirrors, sorted by bucket
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Mirrors" }
+    Mirror:
+      description: The mirror
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Mirror" }
+    MirrorRemoved:
+      description: The bucket keeps its keys, and is writable
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+    MirrorDifferences:
+      description: The keys whose values differ, in byte order
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/MirrorDifferences" }
+    MirrorReplication:
+      description: At most 64 MiB
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/octet-stream: {}
     Live:
       description: The process is running
       headers:
@@ -2290,6 +2519,15 @@ components:
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem422" }
+    Problem424:
+      description: The request to the mirror's other site failed
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+      content:
+        application/problem+json:
+          schema: { $ref: "#/components/schemas/Problem424" }
     Problem428:
       description: "Writes to this bucket need a causal context"
       headers:
@@ -3021,6 +3259,150 @@ components:
                   done: { type: integer, description: Comparisons of one partition with one peer. }
                   total: { type: integer }
                   repairedKeys: { type: integer }
+    Mirrors:
+      type: object
+      required: [mirrors]
+      additionalProperties: false
+      properties:
+        mirrors: { type: array, items: { $ref: "#/components/schemas/Mirror" } }
+    Mirror:
+      type: object
+      required:
+        [
+          bucket,
+          role,
+          state,
+          writable,
+          peerUrls,
+          epoch,
+          revision,
+          lagSeconds,
+          peerLagSeconds,
+          completeUpToMs,
+          receivedRecords,
+          retainedBytes,
+          retainedBytesMax,
+          clockOffsetMs,
+          worker,
+          problem,
+        ]
+      additionalProperties: false
+      properties:
+        bucket: { type: string }
+        role: { enum: [source, target, two-way] }
+        state:
+          {
+            enum:
+              [
+                waiting,
+                joining,
+                clearing,
+                copying,
+                active,
+                paused,
+                promoting,
+                demoting,
+                diverged,
+                detached,
+              ],
+          }
+        writable: { type: boolean }
+        peerUrls: { $ref: "#/components/schemas/PeerUrls" }
+        epoch: { type: integer, description: Raised by every promotion and reseed. }
+        revision: { type: integer, description: "Identifies the current phase, for `reseed`." }
+        lagSeconds: { type: [number, "null"], description: The age of the receiving copy. }
+        peerLagSeconds: { type: [number, "null"], description: The age of the peer's copy. }
+        completeUpToMs:
+          {
+            type: [number, "null"],
+            description: "The receiving copy has every write that was acknowledged before this Unix time, by the sender's clock.",
+          }
+        receivedRecords: { type: integer, description: In this epoch. }
+        retainedBytes: { type: number, description: The most that a member keeps for the peer. }
+        retainedBytesMax: { type: integer, description: The site detaches above this. }
+        clockOffsetMs: { type: [number, "null"], description: How far the peer's clock is ahead. }
+        worker: { type: [string, "null"], description: The member that runs the mirror. }
+        problem: { type: [string, "null"], description: Why the mirror makes no progress. }
+    PeerUrls:
+      description: The other site's nodes or proxies, as `http(s)://HOST[:PORT]`.
+      type: array
+      minItems: 1
+      maxItems: 16
+      items: { type: string }
+    MirrorAction:
+      oneOf:
+        - description: Add the mirror with `to` at the site that has the data, and then with `from` at the other.
+          type: object
+          required: [action, direction, peerUrls]
+          additionalProperties: false
+          properties:
+            action: { const: add }
+            direction: { enum: [to, from] }
+            peerUrls: { $ref: "#/components/schemas/PeerUrls" }
+            twoWay: { type: boolean }
+            retainedBytesMax: { type: integer, minimum: 1 }
+            replace:
+              {
+                type: boolean,
+                description: "With `from`, accept a bucket that has keys. It starts as `diverged`.",
+              }
+        - description: An omitted field is unchanged.
+          type: object
+          required: [action]
+          additionalProperties: false
+          properties:
+            action: { const: set }
+            peerUrls: { $ref: "#/components/schemas/PeerUrls" }
+            retainedBytesMax: { type: integer, minimum: 1 }
+        - description: After `freeze`, this site is `diverged` and read-only, so that its differences can be saved.
+          type: object
+          required: [action]
+          additionalProperties: false
+          properties:
+            action: { enum: [pause, resume, cancel-promotion, freeze] }
+        - description: Without `force`, this only starts the promotion. It has finished when `role` is `source`.
+          type: object
+          required: [action]
+          additionalProperties: false
+          properties:
+            action: { const: promote }
+            force: { type: boolean }
+        - description: Replace the frozen copy with the peer's.
+          type: object
+          required: [action, revision]
+          additionalProperties: false
+          properties:
+            action: { const: reseed }
+            revision: { type: integer, minimum: 0, description: From the response to `freeze`. }
+    MirrorDifferences:
+      type: object
+      required: [compared, next, differences]
+      additionalProperties: false
+      properties:
+        compared: { type: integer, description: The keys of this page with a value at either site. }
+        next: { type: [string, "null"], description: The `after` of the next page. }
+        differences: { type: array, items: { $ref: "#/components/schemas/MirrorDifference" } }
+    MirrorDifference:
+      type: object
+      required: [keyBase64, local, peer]
+      additionalProperties: false
+      properties:
+        keyBase64: { type: string }
+        local: { type: array, items: { $ref: "#/components/schemas/MirrorVersion" } }
+        peer: { type: array, items: { $ref: "#/components/schemas/MirrorVersion" } }
+    MirrorVersion:
+      type: object
+      required: [timestamp, writtenAtMs, writeId, deleted]
+      additionalProperties: false
+      properties:
+        timestamp: { type: integer, description: The HLC timestamp. }
+        writtenAtMs: { type: integer }
+        writeId: { type: string }
+        deleted: { type: boolean }
+        valueBase64: { type: string }
+        contentType: { type: string }
+        contentEncoding: { type: string }
+        expiresAtMs: { type: number }
     UsageFigures:
       description: Estimates; null if nothing could be counted.
       type: object
@@ -3502,6 +3884,11 @@ components:
         request-timeout: { status: 408, outcome: not-applied, retry: same-write-id }
         bucket-exists: { status: 409, outcome: not-applied, retry: "no" }
         bucket-removed: { status: 409, outcome: not-applied, retry: "no" }
+        bucket-read-only: { status: 409, outcome: not-applied, retry: "no" }
+        bucket-not-ready: { status: 409, outcome: not-applied, retry: "no" }
+        mirror-not-found: { status: 404, outcome: not-applied, retry: "no" }
+        mirror-refused: { status: 409, outcome: not-applied, retry: "no" }
+        mirror-peer-failed: { status: 424, outcome: not-applied, retry: "no" }
         too-many-buckets: { status: 409, outcome: not-applied, retry: "no" }
         bucket-mode-unfit: { status: 409, outcome: not-applied, retry: "no" }
         members-refused: { status: 409, outcome: not-applied, retry: "no" }
@@ -3587,7 +3974,17 @@ components:
         - properties:
             {
               status: { const: 404 },
-              code: { enum: [route-not-found, bucket-not-found, key-not-found, member-not-found] },
+              code:
+                {
+                  enum:
+                    [
+                      route-not-found,
+                      bucket-not-found,
+                      key-not-found,
+                      mirror-not-found,
+                      member-not-found,
+                    ],
+                },
             }
       unevaluatedProperties: false
     Problem405:
@@ -3612,6 +4009,9 @@ components:
                     [
                       bucket-exists,
                       bucket-removed,
+                      bucket-read-only,
+                      bucket-not-ready,
+                      mirror-refused,
                       too-many-buckets,
                       bucket-mode-unfit,
                       members-refused,
@@ -3654,6 +4054,11 @@ components:
       allOf:
         - $ref: "#/components/schemas/Problem"
         - properties: { status: { const: 422 }, code: { enum: [write-id-reused] } }
+      unevaluatedProperties: false
+    Problem424:
+      allOf:
+        - $ref: "#/components/schemas/Problem"
+        - properties: { status: { const: 424 }, code: { enum: [mirror-peer-failed] } }
       unevaluatedProperties: false
     Problem428:
       allOf:

@@ -100,7 +100,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     doc: "This site is still copying the bucket from its peer, so existing keys would appear absent. Use the site that the detail names until `kv mirror status` shows the state `active`.",
   },
   "mirror-not-found": {
-    title: "The bucket has no mirror",
+    title: "The mirror does not exist",
     doc: "List this site's mirrors with `GET /v1/mirrors` or `kv mirror status`. A mirror must be added at both sites with `kv mirror add`.",
   },
   "mirror-refused": {

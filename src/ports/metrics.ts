@@ -236,7 +236,7 @@ export const METRICS = {
   unusableFiles: {
     kind: "gauge",
     name: "kv_unusable_files",
-    help: "1 while the node cannot reload its users or certificate files and keeps using their previous content",
+    help: "1 while the node cannot reload its users, certificate or mirror credential files and keeps using their previous content",
     labels: ["files"],
   },
   combinedOperations: {

@@ -60,6 +60,11 @@ users:
   # A Secret with users.json, operator.token and, for the ServiceMonitor, prometheus.token; enables authentication.
   existingSecret: ""
 
+# Credentials for the other sites of mirrors. Add the addresses of those sites to networkPolicy.clients.
+mirrors:
+  tokensSecret: "" # a Secret with mirror-tokens.json
+  caSecret: "" # a Secret with ca.crt, the CAs of the other sites
+
 networkPolicy:
   enabled: true
   # Who may reach the client port, besides the pods of this release.

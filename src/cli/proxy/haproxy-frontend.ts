@@ -15,6 +15,7 @@ frontend public from front
     acl write method PUT DELETE PATCH POST
     acl post method POST
     acl batch path /v1/batch
+    acl replication path_reg ^/v1/mirrors/[a-z0-9][a-z0-9._-]*/replication$
     acl large req.body_size gt 1048576
     acl large req.body_len gt 1048576
     acl has_write_id req.fhdr(KV-Write-Id) -m len ge 1
@@ -31,12 +32,12 @@ frontend public from front
     http-request set-header KV-Write-Id %[uuid()] if post !large !has_write_id first_attempt
     http-request set-header KV-Write-Id %[uuid()] if write !post !has_write_id
     # Only a valid write id is echoed in a problem document, so it needs no escaping.
-    http-request set-var(txn.own_write_id) req.fhdr(KV-Write-Id) if write !batch { req.fhdr(KV-Write-Id) -m reg ^[A-Za-z0-9._:-]{1,64}$ }
+    http-request set-var(txn.own_write_id) req.fhdr(KV-Write-Id) if write !batch !replication { req.fhdr(KV-Write-Id) -m reg ^[A-Za-z0-9._:-]{1,64}$ }
     http-request set-var-fmt(txn.write_id_member) '"writeId":"%[var(txn.own_write_id)]",' if { var(txn.own_write_id) -m found }
     http-request set-var(txn.outcome) str(not-applied)
     http-request set-var(txn.retry) str(after)
-    http-request set-var(txn.outcome) str(unknown) if write
-    http-request set-var(txn.retry) str(same-write-id) if write
+    http-request set-var(txn.outcome) str(unknown) if write !replication
+    http-request set-var(txn.retry) str(same-write-id) if write !replication
 
     # Keys are not logged, because they may contain personal data. The node's log has their hash.
     http-request set-var(txn.logged_path) path
@@ -70,7 +71,7 @@ const DEFAULTS = `defaults front
     # HAProxy's own errors, with the titles of docs/errors.md. X-Own distinguishes its own 503 from a node's. The
     # frontend removes this header.
     http-error ${rejection("request-invalid", "HAProxy could not parse the request")}
-    http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/batch and /v1/errors/{code}")}
+    http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch and /v1/errors/{code}")}
     http-error ${rejection("request-timeout", "the headers must arrive within 10 s, the body within 60 s")}
     http-error ${rejection("value-too-large", "HAProxy accepts at most 1 MiB for a value and 4 MiB for a batch")}
     ${FAILURE_REPLIES}`;
@@ -82,7 +83,7 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request return ${rejection("headers-too-large", "all headers together must stay within 16 KiB")} if { req.hdrs,length gt 16384 }
     # Matches the raw target, which is also what a node receives and takes literally: dot segments and escapes
     # lead nowhere else. "explain", however it is escaped, is for operators, who query a node directly.
-    http-request deny deny_status 404 unless batch || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ }
+    http-request deny deny_status 404 unless batch || replication || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ }
     http-request deny deny_status 404 if { url -m reg -i ^[^?]*\?(.*&)?(e|%65)(x|%78)(p|%70)(l|%6c)(a|%61)(i|%69)(n|%6e)(=|&|$) }
     http-request deny deny_status 400 unless { req.hdr(Host) -m found }
     http-request deny deny_status 400 if read { req.hdr(Transfer-Encoding) -m found }
@@ -96,6 +97,11 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request set-var(txn.stream) bool(true) if { path_beg /v1/changes/ } { req.hdr(Accept) -m sub -i text/event-stream }
     http-request set-var(txn.patient) bool(true) if { var(txn.stream) -m bool }
 
+    # The other site of a mirror polls several times a second, so only its failures are logged. Its POST only reads.
+    http-request set-var(txn.patient) bool(true) if replication
+    http-request set-var(txn.replication) bool(true) if replication
+    http-response set-log-level silent if { var(txn.replication) -m bool } { status 200 }
+
     # This id groups the attempts of one request.
     http-request set-header X-Request-Tries %[uuid()] if write
 
@@ -108,5 +114,5 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
 
     use_backend stream if { var(txn.stream) -m bool } { method GET }
     use_backend any if { nbsrv(read) eq 0 }
-    use_backend write if write
+    use_backend write if write !replication
     default_backend read`;

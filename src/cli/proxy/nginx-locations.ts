@@ -31,6 +31,14 @@ export function nginxLocations({ upstreamTls, longReadTimeoutMs }: ProxySettings
             ${first}
         }
 
+        # The other site of a mirror reads here. The routes that manage mirrors are for operators.
+        location /v1/mirrors {
+            set $kv_attempt $kv_attempt_first;
+            if ($kv_replication = "") { return 404; }
+            if ($kv_handler = malformed) { return 400; }
+            return 418;
+        }
+
         location / { return 404; }
 
         location = /healthz {

@@ -7,7 +7,7 @@ const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
   ["request-invalid", "nginx could not parse the request"],
   [
     "route-not-found",
-    "nginx proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/batch and /v1/errors/{code}",
+    "nginx proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch and /v1/errors/{code}",
   ],
   ["method-not-allowed", "use GET, HEAD, PUT, DELETE, PATCH or POST for a key"],
   ["value-too-large", "a value is limited to 1 MiB and a batch to 4 MiB"],
@@ -43,18 +43,22 @@ export const NGINX_MAPS = String.raw`    # ---- request classification ---------
     # The nodes decide which methods a route allows, and respond to CORS preflight requests.
     map "$kv_method $request_uri" $kv_op {
         "~^POST /v1/batch(\?|$)" batch;
+        "~^POST /v1/mirrors/" read;
         "~^(PUT|DELETE|PATCH|POST) " write;
         default read;
+    }
+    map $request_uri $kv_replication {
+        "~^/v1/mirrors/[a-z0-9][a-z0-9._-]*/replication(\?|$)" replication;
     }
     # On a stream, nodes send something at least every 15 s and turn off nginx's buffering.
     map "$request_uri $http_accept" $kv_stream {
         "~*^/v1/changes/\S* .*text/event-stream" stream;
         default "";
     }
-    # The long read timeout applies to streams and to a "timeout" above 2,400 ms (the TypeScript client's default).
+    # The long read timeout applies to streams, mirrors and a "timeout" above 2,400 ms (the TypeScript client's default).
     # It also applies to a "timeout" that is not a plain number, because a node may still parse it as one. If the
     # node cannot, it rejects the request immediately.
-    map $kv_stream$arg_timeout $kv_patience {
+    map $kv_stream$kv_replication$arg_timeout $kv_patience {
         "" "";
         "~^0*(1?[0-9]{1,3}|2[0-3][0-9]{2}|2400)$" "";
         default _long;
@@ -124,6 +128,11 @@ export const NGINX_MAPS = String.raw`    # ---- request classification ---------
     map $request_uri $kv_logged_path {
         "~^(?<bucket_path>/v1/(kv(64)?/[^/?#]*/|changes/[^/?#]*))" $bucket_path;
         default $request_uri;
+    }
+    # The other site of a mirror polls several times a second, so only its failures are logged.
+    map "$kv_replication $status" $kv_is_logged {
+        "replication 200" 0;
+        default 1;
     }
     # The trace id of a W3C traceparent header.
     map $http_traceparent $kv_trace_id {

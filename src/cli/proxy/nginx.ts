@@ -37,7 +37,7 @@ http {
         '"upstream_addr":"$upstream_addr","upstream_status":"$upstream_status",'
         '"upstream_connect_s":"$upstream_connect_time","upstream_header_s":"$upstream_header_time",'
         '"upstream_s":"$upstream_response_time"}';
-    access_log /dev/stdout kv_json;
+    access_log /dev/stdout kv_json if=$kv_is_logged;
 
     server {
         ${listenLines(settings).join("\n        ")}

@@ -20,6 +20,7 @@ const STRICT = ["--validate=strict", "--warnings-as-errors"];
 const EVERYTHING = [
   "--set=coordinators.enabled=true,backup.enabled=true,resourceQuota.enabled=true,limitRange.enabled=true",
   "--set=tls.existingSecret=tls,tls.clients=verified,users.existingSecret=users",
+  "--set=mirrors.tokensSecret=mirror,mirrors.caSecret=mirror",
   "--set=extraEnv[0].name=OTEL_SERVICE_NAME,extraEnv[0].value=shop,image.pullSecrets[0].name=registry",
 ];
 

@@ -46,6 +46,17 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the chart without a cluster", (
     expect(render("existingSecret=own")).not.toMatch(/^kind: (?:Job|Role)$/m);
   });
 
+  test("gives the credentials of mirrors to members and coordinators, and not to jobs", () => {
+    const values =
+      "mirrors.tokensSecret=tokens,mirrors.caSecret=ca,coordinators.enabled=true,backup.enabled=true";
+    const rendered = run("helm", "template", "shop", CHART, `--set=${values}`);
+    for (const pattern of [/KV_MIRROR_/g, /mountPath: .*mirror-/g, /secretName: "(tokens|ca)"/g])
+      expect(rendered.match(pattern)).toHaveLength(4);
+    expect(run("helm", "template", "shop", CHART, "--set=mirrors=null")).not.toContain(
+      "KV_MIRROR_",
+    );
+  });
+
   test("is switched on and off by the condition of a parent chart", () => {
     const parent = temporaryFolder();
     cpSync(CHART, join(parent, "charts", "quorate"), { recursive: true });

@@ -53,6 +53,21 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
+{{/* As quorate.container, for members and coordinators. .Values.mirrors is absent with --reuse-values from 0.6.0. */}}
+{{- define "quorate.nodeContainer" -}}
+{{ include "quorate.container" . }}
+  {{- if (.Values.mirrors).tokensSecret }}
+  - name: mirror-tokens
+    mountPath: /etc/quorate/mirror-tokens
+    readOnly: true
+  {{- end }}
+  {{- if (.Values.mirrors).caSecret }}
+  - name: mirror-ca
+    mountPath: /etc/quorate/mirror-ca
+    readOnly: true
+  {{- end }}
+{{- end }}
+
 {{/* Takes (list $ ROLE), where ROLE is member, coordinator or client. Each gets only the files that it needs. */}}
 {{- define "quorate.volumes" -}}
 {{- $values := (first .).Values }}{{ $role := last . -}}
@@ -83,6 +98,24 @@ volumeMounts:
       {{- if ne $role "coordinator" }}
       - { key: operator.token, path: operator.token }
       {{- end }}
+{{- end }}
+{{- if ne $role "client" }}
+{{- with ($values.mirrors).tokensSecret }}
+- name: mirror-tokens
+  secret:
+    secretName: {{ quote . }}
+    defaultMode: 288 # 0440
+    items:
+      - { key: mirror-tokens.json, path: mirror-tokens.json }
+{{- end }}
+{{- with ($values.mirrors).caSecret }}
+- name: mirror-ca
+  secret:
+    secretName: {{ quote . }}
+    defaultMode: 288 # 0440
+    items:
+      - { key: ca.crt, path: ca.crt }
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -126,6 +159,14 @@ volumeMounts:
 {{- if .Values.users.existingSecret }}
 - name: KV_USERS
   value: /etc/quorate/users/users.json
+{{- end }}
+{{- if (.Values.mirrors).tokensSecret }}
+- name: KV_MIRROR_TOKENS
+  value: /etc/quorate/mirror-tokens/mirror-tokens.json
+{{- end }}
+{{- if (.Values.mirrors).caSecret }}
+- name: KV_MIRROR_CA
+  value: /etc/quorate/mirror-ca/ca.crt
 {{- end }}
 {{- end }}
 

@@ -50,7 +50,7 @@ spec:
               containerPort: 7080
           {{- include "quorate.probes" . | nindent 10 }}
           resources: {{- toYaml $values.resources | nindent 12 }}
-          {{- include "quorate.container" . | nindent 10 }}
+          {{- include "quorate.nodeContainer" . | nindent 10 }}
       volumes: {{- include "quorate.volumes" $coordinator | nindent 8 }}
 {{- if $values.autoscaling.enabled }}
 ---

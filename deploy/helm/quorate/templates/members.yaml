@@ -102,7 +102,7 @@ spec:
             failureThreshold: 720
           {{- include "quorate.probes" . | nindent 10 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          {{- include "quorate.container" . | nindent 10 }}
+          {{- include "quorate.nodeContainer" . | nindent 10 }}
             - name: data
               mountPath: /data
       volumes: {{- include "quorate.volumes" $member | nindent 8 }}

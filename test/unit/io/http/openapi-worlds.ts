@@ -95,6 +95,7 @@ export async function failing(error: unknown, clockProblem?: string): Promise<Wo
       batch: fail,
       caughtUp: fail,
     },
+    mirrors: { list: fail, status: fail, apply: fail, remove: fail, compare: fail, serve: fail },
     change: fail,
     dev: stubDevNodes(fail),
     scrape: fail,

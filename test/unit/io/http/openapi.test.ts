@@ -3,10 +3,11 @@ import { text } from "node:stream/consumers";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { PROPERTIES } from "../../../../src/core/buckets/bucket-properties.ts";
-import { base64url, utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { base64url, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { ERRORS, isErrorCode, KvError } from "../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import type { Key } from "../../../../src/core/ids.ts";
+import { encodeSiteRequest } from "../../../../src/core/messages/mirror.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
 import { parseRaw, send } from "../../../support/http/raw-http.ts";
@@ -94,6 +95,8 @@ function bodyOf({ method, path }: Operation): string | undefined {
   if (path === "/v1/plan") return method === "POST" ? '{"leave": ["n1"]}' : undefined;
   if (path.includes("{node}")) return '{"action": "resume"}';
   if (path === "/v1/batch") return '{"operations": []}';
+  if (path.endsWith("/replication")) return utf8Text(encodeSiteRequest({ kind: "state" }));
+  if (path === "/v1/mirrors/{bucket}" && method === "POST") return '{"action": "pause"}';
   if (method !== "PUT") return undefined;
   if (path.includes("{release}")) return undefined;
   if (path.includes("{id}")) return '{"address": "127.0.0.1:2"}';
@@ -574,6 +577,26 @@ describe("a real node", () => {
     await expectResponse(named("startRepair"), 413, { body: " ".repeat(17 * 1024) });
   });
 
+  test("adds, shows, compares and removes a mirror", async () => {
+    await using on = await realNode();
+    const [change, replicate] = [named("changeMirror"), named("replicateMirror")];
+    const [compare, drop] = [named("compareMirror"), named("removeMirror")];
+    const reads = [named("getMirror"), named("headMirror"), replicate, compare];
+    await expectResponse(named("finaliseUpgrade"), 200, { on });
+    for (const operation of [...reads, change, drop]) await expectResponse(operation, 404, { on });
+    // The node is its own peer, which is enough for a comparison.
+    const add = { action: "add", direction: "to", peerUrls: [`http://127.0.0.1:${on.port}`] };
+    await expectResponse(change, 200, { on, body: JSON.stringify(add) });
+    for (const operation of [...reads, named("listMirrors"), named("headMirrors")])
+      await expectResponse(operation, 200, { on });
+    for (const operation of [change, replicate])
+      await expectResponse(operation, 413, { on, body: " ".repeat(17 * 1024) });
+    await expectResponse(drop, 204, { on });
+    await using refusing = await failing(new KvError("mirror-refused", "it has just changed"));
+    for (const operation of [change, replicate, compare, drop, named("deleteBucket")])
+      await expectResponse(operation, 409, { on: refusing });
+  });
+
   test("makes an upgrade final when all members run the release", async () => {
     const operation = named("finaliseUpgrade");
     const { body } = await expectResponse(operation, 200);
@@ -643,7 +666,7 @@ describe("a real node", () => {
     async (operation) => {
       const codes = Object.keys(ERRORS).filter(isErrorCode);
       for (const status of operation.statuses.filter(
-        (it) => it === 401 || it === 403 || (it >= 429 && it !== 431),
+        (it) => it === 401 || it === 403 || it === 424 || (it >= 429 && it !== 431),
       )) {
         const code = codes.find((it) => ERRORS[it].status === status) ?? "internal";
         const data = ERRORS[code].retry === "no" ? {} : { retryAfterMs: 1 };

@@ -1,0 +1,48 @@
+import { expect, test } from "vitest";
+import { expectProblem, frontStubs } from "../../support/front/fronted-stubs.ts";
+import { describeFronts } from "../../support/front/fronts.ts";
+import { send } from "../../support/http/raw-http.ts";
+
+const POLL = { method: "POST", target: "/v1/mirrors/a.b-c/replication", body: "{}" };
+
+describeFronts("mirrors", (program) => {
+  test.each(["reset", { status: 504, body: "" }] as const)(
+    "after %j another node gets the request and its token, and 16 MiB arrive",
+    async (failure) => {
+      const page = { status: 200, body: "x".repeat(16 * 1024 * 1024) };
+      const { port, deliveries } = await frontStubs(program, (_, nth) =>
+        nth === 1 ? failure : page,
+      );
+      const headers = { authorization: "Bearer t" };
+      const { status, body } = await send({ ...POLL, port, headers });
+      expect([status, body.length]).toEqual([200, page.body.length]);
+      const [first, second] = deliveries;
+      expect(second).toMatchObject({ target: POLL.target, headers, body: Buffer.from(POLL.body) });
+      expect(second?.node).not.toBe(first?.node);
+    },
+  );
+
+  test("only failed replication requests are logged", async () => {
+    const { port, front } = await frontStubs(program, (_, nth) => ({
+      status: nth === 1 ? 200 : 401,
+      body: "",
+    }));
+    await send({ ...POLL, port });
+    await send({ ...POLL, port });
+    expect(await front.accessLog(1)).toMatchObject([{ status: "401" }]);
+  });
+
+  test("the routes that manage mirrors are not forwarded", async () => {
+    const { port, deliveries } = await frontStubs(program, () => ({ status: 200, body: "" }));
+    for (const path of [
+      "",
+      "/b",
+      "/replication",
+      "/b/differences",
+      "/b?/replication",
+      "/b/../b/replication",
+    ])
+      expectProblem(await send({ ...POLL, port, target: `/v1/mirrors${path}` }), "route-not-found");
+    expect(deliveries).toEqual([]);
+  });
+});

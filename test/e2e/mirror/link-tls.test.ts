@@ -1,0 +1,38 @@
+import { expect, onTestFinished, test } from "vitest";
+import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
+import { messageOf } from "../../../src/core/errors.ts";
+import { parseBucketName } from "../../../src/core/ids.ts";
+import { Certificates } from "../../../src/node/io/certificates.ts";
+import { HttpMirrorLink } from "../../../src/node/io/mirror/http-mirror-link.ts";
+import { systemClock } from "../../../src/node/io/system-clock.ts";
+import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { openApi } from "../../unit/io/http/api.ts";
+
+test("a peer with mutual TLS is reached only with --mirror-ca and the node's certificate", async () => {
+  const authority = CertificateAuthority.create(temporaryFolder(), "ca");
+  const { cert: tlsCert, key: tlsKey } = authority.issue("IP:127.0.0.1");
+  const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };
+  const certificates = await Certificates.open({ tlsCert, tlsKey, tlsCa: authority.ca }, modules);
+  const api = await openApi({
+    certificates,
+    options: { tlsClients: "verified" },
+    mirrors: { serve: async (_, bytes) => bytes },
+  });
+  onTestFinished(() => api.drain());
+  const peer = {
+    bucket: parseBucketName("carts"),
+    urls: [`https://127.0.0.1:${api.address.port}`],
+  };
+  const request = async (mirrorCa: string | undefined, own?: Certificates) => {
+    const link = await HttpMirrorLink.open({ mirrorCa }, { ...modules, certificates: own });
+    return link
+      .request(peer, utf8("echo"), 60_000)
+      .then(utf8Text, messageOf)
+      .finally(() => link.close());
+  };
+  expect(await request(undefined, certificates)).toContain("not trusted (check --mirror-ca");
+  expect(await request(authority.ca)).toContain("denied access: no certificate was sent");
+  expect(await request(authority.ca, certificates)).toBe("echo");
+});

@@ -1,0 +1,149 @@
+import { createHash } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { ClusterSecret } from "../../../../../src/core/access/cluster-secret.ts";
+import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
+import { KvError } from "../../../../../src/core/errors.ts";
+import { parseKey } from "../../../../../src/core/ids.ts";
+import type { MirrorStatus } from "../../../../../src/core/mirror/status.ts";
+import type { KvRecord } from "../../../../../src/core/version/record.ts";
+import { KnownUsers } from "../../../../../src/node/io/http/known-users.ts";
+import { systemClock } from "../../../../../src/node/io/system-clock.ts";
+import type { Mirrors } from "../../../../../src/ports/mirrors.ts";
+import { RecordingTelemetry } from "../../../../../src/testing/recording-telemetry.ts";
+import { send } from "../../../../support/http/raw-http.ts";
+import { temporaryFolder } from "../../../../support/temporary-folder.ts";
+import { openApi } from "../api.ts";
+
+const statusOf = (bucket: string) => ({ bucket }) as MirrorStatus;
+
+/** Each role has a user, whose name and token are the role. Only the operator has a bucket other than `carts`. */
+async function open(mirrors: Partial<Mirrors> = {}) {
+  const file = join(temporaryFolder(), "users.json");
+  const entries = ["reader", "writer", "operator"].map((role) => {
+    const tokenSha256 = createHash("sha256").update(role).digest("hex");
+    return [role, { role, tokenSha256, buckets: role === "operator" ? undefined : ["carts"] }];
+  });
+  writeFileSync(file, JSON.stringify({ users: Object.fromEntries(entries) }));
+  const telemetry = new RecordingTelemetry();
+  const users = await KnownUsers.open(file, {
+    clock: systemClock,
+    telemetry,
+    secret: new ClusterSecret("s3cret"),
+  });
+  const api = await openApi({ mirrors, telemetry, users });
+  onTestFinished(() => api.drain());
+  telemetry.lines.length = 0;
+  const call = (role: string, method: string, path: string, json?: unknown) =>
+    send({
+      port: api.address.port,
+      method,
+      target: `/v1/mirrors${path}`,
+      headers: { authorization: `Bearer ${role}` },
+      ...(json !== undefined && { body: JSON.stringify(json) }),
+    });
+  return { call, lines: telemetry.lines, users };
+}
+
+test("a writer cannot manage or compare a mirror, and sees only those of its buckets", async () => {
+  const { call } = await open({ list: async () => ["carts", "orders"].map(statusOf) });
+  for (const [method, path] of [
+    ["POST", "/carts"],
+    ["DELETE", "/carts"],
+    ["GET", "/carts/differences"],
+    ["GET", "/orders"],
+    ["POST", "/orders/replication"],
+  ] as const)
+    expect((await call("writer", method, path)).status, `${method} ${path}`).toBe(403);
+  expect(JSON.parse((await call("writer", "GET", "")).body)).toEqual({
+    mirrors: [{ bucket: "carts" }],
+  });
+});
+
+test("a reader's replication request is served without a log line", async () => {
+  const { call, lines } = await open({ serve: async (_, request) => request });
+  expect(await call("reader", "POST", "/carts/replication", 7)).toMatchObject({
+    status: 200,
+    body: "7",
+  });
+  expect(lines).toEqual([]);
+});
+
+test("a user who is removed during a replication request gets no records", async () => {
+  const { call, users } = await open({
+    serve: async () => {
+      vi.spyOn(users, "isCurrent").mockReturnValue(false);
+      vi.spyOn(users, "userOf").mockImplementation(() => {
+        throw new KvError("unauthenticated", "removed");
+      });
+      return utf8("records");
+    },
+  });
+  expect((await call("reader", "POST", "/carts/replication")).status).toBe(401);
+});
+
+test("an action is applied and audited, also on a bucket named like a route", async () => {
+  const apply = vi.fn<Mirrors["apply"]>(async (bucket) => statusOf(bucket));
+  const { call, lines } = await open({ apply });
+  const change = { action: "promote", force: true };
+  await call("operator", "POST", "/replication", change);
+  expect(apply.mock.calls).toEqual([["replication", change]]);
+  expect(lines.map(({ fields }) => fields)).toMatchObject([
+    { audit: "allowed" },
+    { audit: "mirror-changed", user: "operator", bucket: "replication", change },
+  ]);
+});
+
+test("a malformed action is rejected with the name of the field", async () => {
+  const { call } = await open();
+  for (const [json, detail] of [
+    [null, "'action' is one of add"],
+    [{ action: "constructor" }, "'action' is one of add"],
+    [{ action: "promote", force: "false" }, "'force' must be true or false"],
+    [{ action: "pause", force: true }, "'force' is not accepted"],
+    [{ action: "reseed" }, "'revision' must be"],
+    [{ action: "add", peerUrls: [] }, "'direction' must be"],
+    [{ action: "set", peerUrls: [1] }, "'peerUrls' must be"],
+    [{ action: "set", retainedBytesMax: null }, "'retainedBytesMax' must be"],
+  ] as const) {
+    const { status, body } = await call("operator", "POST", "/carts", json);
+    expect([status, body]).toEqual([400, expect.stringContaining(detail)]);
+  }
+});
+
+test("differences list every version, and distinguish an empty value from a tombstone", async () => {
+  const content = { value: utf8(""), contentType: "a/b", contentEncoding: "gzip" };
+  const versions = [
+    { stamp: 2_049, writeId: "a", content, expiresAt: 9 },
+    { stamp: 4_096, writeId: "b" },
+  ];
+  const difference = {
+    key: parseKey(Uint8Array.of(255)),
+    local: { versions } as unknown as KvRecord,
+    peer: undefined,
+  };
+  const { call } = await open({
+    compare: async (_, next) => ({ compared: 3, next, differences: [difference] }),
+  });
+  const local = [
+    {
+      timestamp: 2_049,
+      writtenAtMs: 1,
+      writeId: "a",
+      deleted: false,
+      valueBase64: "",
+      contentType: "a/b",
+      contentEncoding: "gzip",
+      expiresAtMs: 9,
+    },
+    { timestamp: 4_096, writtenAtMs: 2, writeId: "b", deleted: true },
+  ];
+  const { body } = await call("operator", "GET", "/carts/differences?after=_g");
+  expect(JSON.parse(body)).toEqual({
+    compared: 3,
+    next: "_g",
+    differences: [{ keyBase64: "/w==", local, peer: [] }],
+  });
+  expect((await call("operator", "GET", "/carts/differences?after=*")).status).toBe(400);
+});

@@ -1,0 +1,157 @@
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
+import { messageOf } from "../../../src/core/errors.ts";
+import { parseBucketName } from "../../../src/core/ids.ts";
+import { HttpMirrorLink } from "../../../src/node/io/mirror/http-mirror-link.ts";
+import { readCredentials } from "../../../src/node/io/mirror/mirror-credentials.ts";
+import { systemClock } from "../../../src/node/io/system-clock.ts";
+import type { Clock } from "../../../src/ports/clock.ts";
+import { MIRROR_CONTENT_TYPE, MIRROR_RESPONSE_BYTES_MAX } from "../../../src/ports/mirrors.ts";
+import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+const TIMEOUT_MS = 3_000;
+const RELOAD_MS = 5_000;
+const HEADERS = { "content-type": MIRROR_CONTENT_TYPE };
+
+type Responder = (response: ServerResponse) => unknown;
+
+const ok: Responder = (response) => response.writeHead(200, HEADERS).end("ok");
+const problem =
+  (status: number, code: string, detail = "why"): Responder =>
+  (response) =>
+    response.writeHead(status).end(JSON.stringify({ code, detail }));
+const until = (condition: () => boolean) =>
+  vi.waitUntil(condition, { interval: 1, timeout: 60_000 });
+
+async function peer(respond: Responder) {
+  const requests: IncomingMessage[] = [];
+  const server = createServer({ keepAliveTimeout: 75_000 }, (request, response) => {
+    requests.push(request);
+    respond(response);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, requests };
+}
+
+/** A link whose timers fire only through `fire`. `request` returns the response or the error's message. */
+async function open(peers: readonly object[] = []) {
+  const file = join(temporaryFolder(), "tokens.json");
+  writeFileSync(file, JSON.stringify({ peers }));
+  const timers = new Map<number, () => void>();
+  const after: Clock["after"] = (ms, action) => {
+    timers.set(ms, action);
+    return { cancel: () => void timers.delete(ms) };
+  };
+  const telemetry = new RecordingTelemetry();
+  const link = await HttpMirrorLink.open(
+    { mirrorTokens: file },
+    { clock: { ...systemClock, after }, telemetry },
+  );
+  onTestFinished(() => link.close());
+  const request = (urls: readonly string[], bucket = "carts") =>
+    link
+      .request({ bucket: parseBucketName(bucket), urls }, utf8("?"), TIMEOUT_MS)
+      .then(utf8Text, messageOf);
+  return { file, link, request, telemetry, timers, fire: (ms: number) => timers.get(ms)?.() };
+}
+
+test("after a 503, a 429, a reset and a timeout, the link stays on the connection that worked", async () => {
+  const { fire, request, timers } = await open();
+  const failures: Responder[] = [
+    problem(503, "read-unavailable"),
+    problem(429, "overloaded"),
+    (response) => response.destroy(),
+    () => fire(TIMEOUT_MS),
+  ];
+  const peers = await Promise.all([...failures, ok].map(peer));
+  const urls = peers.map(({ url }) => url);
+  expect([await request(urls), await request(urls)]).toEqual(["ok", "ok"]);
+  expect(peers.map(({ requests }) => requests.length)).toEqual([1, 1, 1, 1, 2]);
+  expect(new Set(peers[4]?.requests.map(({ socket }) => socket)).size).toBe(1);
+  expect(timers.size).toBe(0);
+});
+
+test.each<[string, Responder]>([
+  [
+    "rejected the token from --mirror-tokens: [redacted] ?",
+    problem(401, "unauthenticated", "s3cret\n?"),
+  ],
+  ["denied access: why", problem(403, "forbidden")],
+  ["upgrade it to release 0.7.0", problem(404, "route-not-found")],
+  ["run 'kv mirror add' there", problem(404, "mirror-not-found")],
+  ["HTTP 200, not a response of the Quorate API", (response) => response.end("<html>")],
+  ["redirects are not followed", (response) => response.writeHead(307, { location: "/" }).end()],
+  [
+    "the response has more than",
+    (response) =>
+      response.writeHead(200, HEADERS).write(Buffer.alloc(MIRROR_RESPONSE_BYTES_MAX + 1)),
+  ],
+])("a failure names the URL and the cause: %s", async (cause, respond) => {
+  const { url, requests } = await peer(respond);
+  const { request } = await open([{ urls: [url], token: "s3cret" }]);
+  const message = await request([url]);
+  expect(message).toContain(`${url}: `);
+  expect(message).toContain(cause);
+  expect(requests).toHaveLength(1);
+});
+
+test("progress restarts the timeout, and a stalled response fails", async () => {
+  const { fire, request, timers } = await open();
+  const { url } = await peer((response) => response.writeHead(200, HEADERS).write("part"));
+  const result = request([url]);
+  const first = timers.get(TIMEOUT_MS);
+  await until(() => timers.get(TIMEOUT_MS) !== first);
+  fire(TIMEOUT_MS);
+  expect(await result).toBe(`${url}: the response stalled for 3000 ms`);
+});
+
+test("closing the link aborts a request, which tries no further URL", async () => {
+  const { link, request } = await open();
+  const [hung, next] = [await peer(() => link.close()), await peer(ok)];
+  expect(await request([hung.url, next.url])).toBe(
+    `${hung.url}, ${next.url}: this node is stopping`,
+  );
+});
+
+test("a token is sent only to its URLs and buckets, and is reloaded when its file changes", async () => {
+  const [listed, other] = [await peer(ok), await peer(problem(401, "unauthenticated"))];
+  const urls = [listed.url];
+  const { file, fire, link, request, telemetry } = await open([
+    { urls: [`${listed.url}/`], token: "any" },
+    { urls, buckets: ["carts"], token: "carts" },
+  ]);
+  expect(await request([other.url])).toContain("--mirror-tokens has none for this URL");
+  await request(urls);
+  await request(urls, "orders");
+  writeFileSync(file, JSON.stringify({ peers: [{ urls, token: "new" }] }));
+  link.watch();
+  fire(RELOAD_MS);
+  await until(() => telemetry.lines.length > 0);
+  await request(urls);
+  const sent = [...other.requests, ...listed.requests].map(({ headers }) => headers.authorization);
+  expect(sent).toEqual([undefined, "Bearer carts", "Bearer any", "Bearer new"]);
+});
+
+test.each([
+  ["s3cret", "is not JSON"],
+  ['{"s3cret": []}', "must have the form"],
+  ['{"peers": [{"s3cret": 1}]}', "peers[0] must be an object with only"],
+  ['{"peers": [{"urls": ["http://s3cret@b"], "token": "t"}]}', "peers[0].urls"],
+  ['{"peers": [{"urls": ["http://b"], "buckets": [], "token": "s3cret"}]}', "peers[0].buckets"],
+  ['{"peers": [{"urls": ["http://b"], "token": "Bearer s3cret"}]}', "peers[0].token"],
+])("the file %s is rejected without being quoted", async (text, cause) => {
+  const file = join(temporaryFolder(), "tokens.json");
+  writeFileSync(file, text);
+  const message = await readCredentials({ mirrorTokens: file }).catch(messageOf);
+  expect(message).toContain(cause);
+  expect(message).not.toContain("s3cret");
+  await expect(readCredentials({ mirrorCa: file })).rejects.toThrow("no PEM certificate");
+});
