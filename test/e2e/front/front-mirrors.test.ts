@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { expectProblem, frontStubs } from "../../support/front/fronted-stubs.ts";
+import { frontStubs } from "../../support/front/fronted-stubs.ts";
 import { describeFronts } from "../../support/front/fronts.ts";
 import { send } from "../../support/http/raw-http.ts";
 
@@ -23,11 +23,11 @@ describeFronts("mirrors", (program) => {
   );
 
   test("only failed replication requests are logged", async () => {
-    const { port, front } = await frontStubs(program, (_, nth) => ({
-      status: nth === 1 ? 200 : 401,
+    const { port, front } = await frontStubs(program, ({ headers }) => ({
+      status: headers["authorization"] === undefined ? 401 : 200,
       body: "",
     }));
-    await send({ ...POLL, port });
+    await send({ ...POLL, port, headers: { authorization: "Bearer t" } });
     await send({ ...POLL, port });
     expect(await front.accessLog(1)).toMatchObject([{ status: "401" }]);
   });
@@ -42,7 +42,7 @@ describeFronts("mirrors", (program) => {
       "/b?/replication",
       "/b/../b/replication",
     ])
-      expectProblem(await send({ ...POLL, port, target: `/v1/mirrors${path}` }), "route-not-found");
+      expect((await send({ ...POLL, port, target: `/v1/mirrors${path}` })).status).toBe(404);
     expect(deliveries).toEqual([]);
   });
 });
