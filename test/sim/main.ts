@@ -18,9 +18,14 @@ import { requiredStates, statesText } from "./states/required-states.ts";
 import { drawScenario } from "./scenario/scenario.ts";
 import type { Scenario, Wanted } from "./scenario/scenario.ts";
 import { shrink } from "./campaigns/shrink.ts";
-import { operationsIn, simulate } from "./simulate.ts";
+import { mirrorScenario } from "./mirrors/scenario.ts";
+import type { MirrorScenario } from "./mirrors/scenario.ts";
+import { simulateMirror } from "./mirrors/simulate.ts";
+import { requiredMirrorStates } from "./mirrors/states.ts";
+import { simulate } from "./simulate.ts";
 import { armTripwires } from "./world/tripwire.ts";
 import { checkersOf, explain, explainFindings, verdictOf } from "./campaigns/verdict.ts";
+import type { RunSummary } from "./campaigns/verdict.ts";
 import { parseSide, playAsBuilt, playSide, rowNamed } from "./weak-strong/play.ts";
 import { parseWorkload } from "./scenario/workload-kind.ts";
 
@@ -37,7 +42,7 @@ Simulates clusters deterministically on virtual time, and checks their guarantee
       --mode lww | siblings | strong   use only buckets of this mode
       --workload register | set | counter | churn | sessions | forgetting | members |
                           buckets | coordinators | followers | lone-faults | rests | upgrade |
-                          increment | lock | batches | ranges
+                          increment | lock | batches | ranges | mirrors
       --traces                print each run's trace hash; equal hashes mean equal behaviour
   --seed 42 [--trace]         run one seed; --trace prints every event
   --config FILE.json          run one scenario, in the form that a failure prints
@@ -128,6 +133,7 @@ function mode(): Mode | undefined {
 
 function wanted(): Wanted {
   const { workload } = values;
+if (workload === "mirrors") return { mode: mode() };
   if ((workload === "increment" || workload === "lock") && (mode() ?? "strong") !== "strong") {
     throw new Error(`--workload ${workload} needs --mode strong, not '${values.mode}'`);
   }
@@ -150,14 +156,26 @@ function commitText(): string {
   }
 }
 
-async function one(scenario: Scenario): Promise<boolean> {
+function scenarioOf(seed: string): Scenario | MirrorScenario {
+  return values.workload === "mirrors" ? mirrorScenario(seed, mode()) : drawScenario(seed, new SeededRng(seed).fork("scenario"), asked.wanted);
+}
+
+function statesToReach(): readonly string[] {
+  return values.workload === "mirrors" ? requiredMirrorStates(mode()) : requiredStates(asked.wanted);
+}
+
+function run(scenario: Scenario | MirrorScenario, opts: { write?: (line: string) => void } = {}): Promise<RunSummary> {
+  return "episodes" in scenario ? simulateMirror(scenario, opts) : simulate(scenario, opts);
+}
+
+async function one(scenario: Scenario | MirrorScenario): Promise<boolean> {
   const write = (line: string): void => console.log(line);
-  const verdict = await verdictOf(() => simulate(scenario, values.trace ? { write } : {}));
+  const verdict = await verdictOf(() => run(scenario, values.trace ? { write } : {}));
   console.log(JSON.stringify(scenario));
   if (verdict.kind !== "broken") {
     const { events, virtualMs, traceHash, sometimes } = verdict.run;
     console.log(
-      `${operationsIn(verdict.run)} operations, ${events} events, ${(virtualMs / 1000).toFixed(1)} virtual s, trace ${traceHash}`,
+      `${verdict.run.operations} operations, ${events} events, ${(virtualMs / 1000).toFixed(1)} virtual s, trace ${traceHash}`,
     );
     console.log(statesText(sometimes));
   }
@@ -176,16 +194,18 @@ function replayLine(seed: string): string {
   return `  npm run sim -- ${["--seed", seed, ...scenarioArgs(), "--trace"].join(" ")}`;
 }
 
-async function shrunkFailure({ scenario, verdict }: Failure): Promise<ReportedFailure> {
+async function shrunkFailure({ seed, verdict }: Failure): Promise<ReportedFailure> {
+const scenario = scenarioOf(seed);
+if ("episodes" in scenario) return unshrunk({ seed, verdict });
   const shrunk = await shrink(scenario, verdict);
   const small = JSON.stringify(shrunk);
   console.log(`a smaller scenario that fails in the same way, for --config: ${small}`);
   if (values.keep !== undefined) appendFileSync(values.keep, `${small}\n`);
-  return { seed: scenario.seed, explanation: explain(verdict), shrunk };
+  return { seed, explanation: explain(verdict), shrunk };
 }
 
-function unshrunk({ scenario, verdict }: Failure): ReportedFailure {
-  return { seed: scenario.seed, explanation: explain(verdict), shrunk: scenario };
+function unshrunk({ seed, verdict }: Failure): ReportedFailure {
+  return { seed, explanation: explain(verdict), shrunk: scenarioOf(seed) };
 }
 
 async function many(now: () => number, signal: AbortSignal): Promise<boolean> {
@@ -198,17 +218,18 @@ async function many(now: () => number, signal: AbortSignal): Promise<boolean> {
   const result = await campaign({
     from,
     seeds: asked.seeds ?? SEEDS,
-    wanted: asked.wanted,
+    simulate: (seed) => run(scenarioOf(seed)),
+required: statesToReach(),
     now,
     signal,
     stopAt: caughtBy === undefined ? () => false : caught,
     onSeed: (seed) => {
       seedUnderWay = seed;
     },
-    onRun: ({ scenario, traceHash }) => {
-      if (values.traces) console.log(`${scenario.seed} ${traceHash}`);
+    onRun: (seed, { traceHash }) => {
+      if (values.traces) console.log(`${seed} ${traceHash}`);
     },
-    onFailure: ({ scenario: { seed }, verdict }, earlier) => {
+    onFailure: ({ seed, verdict }, earlier) => {
       if (caughtBy !== undefined) return;
       console.log(
         `\nFAILED: seed ${seed} at commit ${commit}; replay it with\n${replayLine(seed)}`,
@@ -247,7 +268,7 @@ async function startCampaign(name: string, signal: AbortSignal): Promise<boolean
   if (name === "nightly") {
     const seeds = asked.seeds ?? SEEDS_NIGHTLY;
     const args = scenarioArgs();
-    const required = args.length > 0 ? requiredStates(asked.wanted) : undefined;
+    const required = args.length > 0 ? statesToReach() : undefined;
     return nightly({ ...common, seeds, args, required, out: values.out });
   }
   if (name !== "control") throw new Error(`--campaign must be nightly or control, not '${name}'`);
@@ -272,13 +293,9 @@ async function playCell(rowName: string): Promise<boolean> {
 
 async function main(now: () => number): Promise<boolean> {
   if (values.config !== undefined) {
-    return one(JSON.parse(readFileSync(values.config, "utf8")) as Scenario);
+    return one(JSON.parse(readFileSync(values.config, "utf8")) as Scenario | MirrorScenario);
   }
-  if (values.seed !== undefined) {
-    return one(
-      drawScenario(values.seed, new SeededRng(values.seed).fork("scenario"), asked.wanted),
-    );
-  }
+  if (values.seed !== undefined) return one(scenarioOf(values.seed));
   return values.directed ? playAll() : interruptibly((signal) => many(now, signal));
 }
 

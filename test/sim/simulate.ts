@@ -1,8 +1,8 @@
 import { checkAll } from "../../src/checker/check-all.ts";
-import type { Finding, History } from "../../src/checker/history.ts";
-import type { Sometimes } from "../../src/checker/sometimes.ts";
+import type { History } from "../../src/checker/history.ts";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { formerNode } from "../support/former/former-node.ts";
+import type { RunSummary } from "./campaigns/verdict.ts";
 import { checkersOf } from "./checkers.ts";
 import { Coordination } from "./coordination/coordination.ts";
 import { Workload } from "./clients/workload.ts";
@@ -30,14 +30,9 @@ import { World } from "./world/world.ts";
 /** Limit in virtual time: a run that takes longer is stuck. */
 const RUN_MS_MAX = 600_000;
 
-export interface Run {
+export interface Run extends RunSummary {
   readonly scenario: Scenario;
-  readonly findings: readonly Finding<unknown>[];
   readonly history: History;
-  readonly sometimes: Sometimes;
-  readonly traceHash: string;
-  readonly events: number;
-  readonly virtualMs: number;
 }
 
 /**
@@ -112,7 +107,8 @@ export async function simulate(
   return {
     scenario,
     history,
-    findings: [
+operations: operationsIn(history),
+findings: [
       ...checkAll(history, checkersOf(world)),
       ...(coordination?.findings() ?? []),
       world.liveness.finding(),
@@ -126,7 +122,7 @@ export async function simulate(
   };
 }
 
-export function operationsIn({ history: { operations, counters = [], locks = [] } }: Run): number {
+function operationsIn({ operations, counters = [], locks = [] }: History): number {
   return operations.length + counters.length + locks.length;
 }
 

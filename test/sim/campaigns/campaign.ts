@@ -1,20 +1,15 @@
 import { Sometimes } from "../../../src/checker/sometimes.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { drawScenario } from "../scenario/scenario.ts";
-import type { Scenario, Wanted } from "../scenario/scenario.ts";
-import { operationsIn, simulate } from "../simulate.ts";
-import type { Run } from "../simulate.ts";
-import { requiredStates, statesText } from "../states/required-states.ts";
+import { statesText } from "../states/required-states.ts";
 import { unlessAborted } from "./interruption.ts";
 import { verdictOf } from "./verdict.ts";
-import type { RunVerdict } from "./verdict.ts";
+import type { RunSummary, RunVerdict } from "./verdict.ts";
 
 /** A campaign of at least this many seeds must have seen every required state. */
 const SEEDS_FOR_ALL_STATES = 200;
 const PROGRESS_EVERY_MS = 10_000;
 
 export interface Failure {
-  readonly scenario: Scenario;
+  readonly seed: string;
   readonly verdict: RunVerdict;
 }
 
@@ -33,8 +28,9 @@ export interface CampaignResult {
 export async function campaign(opts: {
   from: number;
   seeds: number;
-  /** Applies to all runs; each seed generates whatever this leaves open. */
-  wanted: Wanted;
+  simulate: (seed: string) => Promise<RunSummary>;
+/** The states that the runs must reach between them. */
+required: readonly string[];
   /** Real time, used only to print the rate. The runs never see it. */
   now: () => number;
   /** Ends the campaign immediately, with the results of the completed seeds. */
@@ -43,7 +39,7 @@ export async function campaign(opts: {
   /** Called with each seed before it runs. */
   onSeed: (seed: string) => void;
   /** Called with each seed's result, unless the run threw. */
-  onRun: (run: Run) => void;
+  onRun: (seed: string, run: RunSummary) => void;
   /** @param earlier the number of failures before this one. */
   onFailure: (failure: Failure, earlier: number) => void;
   /** Called after the first seed, and then every {@link PROGRESS_EVERY_MS}. */
@@ -66,23 +62,21 @@ export async function campaign(opts: {
     }
     const seed = String(opts.from + done);
     opts.onSeed(seed);
-    const scenario = drawScenario(seed, new SeededRng(seed).fork("scenario"), opts.wanted);
-    const verdict = await unlessAborted(opts.signal, () => verdictOf(() => simulate(scenario)));
+    const verdict = await unlessAborted(opts.signal, () => verdictOf(() => opts.simulate(seed)));
     if (verdict === undefined) break;
     done += 1;
     if (verdict.kind !== "broken") {
-      operations += operationsIn(verdict.run);
+      operations += verdict.run.operations;
       sometimes.add(verdict.run.sometimes);
-      opts.onRun(verdict.run);
+      opts.onRun(seed, verdict.run);
     }
     if (verdict.kind === "clean") continue;
-    const failure = { scenario, verdict };
+    const failure = { seed, verdict };
     opts.onFailure(failure, failures.length);
     failures.push(failure);
     if (opts.stopAt(failure)) break;
   }
-  const required = requiredStates(opts.wanted);
-  const missing = done < SEEDS_FOR_ALL_STATES ? [] : sometimes.never(required);
+  const missing = done < SEEDS_FOR_ALL_STATES ? [] : sometimes.never(opts.required);
   const summary = [
     statesText(sometimes),
     ...missing.map((state) => `NEVER SEEN: ${state}`),

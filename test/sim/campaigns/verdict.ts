@@ -1,21 +1,31 @@
 import { inspect } from "node:util";
 import type { Finding } from "../../../src/checker/history.ts";
-import type { Run } from "../simulate.ts";
+import type { Sometimes } from "../../../src/checker/sometimes.ts";
+
+/** What a campaign needs to know about a run, of one cluster or of two. */
+export interface RunSummary {
+  readonly findings: readonly Finding<unknown>[];
+  readonly operations: number;
+  readonly sometimes: Sometimes;
+  readonly traceHash: string;
+  readonly events: number;
+  readonly virtualMs: number;
+}
 
 /** How a run ended: only `clean` is a pass. */
 export type RunVerdict =
-  | { readonly kind: "clean"; readonly run: Run }
+  | { readonly kind: "clean"; readonly run: RunSummary }
   /** A checker found a violation, or could not decide. */
   | {
       readonly kind: "violation";
-      readonly run: Run;
+      readonly run: RunSummary;
       readonly findings: readonly Finding<unknown>[];
     }
   /** The run itself failed: an assertion, a cluster that did not recover, or a bug. */
   | { readonly kind: "broken"; readonly error: unknown };
 
-export async function verdictOf(simulation: () => Promise<Run>): Promise<RunVerdict> {
-  let run: Run;
+export async function verdictOf(simulation: () => Promise<RunSummary>): Promise<RunVerdict> {
+  let run: RunSummary;
   try {
     run = await simulation();
   } catch (error) {

@@ -164,9 +164,10 @@ export class VirtualCluster {
   }
 
   /** Starts a coordinator-only machine, which is not added to `nodes`. */
-  async coordinator(name = "c1"): Promise<VirtualNode> {
+  async coordinator(name = "c1", wallOffsetMs = 0): Promise<VirtualNode> {
     const machine = this.#machine(parseNodeId(name), this.clusterConfig);
     machine.program = COORDINATOR;
+machine.wallOffsetMs = wallOffsetMs;
     await this.run(machine.start());
     await this.time.runUntil(
       () => machine.isReady && this.nodes.every((node) => machine.isConnectedTo(node)),
