@@ -133,7 +133,7 @@ function mode(): Mode | undefined {
 
 function wanted(): Wanted {
   const { workload } = values;
-if (workload === "mirrors") return { mode: mode() };
+  if (workload === "mirrors") return { mode: mode() };
   if ((workload === "increment" || workload === "lock") && (mode() ?? "strong") !== "strong") {
     throw new Error(`--workload ${workload} needs --mode strong, not '${values.mode}'`);
   }
@@ -157,14 +157,21 @@ function commitText(): string {
 }
 
 function scenarioOf(seed: string): Scenario | MirrorScenario {
-  return values.workload === "mirrors" ? mirrorScenario(seed, mode()) : drawScenario(seed, new SeededRng(seed).fork("scenario"), asked.wanted);
+  return values.workload === "mirrors"
+    ? mirrorScenario(seed, mode())
+    : drawScenario(seed, new SeededRng(seed).fork("scenario"), asked.wanted);
 }
 
 function statesToReach(): readonly string[] {
-  return values.workload === "mirrors" ? requiredMirrorStates(mode()) : requiredStates(asked.wanted);
+  return values.workload === "mirrors"
+    ? requiredMirrorStates(mode())
+    : requiredStates(asked.wanted);
 }
 
-function run(scenario: Scenario | MirrorScenario, opts: { write?: (line: string) => void } = {}): Promise<RunSummary> {
+function run(
+  scenario: Scenario | MirrorScenario,
+  opts: { write?: (line: string) => void } = {},
+): Promise<RunSummary> {
   return "episodes" in scenario ? simulateMirror(scenario, opts) : simulate(scenario, opts);
 }
 
@@ -195,8 +202,8 @@ function replayLine(seed: string): string {
 }
 
 async function shrunkFailure({ seed, verdict }: Failure): Promise<ReportedFailure> {
-const scenario = scenarioOf(seed);
-if ("episodes" in scenario) return unshrunk({ seed, verdict });
+  const scenario = scenarioOf(seed);
+  if ("episodes" in scenario) return unshrunk({ seed, verdict });
   const shrunk = await shrink(scenario, verdict);
   const small = JSON.stringify(shrunk);
   console.log(`a smaller scenario that fails in the same way, for --config: ${small}`);
@@ -219,7 +226,7 @@ async function many(now: () => number, signal: AbortSignal): Promise<boolean> {
     from,
     seeds: asked.seeds ?? SEEDS,
     simulate: (seed) => run(scenarioOf(seed)),
-required: statesToReach(),
+    required: statesToReach(),
     now,
     signal,
     stopAt: caughtBy === undefined ? () => false : caught,

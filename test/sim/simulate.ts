@@ -107,8 +107,8 @@ export async function simulate(
   return {
     scenario,
     history,
-operations: operationsIn(history),
-findings: [
+    operations: operationsIn(history),
+    findings: [
       ...checkAll(history, checkersOf(world)),
       ...(coordination?.findings() ?? []),
       world.liveness.finding(),

@@ -29,8 +29,8 @@ export async function campaign(opts: {
   from: number;
   seeds: number;
   simulate: (seed: string) => Promise<RunSummary>;
-/** The states that the runs must reach between them. */
-required: readonly string[];
+  /** The states that the runs must reach between them. */
+  required: readonly string[];
   /** Real time, used only to print the rate. The runs never see it. */
   now: () => number;
   /** Ends the campaign immediately, with the results of the completed seeds. */

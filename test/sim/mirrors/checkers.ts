@@ -10,6 +10,7 @@ import type { MirrorWorld } from "./world.ts";
 /** Each receiver must get this many empty pages in a row. */
 const EMPTY_PAGES = 4;
 const LINK_MS = 10;
+const CLOCK_STEP_EVERY_MS = 6_000;
 
 /** From a forced promotion to the end of the old source's reseed. */
 export interface Split {
@@ -56,7 +57,11 @@ export function checkOrder(world: MirrorWorld, splits: readonly Split[]): void {
   }
 }
 
-function checkPair({ ledger, sometimes }: MirrorWorld, earlier: AckedWrite, later: AckedWrite): void {
+function checkPair(
+  { ledger, sometimes }: MirrorWorld,
+  earlier: AckedWrite,
+  later: AckedWrite,
+): void {
   const ensure = (checker: string, holds: boolean): void => {
     if (!holds)
       throw new Violation(checker, `the ${writeText(later)} ignores the ${writeText(earlier)}`);
@@ -102,7 +107,15 @@ export async function awaitCollection(world: MirrorWorld): Promise<void> {
     return undefined;
   };
   if (obstacle() === undefined) return;
-  await world.eventually("collection", obstacle);
+  let steppedAt = world.time.now();
+  await world.eventually("collection", () => {
+    // A register's retention begins again with the ballot that expires or repairs it.
+    if (world.scenario.mode === "strong" && world.time.now() > steppedAt + CLOCK_STEP_EVERY_MS) {
+      steppedAt = world.time.now();
+      world.stepClocks();
+    }
+    return obstacle();
+  });
   world.reached("checked: both sites collected their tombstones");
 }
 
@@ -139,7 +152,9 @@ export async function checkReads(world: MirrorWorld): Promise<void> {
     if (ids(values) !== ids(world.versions(peerOf(site), key)))
       throw new Violation("convergence", `only ${site} returns [${textOf(values)}] for ${key}`);
   };
-  await Promise.all(SITES.flatMap((site) => [...ledger.byKey.keys()].map((key) => check(site, key))));
+  await Promise.all(
+    SITES.flatMap((site) => [...ledger.byKey.keys()].map((key) => check(site, key))),
+  );
 }
 
 /** The values that do not expire during a run. */

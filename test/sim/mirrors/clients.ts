@@ -52,10 +52,20 @@ export class Clients {
     const { bucket, ledger, scenario } = this.#world;
     const rng = this.#rng;
     if (scenario.mode === "strong" && rng.below(5) < 2)
-      return rng.below(2) === 0 ? this.#lock(site) : this.write({ site, key: "counter", kind: "increment" });
+      return rng.below(2) === 0
+        ? this.#lock(site)
+        : this.write({ site, key: "counter", kind: "increment" });
     const oldest = Math.floor(ledger.acked.length / WRITES_PER_KEY);
     const key = `k${rng.below(5) === 0 ? rng.below(oldest + 1) : oldest + rng.below(CURRENT_KEYS)}`;
-    const kind = pick(rng, ["put", "put", "put", "put", "delete", "delete", "expiring put"] as const);
+    const kind = pick(rng, [
+      "put",
+      "put",
+      "put",
+      "put",
+      "delete",
+      "delete",
+      "expiring put",
+    ] as const);
     const longTtl = kind === "put" && rng.below(5) === 0 ? YEAR_SECONDS : undefined;
     const ttlSeconds = kind === "expiring put" ? 1 + rng.below(3) : longTtl;
     if (scenario.mode !== "siblings") return this.write({ site, key, kind }, { ttlSeconds });
@@ -82,7 +92,13 @@ export class Clients {
       return undefined;
     }
     const { version, fencingToken: token, counter } = result;
-    write.ack = { at: world.time.now(), wallMs: world.wallMs(site), stamp: version.stamp, token, counter };
+    write.ack = {
+      at: world.time.now(),
+      wallMs: world.wallMs(site),
+      stamp: version.stamp,
+      token,
+      counter,
+    };
     world.log(`${writeText(write)}: ${JSON.stringify(write.ack)} ${write.replaces.join()}`);
     world.sometimes.note(`acknowledged: ${kind}`);
     return result;

@@ -100,7 +100,9 @@ export class Ledger {
 
   /** The writes that must survive. */
   get required(): readonly AckedWrite[] {
-    return this.acked.filter((write) => write.mayBeDropped !== true && write.mayLoseConflict !== true);
+    return this.acked.filter(
+      (write) => write.mayBeDropped !== true && write.mayLoseConflict !== true,
+    );
   }
 
   /** Whether a key with these versions has the write's effect, or that of a write that supersedes it. */

@@ -31,7 +31,8 @@ export class Nemesis {
     this.#rng = world.rng.fork("nemesis");
     const rng = world.rng.fork("network");
     world.sites.network.delayOf = (message) => this.#delayOf(message, rng);
-    for (const site of SITES) world.sites[site].deliveryPolicy = () => [0.2 + 10 * rng.fraction() ** 4];
+    for (const site of SITES)
+      world.sites[site].deliveryPolicy = () => [0.2 + 10 * rng.fraction() ** 4];
   }
 
   /** Starts up to two faults in the next seconds. */
@@ -88,7 +89,9 @@ export class Nemesis {
         return this.#restart(site, node, ms, () => {});
       case "power loss": {
         const keep = (unsynced: number): number => this.#rng.below(unsynced + 1);
-        await Promise.all(idle.map((each) => this.#restart(site, each, ms, () => each.losePower(keep))));
+        await Promise.all(
+          idle.map((each) => this.#restart(site, each, ms, () => each.losePower(keep))),
+        );
         return;
       }
       case "lost disk":
@@ -120,7 +123,11 @@ export class Nemesis {
     if (fault !== "join" && fault !== "lost disk") return true;
     if (this.#rebuilt.has(site)) return false;
     if (fault === "join") return nodes.length < MEMBERS_MAX;
-    return nodes.length >= 3 && nodes.includes(node) && nodes.every((each) => each.isReady && each.isInSync);
+    return (
+      nodes.length >= 3 &&
+      nodes.includes(node) &&
+      nodes.every((each) => each.isReady && each.isInSync)
+    );
   }
 
   async #restart(site: SiteName, node: VirtualNode, ms: number, damage: () => void): Promise<void> {

@@ -53,7 +53,7 @@ export class Operator {
       await this.#create("a", world.bucket, { mode, deletesKeptSeconds: DELETES_KEPT_SECONDS });
     await Promise.all(Array.from({ length: FIRST_OPERATIONS }, () => clients.operate("a")));
     if (mode !== "siblings")
- for (const at of world.scenario.episodes.keys()) await this.#write("a", `old${at}`, "put");
+      for (const at of world.scenario.episodes.keys()) await this.#write("a", `old${at}`, "put");
     if (hasOldData) {
       await this.#awaitCollection();
       world.reached("data was older than the GC watermark before add");
@@ -159,7 +159,10 @@ export class Operator {
       split.from = world.time.now();
       status = await this.#apply(target, { action: "promote", force: true });
       // A planned promotion that has finished first loses nothing.
-      monitor.checkComplete(old, status.state === "waiting" ? (status.completeUpToMs ?? 0) : Infinity);
+      monitor.checkComplete(
+        old,
+        status.state === "waiting" ? (status.completeUpToMs ?? 0) : Infinity,
+      );
       world.source = target;
       await this.#think();
     });
@@ -169,7 +172,8 @@ export class Operator {
     await this.#await(old, "diverged", ({ state }) => state === "diverged");
     const saved = await this.#save(old);
     for (const write of world.ledger.writes)
-      if (write.site === old && (write.ack?.wallMs ?? Infinity) >= pointMs) write.mayBeDropped = true;
+      if (write.site === old && (write.ack?.wallMs ?? Infinity) >= pointMs)
+        write.mayBeDropped = true;
     monitor.resume(await this.#replaceCopy(saved));
     this.splits.push({ ...split, until: world.time.now() });
     if (this.#rng.below(2) === 0) return;
@@ -226,7 +230,8 @@ export class Operator {
   }
 
   async #write(site: SiteName, key: string, kind: "put" | "delete"): Promise<void> {
-    while ((await this.#modules.clients.write({ site, key, kind })) === undefined) await this.#think();
+    while ((await this.#modules.clients.write({ site, key, kind })) === undefined)
+      await this.#think();
   }
 
   /** Waits until both sites have collected a new tombstone of a bucket without a mirror. */
@@ -238,14 +243,18 @@ export class Operator {
       await world.retry(site, (node) => node.delete("probe", { bucket }));
       await world.eventually(
         "other-buckets",
-        () => world.records(site, "probe", bucket).length > 0 && `${site} keeps a tombstone in '${bucket}'`,
+        () =>
+          world.records(site, "probe", bucket).length > 0 &&
+          `${site} keeps a tombstone in '${bucket}'`,
       );
     };
     await Promise.all(SITES.map(probe));
   }
 
   async #create(site: SiteName, name: BucketName, given: Partial<BucketProperties>): Promise<void> {
-    await this.#world.retry(site, (node) => node.change({ kind: "put", name, given, expect: "any" }));
+    await this.#world.retry(site, (node) =>
+      node.change({ kind: "put", name, given, expect: "any" }),
+    );
   }
 
   #apply(site: SiteName, action: MirrorAction): Promise<MirrorStatus> {
@@ -270,7 +279,8 @@ export class Operator {
 
   #await(site: SiteName, what: string, is: (status: MirrorStatus) => boolean): Promise<void> {
     return this.#world.eventually("progress", () => {
-      const isMajority = this.#world.statuses(site).filter(is).length > this.#world.sites[site].nodes.length / 2;
+      const isMajority =
+        this.#world.statuses(site).filter(is).length > this.#world.sites[site].nodes.length / 2;
       return !isMajority && `${site} is not ${what}`;
     });
   }

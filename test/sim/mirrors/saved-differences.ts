@@ -25,7 +25,8 @@ export function checkSaved(world: MirrorWorld, { site, at, differences }: Saved)
     const difference = differences.get(write.key);
     if (difference !== undefined) {
       ledger.check("saved-differences", "the file", write, difference.local?.versions ?? []);
-      if (!ledger.isReflected(write, atPeer)) world.sometimes.note("checked: a missing write was saved");
+      if (!ledger.isReflected(write, atPeer))
+        world.sometimes.note("checked: a missing write was saved");
       continue;
     }
     // The comparison saw neither expired values nor the peer's later writes.
@@ -52,7 +53,8 @@ export function allowMergeLosses(world: MirrorWorld, { saved, crossed, detached 
   for (const [key, writes] of world.ledger.byKey) {
     const shared = Math.max(0, ...crossed.filter((each) => each.key === key).map(stampOf));
     const pending = writes.filter((each) => stampOf(each) > shared);
-    for (const write of writes) if (write.site === saved.site && stampOf(write) >= shared) write.mayBeRestamped = true;
+    for (const write of writes)
+      if (write.site === saved.site && stampOf(write) >= shared) write.mayBeRestamped = true;
     if (detached === undefined) continue;
     const { local, peer } = saved.differences.get(key) ?? {};
     const [atDetached, atOther] = detached === saved.site ? [local, peer] : [peer, local];

@@ -1,7 +1,14 @@
 import type { Finding } from "../../../src/checker/history.ts";
 import type { RunSummary } from "../campaigns/verdict.ts";
 import { Trace } from "../world/trace.ts";
-import { awaitCollection, awaitConvergence, checkOrder, checkOriginals, checkReads, watchForEcho } from "./checkers.ts";
+import {
+  awaitCollection,
+  awaitConvergence,
+  checkOrder,
+  checkOriginals,
+  checkReads,
+  watchForEcho,
+} from "./checkers.ts";
 import { Clients } from "./clients.ts";
 import { Violation } from "./ledger.ts";
 import { Monitor } from "./monitor.ts";
@@ -28,13 +35,29 @@ export async function simulateMirror(
     await time.settled(Promise.race([play(world), world.failed]), { withinMs: RUN_MS_MAX });
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
-    const violation = { key: `${Math.round(time.now())} ms`, sentence: error.message, operations: [] };
-    findings.push({ checker: error.checker, verdict: "false", violations: [violation], examined: 1 });
+    const violation = {
+      key: `${Math.round(time.now())} ms`,
+      sentence: error.message,
+      operations: [],
+    };
+    findings.push({
+      checker: error.checker,
+      verdict: "false",
+      violations: [violation],
+      examined: 1,
+    });
   }
   for (const node of SITES.flatMap((site) => world.machines(site))) checkLog(node);
   countScenario(scenario, sometimes);
   const { hash: traceHash, events } = trace;
-  return { findings, sometimes, operations: ledger.writes.length, traceHash, events, virtualMs: time.now() };
+  return {
+    findings,
+    sometimes,
+    operations: ledger.writes.length,
+    traceHash,
+    events,
+    virtualMs: time.now(),
+  };
 }
 
 async function play(world: MirrorWorld): Promise<void> {

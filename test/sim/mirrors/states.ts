@@ -15,7 +15,12 @@ const COMMON = [
   ...prefixed("one-way episode", ["pause", "reseed", "promote", "cancel", "force"]),
   ...prefixed("acknowledged", ["put", "expiring put", "delete"]),
   ...prefixed("refused", ["bucket-read-only"]),
-  ...prefixed("checked", ["a handover", "a mirrored version", "a missing write was saved", "a write before completeUpToMs"]),
+  ...prefixed("checked", [
+    "a handover",
+    "a mirrored version",
+    "a missing write was saved",
+    "a write before completeUpToMs",
+  ]),
   "a site had a coordinator-only node",
   "the sites' clocks differed by over an hour",
   "data was older than the GC watermark before add",

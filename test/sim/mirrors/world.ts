@@ -73,12 +73,16 @@ export class MirrorWorld {
     const rng = new SeededRng(seed).fork("skew");
     const cluster = ({ members, clockOffsetMs }: typeof a) => ({
       nodes: members,
-      wallOffsetsMs: Array.from({ length: members }, () => clockOffsetMs + rng.below(MEMBER_SKEW_MS_MAX)),
+      wallOffsetsMs: Array.from(
+        { length: members },
+        () => clockOffsetMs + rng.below(MEMBER_SKEW_MS_MAX),
+      ),
     });
     const sites = await TwoSites.open({
       seed,
       time: new VirtualTime({ drain }),
-      bucket: scenario.bucket === "default" ? { mode, deletesKeptSeconds: DELETES_KEPT_SECONDS } : {},
+      bucket:
+        scenario.bucket === "default" ? { mode, deletesKeptSeconds: DELETES_KEPT_SECONDS } : {},
       options: { ...OPTIONS, ...(collects && COLLECTING) },
       a: cluster(a),
       b: cluster(b),
@@ -87,7 +91,8 @@ export class MirrorWorld {
     for (const site of SITES) {
       for (const node of sites[site].nodes) world.#watchDisk(site, node);
       const { hasCoordinator, clockOffsetMs } = scenario[site];
-      if (hasCoordinator) world.#coordinators[site].push(await sites[site].coordinator("c1", clockOffsetMs));
+      if (hasCoordinator)
+        world.#coordinators[site].push(await sites[site].coordinator("c1", clockOffsetMs));
     }
     return world;
   }
@@ -141,7 +146,9 @@ export class MirrorWorld {
       node.clock.soon(() => {
         void Promise.resolve(node)
           .then(request)
-          .then(resolve, (error: unknown) => (error instanceof KvError ? resolve(error) : reject(error)))
+          .then(resolve, (error: unknown) =>
+            error instanceof KvError ? resolve(error) : reject(error),
+          )
           .finally(() => this.#calls.delete(resolve));
       });
     });

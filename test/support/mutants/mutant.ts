@@ -34,6 +34,7 @@ export interface Mutant extends Edit {
     | "increment"
     | "lock"
     | "members"
+    | "mirrors"
     | "ranges"
     | "batches"
     | "buckets"

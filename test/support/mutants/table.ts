@@ -6,6 +6,7 @@ import { DELETES } from "./deletes.ts";
 import { DISKS } from "./disks.ts";
 import { DOCUMENTS } from "./cluster-config.ts";
 import { MEMBERS } from "./members.ts";
+import { MIRRORS } from "./mirrors.ts";
 import type { Mutant } from "./mutant.ts";
 import { QUORUMS } from "./quorums.ts";
 import { RANGES } from "./ranges.ts";
@@ -29,5 +30,6 @@ export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
     ...BATCHES,
     ...TREES,
     ...RANGES,
+    ...MIRRORS,
   }),
 );

@@ -167,7 +167,7 @@ export class VirtualCluster {
   async coordinator(name = "c1", wallOffsetMs = 0): Promise<VirtualNode> {
     const machine = this.#machine(parseNodeId(name), this.clusterConfig);
     machine.program = COORDINATOR;
-machine.wallOffsetMs = wallOffsetMs;
+    machine.wallOffsetMs = wallOffsetMs;
     await this.run(machine.start());
     await this.time.runUntil(
       () => machine.isReady && this.nodes.every((node) => machine.isConnectedTo(node)),

@@ -1,0 +1,40 @@
+import type { Mutant } from "./mutant.ts";
+
+export const MIRRORS: Readonly<Record<string, Mutant>> = {
+  "mirror-restamps-writes": {
+    breaks: "a mirrored write gets a new timestamp from the receiver's clock",
+    seeds: 10,
+    workload: "mirrors",
+    checkers: ["original-timestamps"],
+    file: "src/coordinator/mirror/record-writer",
+    find: "writes.push({ key, record,",
+    replace:
+      "writes.push({ key, record: encodeRecord(key, { ...record.version, stamp: timestampOfMs(this.#modules.clock.wallMs()) }, record.recent),",
+    also: [
+      {
+        file: "src/coordinator/mirror/record-writer",
+        find: "import { NO_TIMESTAMP }",
+        replace:
+          'import { encodeRecord } from "../../core/version/lww/lww-record.js"; import { NO_TIMESTAMP, timestampOfMs }',
+      },
+    ],
+  },
+  "mirror-checkpoint-before-data": {
+    breaks: "a mirror's cursor advances before its page is stored, so a failure skips the page",
+    seeds: 200,
+    workload: "mirrors",
+    checkers: ["complete-up-to", "convergence"],
+    file: "src/node/mirror/puller",
+    find: "await this.#store(page);",
+    replace: "this.#advance({ ...page, end: undefined }); await this.#store(page);",
+  },
+  "mirror-collects-unsent-tombstone": {
+    breaks: "a tombstone is collected before the mirror's peer has it",
+    seeds: 50,
+    workload: "mirrors",
+    checkers: ["complete-up-to", "convergence", "no-resurrection"],
+    file: "src/node/tombstone-gc/sweeper",
+    find: "? mirror.peerFence :",
+    replace: "? unmirrored :",
+  },
+};
