@@ -23,8 +23,8 @@ describe.skipIf(!RENEWS || !needs("chromium"))("npm run pictures", () => {
     await addMirror("default", [dev.url(0), dev.url(1)], target.urls);
     const browser = await openBrowser();
     try {
-      const begun = performance.now();
-      for (let nth = 0; performance.now() - begun < LOAD_MS; nth += 1) {
+      const startedAt = performance.now();
+      for (let nth = 0; performance.now() - startedAt < LOAD_MS; nth += 1) {
         const url = `${dev.url(nth % 2)}/v1/kv/default/user/${nth % 500}`;
         await fetch(url, {
           method: nth % 4 === 0 ? "PUT" : "GET",
