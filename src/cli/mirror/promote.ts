@@ -1,7 +1,8 @@
-import { messageOf } from "../../core/errors.ts";
+import { hasCode, messageOf } from "../../core/errors.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { CliError, EXIT, exitCodeOf, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
+import { errorLine } from "../output/output.ts";
 import { waitFor } from "./wait.ts";
 import type { MirrorContext } from "./wait.ts";
 
@@ -29,6 +30,10 @@ export async function promote(context: MirrorContext): Promise<MirrorStatus> {
       `the promotion was ended elsewhere; the mirror is ${status.state}`,
     );
   } catch (error) {
+    if (hasCode(error, "mirror-peer-failed") && error.outcome === "not-applied") {
+      const advice = "A planned promotion needs the source. If that site is lost, add --force.";
+      throw new CliError(EXIT.unavailable, errorLine(error), advice);
+    }
     if (revision === undefined && exitCodeOf(error) !== EXIT.unknown) throw error;
     const status = await client
       .apply(bucket, { action: "cancel-promotion" })

@@ -41,7 +41,7 @@ async function freezeAndSave(
   // Opened first, so that a wrong path does not leave the bucket read-only.
   const sink = await openSink(file, shell, { isNew: true });
   using _part = removeOnExit(`${file}${PART_SUFFIX}`);
-  const saved = { unreplicated: 0, conflict: 0, superseded: 0, "peer-only": 0 };
+  const saved = { unreplicated: 0, conflict: 0, superseded: 0, "local-only": 0, "peer-only": 0 };
   let status: MirrorStatus | undefined;
   try {
     status = await client.apply(bucket, { action: "freeze" });

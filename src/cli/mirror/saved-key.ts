@@ -5,7 +5,7 @@ import { differenceKey } from "./mirror-client.ts";
 import type { ComparedVersion, Difference } from "./mirror-client.ts";
 
 /** See "Reseed" in docs/operate/mirrors.md. */
-export type SavedKind = "unreplicated" | "conflict" | "superseded" | "peer-only";
+export type SavedKind = "unreplicated" | "conflict" | "superseded" | "local-only" | "peer-only";
 
 /** A write gets its timestamp before it is acknowledged, so one from just before the last pull may have missed it. */
 const IN_FLIGHT_MS = 5_000;
@@ -19,9 +19,11 @@ export function savedKindOf(
   const [ours, theirs] = [newestMissing(local, peer), newestMissing(peer, local)];
   if (ours === undefined) return theirs === undefined ? "conflict" : "superseded";
   const isNewer = theirs !== undefined && ours.timestamp > theirs.timestamp;
+  // Without a newer version as evidence, the peer may have lost the write instead of deleting it.
+  const replicated = theirs === undefined ? "local-only" : "superseded";
   // A target has no writes of its own, unless the bucket had them before its first copy.
-  if (frozen.role === "target" && frozen.epoch > 0) return isNewer ? "conflict" : "superseded";
-  if (!isNewer && ours.writtenAtMs < sentUpToMs(frozen) - IN_FLIGHT_MS) return "superseded";
+  if (frozen.role === "target" && frozen.epoch > 0) return isNewer ? "conflict" : replicated;
+  if (!isNewer && ours.writtenAtMs < sentUpToMs(frozen) - IN_FLIGHT_MS) return replicated;
   if (theirs === undefined) return "unreplicated";
   return isNewer && theirs.writtenAtMs <= (frozen.completeUpToMs ?? 0)
     ? "unreplicated"

@@ -46,6 +46,8 @@ export async function verify(context: MirrorContext): Promise<number> {
   if (output.format === "table") await output.data(`${summary}\n`);
   else if (output.format === "jsonl") await output.note(summary);
   else await output.json({ bucket, compared, different, changing, differences });
+  if (different > 0)
+    await output.note("write these keys again, or run `kv mirror reseed` at the site to replace");
   return different === 0 ? EXIT.ok : EXIT.checkFailed;
 }
 

@@ -203,7 +203,7 @@ function addFailover(define: Define): void {
     .description(
       "For a diverged or detached mirror. Makes the bucket read-only here, saves every key that could be lost, and " +
         "then deletes this copy and copies the peer's. Each line of the file has a kind (unreplicated, conflict, " +
-        "superseded or peer-only), a row for `kv import`, and the versions of both sites.",
+        "superseded, local-only or peer-only), a row for `kv import`, and the versions of both sites.",
     )
     .requiredOption("--save <FILE>", "new file for the keys that differ")
     .option("--yes", "confirm: the bucket is unavailable here until it is copied")
@@ -219,9 +219,19 @@ async function add(context: MirrorContext, flags: MirrorFlags): Promise<MirrorSt
     const advice = "Use --to at the site that has the data, and then --from at the other.";
     throw new CliError(EXIT.usage, "--to or --from is required", advice);
   }
+  if (endpointsOf(flags).some((endpoint) => peerUrls.includes(endpoint)))
+    throw new CliError(
+      EXIT.usage,
+      "the peer's URL is an endpoint of this site; give that of the other site",
+    );
   const direction = to === undefined ? "from" : "to";
   const settings = { peerUrls, twoWay, replace, retainedBytesMax };
   const status = await client.apply(bucket, { action: "add", direction, ...settings });
+  if (flags.wait === true && status.state === "active" && status.problem !== null)
+    throw new CliError(
+      EXIT.conflict,
+      `the mirror exists, but makes no progress: ${status.problem}`,
+    );
   if (status.state === "waiting") {
     const own = shellWord(endpointsOf(flags).join(","));
     const command = `kv mirror add ${bucket} --from ${own}${twoWay === true ? " --two-way" : ""} --wait`;

@@ -66,7 +66,15 @@ async function mirror(
   signal = new AbortController().signal,
 ): Promise<Result> {
   await using node = await FakeNode.open(...script);
-  const ran = await kv(["-e", node.url, "mirror", ...line.split(" ")], { signal });
+  const ran = await kv(
+    [
+      "-e",
+      node.url,
+      "mirror",
+      ...line.split(" ").map((word) => (word === "OWN" ? node.url : word)),
+    ],
+    { signal },
+  );
   const actions = node.requests
     .filter(({ method }) => method !== "GET")
     .map(({ body }): unknown => JSON.parse(body.toString()));
@@ -76,6 +84,7 @@ async function mirror(
 test.for([
   "add b",
   "add b --to x --from y",
+  "add b --to OWN",
   "set b",
   "set b --retained-bytes-max 1Gb",
   "rm b",
@@ -108,6 +117,12 @@ test.for([
   expect(ran.exitCode).toBe(exitCode);
 });
 
+test("add --wait exits with 4 if the existing mirror is stuck", async () => {
+  expect((await mirror("add b --from x --wait", [status({ problem: "no peer" })])).exitCode).toBe(
+    4,
+  );
+});
+
 test("an import into a read-only mirror stops instead of trying every row", async () => {
   await using node = await FakeNode.open(() => problem("bucket-read-only"));
   const stdin = '{"key":"a","value":"1"}\n'.repeat(5);
@@ -131,6 +146,12 @@ describe("promote", () => {
       exitCode,
       actions,
     });
+  });
+
+  test("suggests --force if the source is unreachable", async () => {
+    expect((await mirror("promote b", [() => problem("mirror-peer-failed")])).stderr).toContain(
+      "add --force",
+    );
   });
 
   test("is cancelled after an interrupt", async () => {
@@ -204,9 +225,9 @@ describe("reseed", () => {
     ["source", [110], [120], "conflict"],
     ["source", [130], [-120], "conflict"],
     ["source", [50], [120], "superseded"],
-    ["source", [50], [], "superseded"],
+    ["source", [50], [], "local-only"],
     ["source", [], [120], undefined],
-    ["target", [99], [], "superseded"],
+    ["target", [99], [], "local-only"],
     ["two-way", [], [120], "peer-only"],
     ["two-way", [50], [], "unreplicated"],
     ["two-way", [20], [120], "superseded"],
