@@ -21,7 +21,7 @@ export function responseCause(status: number, body: Uint8Array, hasToken: boolea
     case "forbidden":
       return `the peer denied access: ${detail}`;
     case "route-not-found":
-      return "the peer does not support mirrors; upgrade it to release 0.7.0 or later";
+      return "the peer does not support mirrors; upgrade it to release 0.7.0 or later, or regenerate its proxy's configuration with 'kv proxy-config'";
     case "mirror-not-found":
       return "the peer has no mirror of this bucket; run 'kv mirror add' there";
     default:
