@@ -10,7 +10,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 test.skipIf(!needs("jq"))(
   "the drill of docs/operate/mirrors.md fails over, recovers the unreplicated write and fails back",
   async () => {
-    const [cwd, port] = [temporaryFolder(), await freeDevPort()];
+    const [cwd, port] = [temporaryFolder(), await freeDevPort(2)];
     await symlink(KV, join(cwd, "kv"));
     const start = async (...flags: string[]): Promise<RealKv> => {
       // Shortens the reseed's wait for requests in flight.
