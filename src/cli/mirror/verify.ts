@@ -46,6 +46,8 @@ export async function verify(context: MirrorContext): Promise<number> {
   if (output.format === "table") await output.data(`${summary}\n`);
   else if (output.format === "jsonl") await output.note(summary);
   else await output.json({ bucket, compared, different, changing, differences });
+  if (different > 0)
+    await output.note("write these keys again, or run `kv mirror reseed` at the site to replace");
   return different === 0 ? EXIT.ok : EXIT.checkFailed;
 }
 
@@ -97,9 +99,8 @@ async function* recheck(
 
 /** The lag of the slower direction. Unlike `completeUpToMs`, it needs no comparison with this machine's wall clock. */
 function lagMsOf({ role, lagSeconds, peerLagSeconds }: MirrorStatus): number {
-  return (
-    1_000 * Math.max(lagSeconds ?? Infinity, role === "two-way" ? (peerLagSeconds ?? Infinity) : 0)
-  );
+  const lags = role === "two-way" ? [lagSeconds, peerLagSeconds] : [lagSeconds];
+  return 1_000 * Math.max(...lags.map((lag) => lag ?? Infinity));
 }
 
 function digestOf(difference: Difference): string {
