@@ -62,14 +62,14 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
     }
     await a.site.kv("mirror", "add", "default", "--to", urlOfB);
     await expect(b.site.kv("mirror", "add", "default", "--from", urlOfA)).rejects.toThrow(
-      /forbidden|403/,
+      "no access to bucket 'default'",
     );
 
     // Error messages are the most likely place for a leak, so each site now sends a token that its peer rejects.
     await giveToken(a, urlOfB, a.readerToken);
     await giveToken(b, urlOfA, b.readerToken);
     for (const { site } of [a, b])
-      await site.until(BUCKET, ({ problem }) => /401|unauth/.test(problem ?? ""));
+      await site.until(BUCKET, ({ problem }) => (problem ?? "").includes("rejected the token"));
     for (const secured of [a, b]) {
       for (const [name, text] of Object.entries(await diagnosticsOf(secured))) {
         expect(text, name).toMatch(/mirror/i);

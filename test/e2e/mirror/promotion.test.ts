@@ -4,7 +4,6 @@ import { isDeepStrictEqual } from "node:util";
 import { describe, expect, test } from "vitest";
 import { hasCode } from "../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
-import { needs } from "../../support/needs.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import { startSites } from "../../support/processes/sites.ts";
 import type { Site, Sites } from "../../support/processes/sites.ts";
@@ -18,7 +17,10 @@ const WRITES_PER_PHASE = 40;
 /** A reseed waits this long for messages in flight. */
 const SITE = { nodeOptions: { requestTimeoutMaxMs: "5000" } };
 /** With equal clocks, timestamps and fencing tokens would grow across a promotion by themselves. */
-const SLOW_SITE = { ...SITE, wrap: () => ["faketime", "-m", "-f", "-600s"] };
+const SLOW_SITE = {
+  ...SITE,
+  execArgv: ["--import", "data:text/javascript,const { now } = Date; Date.now = () => now() - 600000;"],
+};
 
 interface Write {
   readonly key: string;
@@ -74,7 +76,7 @@ class Writer {
   }
 }
 
-describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behind", () => {
+describe("a target whose clocks are ten minutes behind", () => {
   test("planned promotions there and back under load lose no acknowledged write, and fencing tokens grow", async () => {
     await using sites = await startSites(SITE, SLOW_SITE);
     const { a, b } = sites;
@@ -161,6 +163,7 @@ async function mirrorBuckets(sites: Sites): Promise<readonly Writer[]> {
     await sites.addMirror(mode);
   }
   await Promise.all(MODES.map((bucket) => sites.b.caughtUp(bucket)));
+  await sites.a.until("lww", ({ clockOffsetMs }) => (clockOffsetMs ?? 0) < -500_000);
   return MODES.map((bucket) => new Writer(sites, bucket));
 }
 
