@@ -123,6 +123,13 @@ async function add(bucket: BucketName, action: Add, modules: ActionModules): Pro
       throw refused(
         `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
       );
+    if (
+      action.direction === "from" &&
+      (await modules.peer.request(bucket, existing)).mirror.id !== existing.peerId
+    )
+      throw refused(
+        `bucket '${bucket}' follows an earlier mirror of the peer; run 'kv mirror reseed'`,
+      );
     if (action.retainedBytesMax !== undefined)
       await local.change(bucket, existing, { ...existing, ...settingsOf(action, existing) });
     return joinIfEmpty(bucket, modules);

@@ -83,6 +83,7 @@ describe("a one-way mirror", () => {
     await sites.until("b", ({ problem }) => problem?.includes("not paired") === true);
 
     expect(await valuesAt(sites, "b", "k")).toEqual([undefined]);
+    await expect(sites.mirror()).rejects.toThrow("follows an earlier mirror");
     await reseed(sites, "b");
     expect(await valuesAt(sites, "b", "k")).toEqual(["1"]);
   });
