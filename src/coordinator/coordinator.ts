@@ -59,6 +59,7 @@ import type { Watches } from "./watching/watches.ts";
 import { WriteIds } from "./write-ids.ts";
 import { checkWritable } from "../core/mirror/mirror.ts";
 import { RecordFeed } from "./mirror/record-feed.ts";
+import type { RecordFeedModules } from "./mirror/record-feed.ts";
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
@@ -76,7 +77,6 @@ export interface CoordinatorModules
 
 /** Coordinates client operations over the preference list of their key, on any node. */
 export class Coordinator implements Operations {
-  readonly recordFeed: RecordFeed;
   readonly waitingWrites: WaitingWrites;
   readonly #modules: CoordinatorModules & ProtocolModules;
   readonly #admission: Admission;
@@ -111,11 +111,6 @@ export class Coordinator implements Operations {
       batches: this.#batches,
       settle: (key, replicas) => this.#readAndRepair(key, replicas),
       isEnding: () => modules.watches.isEnded,
-    });
-    this.recordFeed = new RecordFeed({
-      ...modules,
-      changeFeed: this.#changeFeed,
-      settle: (key, replicas) => this.#readAndRepair(key, replicas),
     });
     this.waitingWrites = new WaitingWrites({
       ...this.#modules,
@@ -284,6 +279,13 @@ export class Coordinator implements Operations {
 
   changes(request: ChangesRequest): Promise<ChangesResult> {
     return this.#changeFeed.changes(request);
+  }
+
+  /** The change feeds as mirrors read them. */
+  recordFeed(scan: RecordFeedModules["scan"]): RecordFeed {
+    const settle: RecordFeedModules["settle"] = (key, replicas) =>
+      this.#readAndRepair(key, replicas);
+    return new RecordFeed({ ...this.#modules, changeFeed: this.#changeFeed, scan, settle });
   }
 
   batch(request: BatchRequest): Promise<readonly BatchResult[]> {

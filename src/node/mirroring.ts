@@ -18,6 +18,8 @@ import type { TimestampLease } from "./store/timestamp-lease.ts";
 import type { Hedging } from "../coordinator/rounds/hedging.ts";
 import type { LocalSequencer } from "../coordinator/sequencing/local-sequencer.ts";
 import type { Replicas } from "../ports/replicas.ts";
+import { requestPeer } from "./request-peer.ts";
+import { decodeScanResponse } from "../core/messages/response.ts";
 
 type CommonParts = Omit<BaseNodeParts, "mirrors">;
 
@@ -36,9 +38,23 @@ export function mirrorModulesOf(
   { clockOffsetMaxMs }: Pick<MaintenanceOptions, "clockOffsetMaxMs">,
   { environment, cluster, coordination: { coordinator }, changes }: CommonParts,
   member?: MirrorMember,
+  resync?: Ownership["resync"],
 ): MirrorServiceModules {
-  const feed = coordinator.recordFeed;
   const { transport } = cluster.membership;
+  const feed = coordinator.recordFeed(async (peer, scan, deadline) => {
+    const request = { kind: "scan", scan } as const;
+    const response = await (peer === environment.self && resync !== undefined
+      ? resync.scan(scan, deadline)
+      : requestPeer({ peer, request, deadline }, decodeScanResponse, {
+          ...environment,
+          transport,
+        }));
+    if (response.kind !== "ok") return response;
+    const { page } = response.value;
+    return page === "same"
+      ? { kind: "unknown", reason: "damaged-answer" }
+      : { kind: "ok", value: page };
+  });
   const local = new LocalSite({ ...environment, transport, changes, member });
   const peer = new PeerSite({ ...environment, feed });
   return {
@@ -87,7 +103,7 @@ export class Mirroring {
       retainedBytes: (bucket) => maintenance.retainedBytes(bucket),
       store,
     });
-    const common = mirrorModulesOf(options, parts, this.member);
+    const common = mirrorModulesOf(options, parts, this.member, ownership.resync);
     this.service = new MirrorService(common);
     this.#modules = {
       ...common,

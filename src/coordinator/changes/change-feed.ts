@@ -191,7 +191,8 @@ export class ChangeFeed {
     const { snapshot } = cursor;
     const attempt = await (snapshot === undefined
       ? readLogs(cursor, plan, this.#modules)
-      : snapshotPage({ ...cursor, snapshot }, plan, this.#modules));
+      : (plan.snapshotPage?.({ ...cursor, snapshot }) ??
+        snapshotPage({ ...cursor, snapshot }, plan, this.#modules)));
     // A page that succeeds without a member must not restart the wait of the subscribers that need it.
     for (const node of attempt.queried) {
       if (!attempt.silent.includes(node)) this.#silentSince.delete(node);

@@ -1,4 +1,4 @@
-import type { CursorScope } from "../../core/changes/change-cursor.ts";
+import type { CursorScope, SnapshotProgress } from "../../core/changes/change-cursor.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
@@ -25,6 +25,10 @@ export interface ChangesPlan extends CursorScope {
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly limit: number;
   readonly mirror: Mirror | undefined;
+  /** Replaces the snapshot in key order. */
+  readonly snapshotPage?: (
+    cursor: ChangeCursor & { readonly snapshot: SnapshotProgress },
+  ) => Promise<PageAttempt>;
   /** As in `LogRequest`. */
   readonly withoutMirrored?: boolean;
   /** If set, it receives the record metadata of each change before `fill` is called. */

@@ -13,10 +13,13 @@ import type { AdmissionModules } from "../admission/admission.ts";
 import { checkLease } from "../admission/lease-check.ts";
 import type { ChangeFeed } from "../changes/change-feed.ts";
 import { planOf } from "../changes/plan.ts";
-import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";
+import type { ChangesPlan } from "../changes/plan.ts";
 import { snapshotPage, snapshotStart } from "../changes/snapshot.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { fetchRecords } from "./fetch-records.ts";
+import { partitionSnapshotPage } from "./partition-snapshot.ts";
+import type { PartitionSnapshotModules } from "./partition-snapshot.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
 
 /** A response combines pages of the change feed up to these limits, so that round trips do not limit its throughput. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
@@ -24,8 +27,8 @@ const RESPONSE_RECORDS_MAX = 8_000;
 const RESPONSE_MS_MAX = 500;
 const PAGE_TIMEOUT_MS = 4_000;
 
-interface RecordFeedModules
-  extends ChangesModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
+export interface RecordFeedModules
+  extends PartitionSnapshotModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
   readonly changeFeed: Pick<ChangeFeed, "resume">;
   readonly clusterConfig: () => ClusterConfig;
 }
@@ -100,12 +103,17 @@ export class RecordFeed {
         const replicas = usual.replicasOf(partition);
         return isDrain ? { ...replicas, r: replicas.n } : replicas;
       };
-      const plan = { ...usual, replicasOf, withoutMirrored: role === "two-way" };
+      const plan: ChangesPlan = {
+        ...usual,
+        replicasOf,
+        withoutMirrored: role === "two-way",
+        snapshotPage: (cursor) => partitionSnapshotPage(cursor, plan, records, this.#modules),
+      };
       const from =
         usableCursor(plan, since) ??
         (await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules));
       const { cursor, isCurrent } = await this.#modules.changeFeed.resume(from, plan);
-      return { next: cursorText(plan, cursor), isCurrent };
+      return { next: `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}`, isCurrent };
     });
   }
 
@@ -159,10 +167,15 @@ export class RecordFeed {
   }
 }
 
-function usableCursor(plan: ChangesPlan, text: string | undefined): ChangeCursor | undefined {
+/** @param since a cursor of the change feed, optionally followed by a dot and the partition of its snapshot */
+function usableCursor(plan: ChangesPlan, since: string | undefined): ChangeCursor | undefined {
+  const [, text, digits = "0"] = /^([^.]+)(?:\.(\d+))?$/.exec(since ?? "") ?? [];
+  const partition = Number(digits);
+  if (text === undefined || partition >= PARTITION_COUNT) return undefined;
   try {
-    const cursor = text === undefined ? undefined : parseCursor(plan, text);
-    return cursor?.since === plan.since ? cursor : undefined;
+    const cursor = parseCursor(plan, text);
+    if (cursor.since !== plan.since) return undefined;
+    return { ...cursor, snapshot: cursor.snapshot && { ...cursor.snapshot, partition } };
   } catch (error) {
     if (hasCode(error, "cursor-too-old", "cursor-invalid")) return undefined;
     throw error;

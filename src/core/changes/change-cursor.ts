@@ -27,6 +27,8 @@ export interface SnapshotProgress {
   readonly fence: HlcTimestamp;
   /** All keys up to this one have been delivered. */
   readonly after: Key | undefined;
+  /** In a mirror's snapshot, the partition to which `after` refers. It is not part of the cursor's text. */
+  readonly partition?: number;
   /** The subscriber already has data from the bucket, so the snapshot must include tombstones. */
   readonly hasCopy: boolean;
 }

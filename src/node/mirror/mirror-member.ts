@@ -8,12 +8,13 @@ import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { parseRecordKey, recordKeysOf } from "../../core/record-key.ts";
+import { parseRecordKey, recordKeysOf, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { Store } from "../store/store.ts";
+import type { RecordKey } from "../../core/record-key.ts";
 
 /** The checkpoint of an idle mirror is written only this often. */
 const IDLE_STORE_MS = 30_000;
@@ -22,7 +23,7 @@ const REPORT_MS_MAX = 60_000;
 /** Another member takes over when the worker has not reported success for this long. */
 export const TAKEOVER_MS = 3_000;
 const PURGE_KEYS_MAX = 500;
-const PURGE_MS_MAX = 1_000;
+const PURGE_MS_MAX = 3_000;
 
 export interface WorkerReport {
   readonly node: NodeId;
@@ -72,6 +73,7 @@ interface BucketState {
   isLoaded: boolean;
   /** The revision of the mirror in which this member last took a new actor. */
   renewedIn?: number;
+  purgedThrough?: RecordKey | undefined;
   checkpoint?: Checkpoint | undefined;
   stored?: { readonly checkpoint: Checkpoint; readonly at: Instant };
   readonly reports: Map<NodeId, { readonly report: WorkerReport; readonly at: Instant }>;
@@ -161,7 +163,11 @@ export class MirrorMember {
     if (records !== undefined && !isQuiescent())
       return { kind: "refused", reason: "resynchronising" };
     if (records === "purge") await this.#renewActor(bucket);
-    const isEmpty = records && (await this.#isEmpty(bucket, records === "purge"));
+    const isEmpty =
+      records &&
+      (records === "purge"
+        ? await this.#purge(bucket)
+        : (await this.#keys(bucket, 1)).length === 0);
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
   }
 
@@ -196,29 +202,43 @@ export class MirrorMember {
     state.renewedIn = mirror.revision;
   }
 
-  /** Whether this member stores no record of the bucket. With `purges`, it deletes records for a limited time. */
-  async #isEmpty(bucket: BucketName, purges: boolean): Promise<boolean> {
+  /** Deletes records for a limited time. @returns whether the bucket is empty */
+  async #purge(bucket: BucketName): Promise<boolean> {
     const { clock, clusterConfig, store } = this.#modules;
     const canPurge = (): boolean => clusterConfig().mirrors?.get(bucket)?.phase === "clearing";
-    let until: Instant | undefined;
-    for (let partition = 0; partition < PARTITION_COUNT;) {
-      const range = recordKeysOf(partition, bucket);
-      const { keys, damaged } = await store.storage.scanKeys(range, purges ? PURGE_KEYS_MAX : 1);
-      if (damaged) throw new Error("part of the bucket is unreadable");
-      if (this.#isClosed) return false;
-      if (keys.length === 0) {
-        partition += 1;
-        continue;
-      }
-      until ??= clock.now() + PURGE_MS_MAX;
-      if (!purges || !canPurge() || clock.now() > until) return false;
-      const valid = keys.flatMap((bytes) => parseRecordKey(bytes) ?? []);
+    const state = this.#bucket(bucket);
+    const until = clock.now() + PURGE_MS_MAX;
+    do {
+      // Starting again each time would have to skip everything that is deleted but not yet compacted.
+      const after = state.purgedThrough;
+      const keys = await this.#keys(bucket, PURGE_KEYS_MAX, after);
+      if (keys.length === 0 && after === undefined) return true;
+      state.purgedThrough = keys.at(-1);
       const responses = await Promise.all(
-        valid.map((key) => store.commits.maintain({ kind: "purge", key, canPurge })),
+        keys.map((key) => store.commits.maintain({ kind: "purge", key, canPurge })),
       );
-      if (!responses.some(({ kind }) => kind === "ok")) return false;
+      if (responses.some(({ kind }) => kind !== "ok")) break;
+    } while (canPurge() && clock.now() < until);
+    return false;
+  }
+
+  /** The bucket's first keys on this member. */
+  async #keys(bucket: BucketName, count: number, after?: RecordKey): Promise<readonly RecordKey[]> {
+    const found: RecordKey[] = [];
+    const first = after === undefined ? 0 : partitionOfRecordKey(after);
+    for (let partition = first; partition < PARTITION_COUNT && found.length < count; partition++) {
+      const range = {
+        ...recordKeysOf(partition, bucket),
+        ...(partition === first && after && { after }),
+      };
+      const { keys, damaged } = await this.#modules.store.storage.scanKeys(
+        range,
+        count - found.length,
+      );
+      if (damaged || this.#isClosed) throw new Error("the bucket could not be read to its end");
+      found.push(...keys.flatMap((bytes) => parseRecordKey(bytes) ?? []));
     }
-    return true;
+    return found;
   }
 
   #bucket(bucket: BucketName): BucketState {

@@ -116,6 +116,7 @@ const QUERIES: ReadonlySet<PeerRequest["kind"]> = new Set([
   "log",
   "read",
   "read-many",
+  "scan",
 ]);
 
 /** Decodes and dispatches the requests that peers send to this node. */

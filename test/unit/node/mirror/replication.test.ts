@@ -3,6 +3,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
+import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
 
 describe("a one-way mirror", () => {
   test.each(MODES)(
@@ -27,6 +28,35 @@ describe("a one-way mirror", () => {
       const error = await b.errorOf(b.node(2).put("old", "3"));
       expect([error.code, error.outcome]).toEqual(["bucket-read-only", "not-applied"]);
       expect(error.message).toContain(sites.urls("a")[0]);
+    },
+  );
+
+  test.each(MODES)(
+    "of a %s bucket copies a partition of several pages whose replicas differ",
+    async (mode) => {
+      const sites = await TwoSites.open({ b: { nodes: 1 } });
+      const { a, b } = sites;
+      const bucket = parseBucketName("orders");
+      await a.run(
+        a
+          .node(1)
+          .change({
+            kind: "put",
+            name: bucket,
+            given: { mode, partitionSegments: 1 },
+            expect: "absent",
+          }),
+      );
+      const keys = ["p/1", "p/2", "p/3", "p/4", "p/5"];
+      a.node(3).kill();
+      for (const key of keys) await a.run(a.node(1).put(key, key.padEnd(100_000), { bucket }));
+      a.node(1).kill();
+      await a.run(a.node(3).start());
+      await sites.time.advance(10_000);
+      await sites.mirror({ bucket });
+
+      for (const key of keys)
+        expect(valueOf(await b.run(b.node(1).get(key, { bucket })))?.trimEnd()).toBe(key);
     },
   );
 

@@ -1,0 +1,112 @@
+import type { ChangeCursor, SnapshotProgress } from "../../core/changes/change-cursor.ts";
+import { holdersNeeded, membersNeeded } from "../../core/changes/coverage.ts";
+import { mergedOf } from "../../core/changes/replica-versions.ts";
+import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
+import { equalBytes } from "../../core/encoding/bytes.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { mergePages } from "../../core/listing/merge-pages.ts";
+import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
+import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import { isPlacedBy, keyOfRecordKey, recordKeyIn } from "../../core/record-key.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
+import { metadataOf } from "../../core/version/record-metadata.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
+import { queryMembers } from "../changes/query-members.ts";
+import { resolveChanges } from "../changes/resolve-changes.ts";
+
+/** A member that is skipped leaves the cursor, and may cause another snapshot later. */
+const STRAGGLER_MS = 2_000;
+
+export interface PartitionSnapshotModules extends ChangesModules {
+  readonly scan: (
+    node: NodeId,
+    request: ScanRequest,
+    deadline: Instant,
+  ) => Promise<ReplicaResponse<ScanPage>>;
+}
+
+/**
+ * Like `snapshotPage`, but in storage order and with full records, which it appends to `records`. Both sites then read
+ * and write sequentially, whereas a page in key order touches every partition.
+ *
+ * @throws KvError the error of a key that could not be read
+ */
+export async function partitionSnapshotPage(
+  cursor: ChangeCursor & { readonly snapshot: SnapshotProgress },
+  plan: ChangesPlan,
+  records: KeyedRecord[],
+  modules: PartitionSnapshotModules,
+): Promise<PageAttempt> {
+  const { deadline, followed } = plan;
+  const { partition = 0, after, fence } = cursor.snapshot;
+  const replicas = plan.replicasOf(partition);
+  const queried = replicas.list.filter((node) => cursor.members.has(node));
+  const start = after && (recordKeyIn(partition, followed, after) as RecordKey);
+  const request = { partition, bucket: followed.bucket, after: start };
+  const responses = await queryMembers<ScanPage>(
+    {
+      nodes: queried,
+      deadline,
+      stragglerMs: STRAGGLER_MS,
+      send: (_, node, onResponse) => void modules.scan(node, request, deadline.at).then(onResponse),
+      isRetried: ({ reason }) => reason === "overloaded",
+      isEnough: ({ size }) => size >= membersNeeded(replicas),
+    },
+    modules,
+  );
+  const silent = queried.filter((node) => !responses.has(node));
+  if (responses.size < membersNeeded(replicas)) return { queried, silent, page: undefined };
+  const { entries, through } = mergePages(
+    [...responses.values()].map((page) => ({
+      ended: page.ended,
+      entries: page.entries.map((value) => ({ key: keyOfRecordKey(value.key), value })),
+    })),
+  );
+  const differing: ReplicaVersions[] = [];
+  for (const { values } of entries) {
+    const [first] = values;
+    if (first === undefined || !isPlacedBy(first.key, followed)) continue;
+    const isSettled =
+      values.length >= holdersNeeded(replicas) &&
+      values.every(({ record }) => equalBytes(record.bytes, first.record.bytes)) &&
+      (first.record.mode !== "strong" || first.record.isUncontested);
+    if (isSettled) records.push(first);
+    else
+      differing.push({
+        key: first.key,
+        records: Array.from(responses, (_, at) => values[at]?.record),
+      });
+  }
+  records.push(...(await resolveRecords(differing, plan, modules)));
+  const members = new Map([...cursor.members].filter(([node]) => !silent.includes(node)));
+  const next = through === undefined ? partition + 1 : partition;
+  const rest =
+    next === PARTITION_COUNT
+      ? { since: cursor.since, fence, members }
+      : { ...cursor, members, snapshot: { ...cursor.snapshot, partition: next, after: through } };
+  return { queried, silent, page: { changes: [], cursor: rest, isCurrent: false } };
+}
+
+/** The merged record of each key, or the result of a read with repair if too few replicas have that. */
+async function resolveRecords(
+  differing: readonly ReplicaVersions[],
+  { replicasOf }: ChangesPlan,
+  modules: ChangesModules,
+): Promise<readonly KeyedRecord[]> {
+  const resolved = new Map(differing.map((versions) => [versions.key, mergedOf(versions)]));
+  const settle = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
+    resolved.set(key, await modules.settle(key, replicas)).get(key);
+  const metadata = differing.map(({ key, records }) => ({
+    key,
+    records: records.map((record) => record && metadataOf(key, record)),
+  }));
+  const { open } = await resolveChanges(metadata, { replicasOf, now: NO_TIMESTAMP }, { settle });
+  const [failure] = open.values();
+  if (failure !== undefined) throw failure;
+  return [...resolved].flatMap(([key, record]) => (record === undefined ? [] : [{ key, record }]));
+}
