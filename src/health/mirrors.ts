@@ -28,7 +28,7 @@ export function mirrorsOf(statuses: readonly ClusterStatus[]): readonly MirrorSt
 
 export function lagText(seconds: number | null): string {
   if (seconds === null) return "-";
-  return seconds < 10 ? `${seconds.toFixed(1)} s` : durationText(seconds * 1_000);
+  return seconds < 120 ? `${seconds.toFixed(1)} s` : durationText(seconds * 1_000);
 }
 
 /** Qualifies a statement about availability, which only counts replicas. */
@@ -64,10 +64,11 @@ function replicationProblem(mirror: MirrorStatus): Problem | undefined {
   });
   if (state === "paused" || state === "waiting") return undefined;
   if (state === "detached" || state === "diverged") {
-    return found(
-      `is ${state}`,
-      `Replication has stopped. Run \`kv mirror reseed ${bucket} --save FILE\` at the site whose copy should be replaced.`,
-    );
+    // The node's text already names the command and the site.
+    return {
+      what: `the mirror of '${bucket}' is ${state}`,
+      advice: `Replication has stopped${causeText(mirror)}.`,
+    };
   }
   if ((state === "promoting" || state === "demoting") && problem !== null) {
     return found(

@@ -292,3 +292,49 @@ groups:
         annotations:
           summary: "A user's rate limit in {{ $labels.job }} has been rejecting requests for 30 minutes"
           runbook_url: docs/runbooks/KvRateLimited.md
+
+      - alert: KvMirrorLag
+        # An isolated member's view is stale, hence min. A mirror without a complete copy has no lag series.
+        expr: >-
+          min by (job, bucket) (kv_mirror_lag_seconds) > 60
+          or (max by (job, bucket) (kv_mirror_problem) == 1 unless on (job, bucket) kv_mirror_lag_seconds)
+          or (
+            max by (job, bucket) (changes(kv_mirror_received_records[5m])) == 0
+            and on (job, bucket) kv_mirror_state{state=~"joining|copying|paused"}
+            unless on (job, bucket) kv_mirror_lag_seconds
+          )
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A mirror in {{ $labels.job }} is over a minute behind, or its first copy is stuck"
+          runbook_url: docs/runbooks/KvMirrorLag.md
+
+      - alert: KvMirrorNeedsOperator
+        expr: max by (job, bucket, state) (kv_mirror_state{state=~"detached|diverged|promoting|demoting"}) == 1
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A mirror in {{ $labels.job }} is detached, has diverged, or cannot finish a promotion"
+          runbook_url: docs/runbooks/KvMirrorNeedsOperator.md
+
+      - alert: KvMirrorRetentionNearlyFull
+        expr: max by (job, bucket) (kv_mirror_retained_bytes / kv_mirror_retained_limit_bytes) > 0.8
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A mirror in {{ $labels.job }} uses over 80% of its tombstone retention limit; at 100% it detaches"
+          runbook_url: docs/runbooks/KvMirrorRetentionNearlyFull.md
+
+      - alert: KvMirrorClockOffset
+        expr: >-
+          min by (job, bucket) (abs(kv_mirror_clock_offset_seconds)) > 0.5
+          and on (job, bucket) kv_mirror_state{role="two-way"}
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Clock skew between the sites of a two-way mirror in {{ $labels.job }} is above 500 ms"
+          runbook_url: docs/runbooks/KvMirrorClockOffset.md
