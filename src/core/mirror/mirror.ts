@@ -73,7 +73,7 @@ export interface Mirror {
   readonly startCursor?: string | undefined;
   /** Set while joining after a reseed. */
   readonly collected?: CollectedDeletes | undefined;
-  /** While clearing: the bucket had records, so copies of them may be in flight. */
+  /** While clearing: the old copy is still intact, because its records may be in flight. */
   readonly hadRecords?: boolean | undefined;
   /** As in `MirrorStatus`, at the last promotion or at the end of the first copy. */
   readonly completeUpToMs?: number | undefined;
@@ -107,6 +107,10 @@ export function isSending({ role, phase, isDetached }: Mirror): boolean {
 export function isReceiving({ role, phase, isDetached }: Mirror): boolean {
   if (role === "source" || isDetached) return false;
   return phase === "copying" || phase === "active" || phase === "promoting";
+}
+
+export function isPurging(mirror: Mirror | undefined): boolean {
+  return mirror?.phase === "clearing" && mirror.hadRecords !== true;
 }
 
 /** Whether tombstones are kept for the peer. A diverged site keeps them so that its deletes can be saved. */

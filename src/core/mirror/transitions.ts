@@ -175,7 +175,7 @@ export function obstacleOf(own: Mirror, peer: Mirror | undefined): string | unde
   }
   if (peer === undefined) return undefined;
   if (own.peerId !== peer.id || peer.peerId !== own.id)
-    return `the peer's mirror is not paired with this one; check both addresses, or ${reseed} ${where}`;
+    return `the peer's mirror is not paired with this one; check both addresses. If a site was rebuilt, see 'Replace a lost site' in docs/operate/mirrors.md; otherwise ${reseed} ${where}`;
   if (own.role === "source" && peer.role === "source" && own.epoch === peer.epoch)
     return `both sites were promoted; ${reseed} at the one that should follow`;
   return undefined;

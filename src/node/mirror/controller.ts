@@ -4,7 +4,7 @@ import { hasCode } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { reconciled } from "../../core/mirror/differences.ts";
-import { isReceiving, isSending } from "../../core/mirror/mirror.ts";
+import { isReceiving, isSending, isPurging } from "../../core/mirror/mirror.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import {
@@ -47,7 +47,7 @@ export class Controller {
     this.#fenceStep = timestampOfMs(options.forgetAfterMs / FENCE_STEPS);
   }
 
-  /** The steps that need no peer. @returns `own` if none is due, and undefined to delete a removed mirror */
+  /** The steps that are no reaction to the peer. @returns `own` if none is due, and undefined to delete a removed mirror */
   async advance(own: Mirror): Promise<Mirror | undefined> {
     if (own.phase === "clearing") return this.#clear(own);
     const { clusterWatermark, local, member } = this.#modules;
@@ -108,18 +108,22 @@ export class Controller {
 
   /** Replicas reject every write while they clear, and keep doing so until all operations on the old copy have ended. */
   async #clear(own: Mirror): Promise<Mirror> {
-    const { clock, local } = this.#modules;
+    const { clock, local, peer } = this.#modules;
+    if (isPurging(own)) {
+      const { isEmpty } = await local.barrier(this.#bucket, own, "purge");
+      return isEmpty === true ? enter(own, "copying") : own;
+    }
     const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
     const id = `${own.id} ${own.revision}`;
     if (this.#clearing?.id !== id) {
       await local.barrier(this.#bucket, own);
       this.#clearing = { id, since: awakeNow(clock) };
     }
-    const waitMs =
-      own.hadRecords === true ? Math.min(requestTimeoutMaxMs, forgetAfterMs || Infinity) : 0;
+    const waitMs = Math.min(requestTimeoutMaxMs, forgetAfterMs || Infinity);
     if (awakeNow(clock) < this.#clearing.since + waitMs) return own;
-    const { isEmpty } = await local.barrier(this.#bucket, own, "purge");
-    return isEmpty === true ? enter(own, "copying", { hadRecords: undefined }) : own;
+    // If the peer has been lost meanwhile, this is the only copy.
+    const { mirror: source } = await peer.request(this.#bucket, own);
+    return arePaired(own, source) && isSending(source) ? { ...own, hadRecords: false } : own;
   }
 
   /** Takes over the changes of a two-way peer before it deletes its copy. @returns whether that is complete */

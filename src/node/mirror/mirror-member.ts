@@ -15,6 +15,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { Store } from "../store/store.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import { isPurging } from "../../core/mirror/mirror.ts";
 
 /** The checkpoint of an idle mirror is written only this often. */
 const IDLE_STORE_MS = 30_000;
@@ -160,14 +161,16 @@ export class MirrorMember {
       state.isLoaded = true;
     }
     if (checkpoint !== undefined && !(await this.#store(bucket, checkpoint))) return OUTDATED;
-    if (records !== undefined && !isQuiescent())
-      return { kind: "refused", reason: "resynchronising" };
+    const wasQuiescent = isQuiescent();
     if (records === "purge") await this.#renewActor(bucket);
     const isEmpty =
       records &&
       (records === "purge"
         ? await this.#purge(bucket)
         : (await this.#keys(bucket, 1)).length === 0);
+    // Checked after the purge, because a resync or a rebalance cannot store the bucket's records and waits until they are gone.
+    if (records !== undefined && !(wasQuiescent && isQuiescent()))
+      return { kind: "refused", reason: "resynchronising" };
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
   }
 
@@ -205,7 +208,7 @@ export class MirrorMember {
   /** Deletes records for a limited time. @returns whether the bucket is empty */
   async #purge(bucket: BucketName): Promise<boolean> {
     const { clock, clusterConfig, store } = this.#modules;
-    const canPurge = (): boolean => clusterConfig().mirrors?.get(bucket)?.phase === "clearing";
+    const canPurge = (): boolean => isPurging(clusterConfig().mirrors?.get(bucket));
     const state = this.#bucket(bucket);
     const until = clock.now() + PURGE_MS_MAX;
     do {

@@ -5,7 +5,7 @@ import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isWritable, mirrorOf } from "../../core/mirror/mirror.ts";
+import { isWritable, mirrorOf, isPurging } from "../../core/mirror/mirror.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import type { MirrorAction } from "../../core/mirror/status.ts";
@@ -83,8 +83,7 @@ export async function applyAction(
 export async function removeMirror(bucket: BucketName, modules: ActionModules): Promise<void> {
   const { local } = modules;
   const own = local.mirror(bucket);
-  if (own.phase === "clearing")
-    throw refused("the old copy is being deleted; retry when that has finished");
+  if (isPurging(own)) throw refused("the old copy is being deleted; retry when that has finished");
   const { checkpoint } = await local.quorum(own, { bucket });
   // A target becomes writable, as in a forced promotion.
   const timestampFloor =
@@ -218,7 +217,7 @@ async function promote(
 
 async function freeze(bucket: BucketName, own: Mirror, modules: ActionModules): Promise<void> {
   const { local } = modules;
-  if (own.phase === "clearing") throw refused("a reseed is already in progress");
+  if (isPurging(own)) throw refused("a reseed is already in progress");
   const { mirror: source } = await writablePeer(bucket, own, modules);
   await local.barrier(bucket, own);
   if (own.phase === "diverged" && own.peerId === source.id) return;

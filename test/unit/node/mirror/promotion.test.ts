@@ -2,7 +2,9 @@ import { describe, expect, test } from "vitest";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 
+const KEYS = ["k1", "k2"];
 const HOUR_MS = 3_600_000;
 
 describe("a planned promotion", () => {
@@ -124,4 +126,25 @@ test("the members of a siblings bucket write as new actors after a reseed", asyn
     (key) => sites.b.node(1).siblings(key)?.versions ?? [],
   );
   expect(new Set(versions.map(({ actor }) => actor)).size).toBe(2);
+});
+
+describe("a reseed", () => {
+  async function openClearing(): Promise<TwoSites> {
+    const sites = await TwoSites.open({ nodes: 1, options: { requestTimeoutMaxMs: 2_000 } });
+    await writeAt(sites, "a", Object.fromEntries(KEYS.map((key) => [key, key])));
+    await sites.mirror();
+    const { revision } = await sites.apply("b", { action: "freeze" });
+    await sites.apply("b", { action: "reseed", revision });
+    await sites.until("b", ({ state }) => state === "clearing");
+    return sites;
+  }
+
+  test("keeps the old copy if the peer is lost before the deletion starts", async () => {
+    const sites = await openClearing();
+    sites.network.cut();
+    await sites.time.advance(20_000);
+    await sites.b.run(sites.b.node(1).mirrors.remove(DEFAULT_BUCKET));
+
+    expect(await valuesAt(sites, "b", ...KEYS)).toEqual(KEYS);
+  });
 });

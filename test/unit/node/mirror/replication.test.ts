@@ -38,14 +38,12 @@ describe("a one-way mirror", () => {
       const { a, b } = sites;
       const bucket = parseBucketName("orders");
       await a.run(
-        a
-          .node(1)
-          .change({
-            kind: "put",
-            name: bucket,
-            given: { mode, partitionSegments: 1 },
-            expect: "absent",
-          }),
+        a.node(1).change({
+          kind: "put",
+          name: bucket,
+          given: { mode, partitionSegments: 1 },
+          expect: "absent",
+        }),
       );
       const keys = ["p/1", "p/2", "p/3", "p/4", "p/5"];
       a.node(3).kill();
