@@ -53,9 +53,16 @@ export async function startSite(
     const identity = await directory.identity(nodes);
     await writeConfigs(planned, directory, identity);
     const cluster = await DevCluster.start(planned, { mainFile, verbose });
+    const stop: DevSite["close"] = async () => {
+      try {
+        return await cluster.stop();
+      } finally {
+        await lock.release();
+      }
+    };
     // Only once: by a second call, another `kv dev` may hold the lock.
     let closed: Promise<readonly string[]> | undefined;
-    const close: DevSite["close"] = () => (closed ??= cluster.stop().finally(() => lock.release()));
+    const close: DevSite["close"] = () => (closed ??= stop());
     return { options, directory, identity, cluster, close };
   } catch (error) {
     await lock.release();
