@@ -40,6 +40,8 @@ export interface Write {
   mayBeRestamped?: boolean;
   /** A detached site may have collected it before a concurrent write with a lower timestamp arrived. */
   mayLoseConflict?: boolean;
+  /** A two-way reseed has discarded its tombstone, so any write after this time supersedes it. */
+  discardedAt?: number;
 }
 
 export type AckedWrite = Write & { readonly ack: Acknowledgement };
@@ -120,7 +122,10 @@ export class Ledger {
       (other) => leavesNoValue(other) && (other.mayBeDropped !== true || hasCrossed(other)),
     );
     const causes = values.length > 0 ? values : removals;
-    return causes.some((other) => stampOf(other) >= write.ack.stamp);
+    const { ack, discardedAt = Infinity } = write;
+    return causes.some(
+      (other) => stampOf(other) >= ack.stamp || (other.ack?.at ?? Infinity) > discardedAt,
+    );
   }
 
   /** @throws Violation unless {@link isReflected} */

@@ -1,9 +1,16 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { sim } from "../campaigns/sim-process.ts";
 import { mirrorScenario } from "./scenario.ts";
+import type { MirrorScenario } from "./scenario.ts";
 import { simulateMirror } from "./simulate.ts";
 
 const SEEDS = 40;
+const KEPT = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
+  .trim()
+  .split("\n")
+  .map((line) => JSON.parse(line) as MirrorScenario);
 
 describe("two simulated sites with a mirror", () => {
   test(`${SEEDS} seeds violate no guarantee`, async () => {
@@ -16,6 +23,10 @@ describe("two simulated sites with a mirror", () => {
       `${SEEDS}`,
     ]);
     expect(status, output).toBe(0);
+  });
+
+  test.each(KEPT)("the kept scenario $seed violates no guarantee", async (scenario) => {
+    expect((await simulateMirror(scenario)).findings).toEqual([]);
   });
 
   test("a seed that runs twice has the same trace", async () => {

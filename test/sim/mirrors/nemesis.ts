@@ -1,3 +1,4 @@
+import { decodeSiteResponse } from "../../../src/core/messages/mirror.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
@@ -12,6 +13,7 @@ const BURST_MS = 2_500;
 /** The longest outlasts the 3 s after which another member takes over a mirror. */
 const FAULT_MS = [50, 500, 1_500, 4_500];
 const LATE_MS = [1_000, 4_000, 12_000];
+const PAGE_STORE_MS = 8;
 const MEMBERS_MAX = 5;
 
 /** Injects faults, each of which ends by itself. */
@@ -25,6 +27,7 @@ export class Nemesis {
   readonly #rebuilt = new Set<SiteName>();
   readonly #cuts: Record<SiteName, number> = { a: 0, b: 0 };
   #isStopped = false;
+  #crashesOnPage = false;
 
   constructor(world: MirrorWorld) {
     this.#world = world;
@@ -41,9 +44,8 @@ export class Nemesis {
     const { faults } = world.scenario;
     for (let left = Math.min(faults.length, rng.below(3)); left > 0; left--) {
       const [fault, site] = [pick(rng, faults), pick(rng, SITES)];
-      const task = world.sleep(rng.below(BURST_MS)).then(() => this.#inject(fault, site));
-      this.#running.push(task);
-      world.spawn(task);
+      if (fault === "crash during a page") this.#crashesOnPage = true;
+      else this.#schedule(fault, site, rng.below(BURST_MS));
     }
   }
 
@@ -61,7 +63,7 @@ export class Nemesis {
     this.#world.log(`the link is healed for ${callers.join()}`);
   }
 
-  #delayOf({ caller, leg }: SiteMessage, rng: SeededRng): number | undefined {
+  #delayOf({ caller, leg, bytes }: SiteMessage, rng: SeededRng): number | undefined {
     const { delayMs, lost, late } = this.#world.scenario.link;
     if (this.#cuts[caller] > 0) return undefined;
     if (!this.#isStopped && rng.fraction() < lost) {
@@ -72,7 +74,23 @@ export class Nemesis {
       this.#world.reached("fault: late response");
       return pick(rng, LATE_MS);
     }
-    return delayMs * (0.5 + rng.fraction());
+    const ms = delayMs * (0.5 + rng.fraction());
+    if (
+      this.#crashesOnPage &&
+      !this.#isStopped &&
+      leg === "response" &&
+      decodeSiteResponse(bytes).records.length > 0
+    ) {
+      this.#crashesOnPage = false;
+      this.#schedule("crash during a page", caller, ms + rng.fraction() * PAGE_STORE_MS);
+    }
+    return ms;
+  }
+
+  #schedule(fault: Fault, site: SiteName, delayMs: number): void {
+    const task = this.#world.sleep(delayMs).then(() => this.#inject(fault, site));
+    this.#running.push(task);
+    this.#world.spawn(task);
   }
 
   async #inject(fault: Fault, site: SiteName): Promise<void> {
@@ -87,6 +105,9 @@ export class Nemesis {
     switch (fault) {
       case "kill":
         return this.#restart(site, node, ms, () => {});
+      case "crash during a page":
+        await Promise.all(idle.map((each) => this.#restart(site, each, ms, () => {})));
+        return;
       case "power loss": {
         const keep = (unsynced: number): number => this.#rng.below(unsynced + 1);
         await Promise.all(

@@ -2,7 +2,7 @@ import { timestampOfMs } from "../../../src/core/hlc.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { MirrorDifference } from "../../../src/ports/mirrors.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
-import { leavesNoValue, peerOf, stampOf } from "./ledger.ts";
+import { hasCrossed, leavesNoValue, peerOf, stampOf } from "./ledger.ts";
 import type { Write } from "./ledger.ts";
 import type { MirrorWorld } from "./world.ts";
 
@@ -55,6 +55,10 @@ export function allowMergeLosses(world: MirrorWorld, { saved, crossed, detached 
     const pending = writes.filter((each) => stampOf(each) > shared);
     for (const write of writes)
       if (write.site === saved.site && stampOf(write) >= shared) write.mayBeRestamped = true;
+    // The merge skips a key that has no value at either site.
+    const frozen = pending.filter(({ site }) => site === saved.site);
+    for (const write of upToLastRemoval(frozen))
+      if (!hasCrossed(write)) write.discardedAt ??= saved.at;
     if (detached === undefined) continue;
     const { local, peer } = saved.differences.get(key) ?? {};
     const [atDetached, atOther] = detached === saved.site ? [local, peer] : [peer, local];
@@ -66,8 +70,12 @@ export function allowMergeLosses(world: MirrorWorld, { saved, crossed, detached 
     // A collected tombstone cannot defeat a concurrent write of the other site.
     if (pending.some(({ site }) => site !== detached)) {
       const own = pending.filter(({ site }) => site === detached);
-      const collected = Math.max(0, ...own.filter(leavesNoValue).map(stampOf));
-      for (const write of own) if (stampOf(write) <= collected) write.mayLoseConflict = true;
+      for (const write of upToLastRemoval(own)) write.mayLoseConflict = true;
     }
   }
+}
+
+function upToLastRemoval(writes: readonly Write[]): readonly Write[] {
+  const last = Math.max(0, ...writes.filter(leavesNoValue).map(stampOf));
+  return writes.filter((write) => stampOf(write) <= last);
 }

@@ -5,6 +5,7 @@ import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 export const FAULTS = [
   "kill",
   "power loss",
+  "crash during a page",
   "lost disk",
   "partition",
   "process pause",
@@ -42,7 +43,7 @@ export interface MirrorScenario {
 }
 
 /** Large sites are rare, because a run's CPU time grows with the square of their size. */
-const MEMBERS = [1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5];
+const MEMBERS = [...Array.from({ length: 16 }, () => 1), 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5];
 const MEMBERS_TOTAL_MAX = 6;
 const CLOCK_OFFSETS_MS = [0, 0, 0, 0, 700, -700, 20_000, -20_000, 5_000_000, -5_000_000];
 
@@ -57,7 +58,7 @@ export function mirrorScenario(seed: string, wantedMode?: Mode): MirrorScenario 
   const anyMode = pick<Mode>(rng, ["lww", "lww", "siblings", "strong", "strong"]);
   const mode = wantedMode ?? anyMode;
   const twoWay = rng.below(2) === 0 && mode !== "strong";
-  const collects = rng.below(mode === "siblings" ? 4 : 2) === 0;
+  const collects = rng.below(mode === "siblings" ? 6 : 3) === 0;
   const site = (membersMax: number): SiteScenario => ({
     members: Math.min(membersMax, pick(rng, MEMBERS)),
     hasCoordinator: rng.below(10) === 0,

@@ -198,12 +198,13 @@ export class MirrorWorld {
     return this.sites[site].nodes.flatMap(({ disk }) => recordOf(address, disk.get(address)) ?? []);
   }
 
-  /** The key's newest versions on the site's disks. Unlike a read, this repairs nothing. */
+  /** The key's newest unexpired versions on the site's disks. Unlike a read, this repairs nothing. */
   versions(site: SiteName, key: string): readonly Version[] {
     const address = recordKey(this.bucket, parseKey(utf8(key)));
     const [first, ...others] = this.records(site, key);
     if (first === undefined) return [];
-    return others.reduce((a, b) => merge(address, a, b), first).versions;
+    const { versions } = others.reduce((a, b) => merge(address, a, b), first);
+    return versions.filter(({ expiresAt = Infinity }) => expiresAt > this.wallMs(site));
   }
 
   #watchDisk(site: SiteName, node: VirtualNode): void {

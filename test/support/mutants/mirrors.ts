@@ -4,6 +4,7 @@ export const MIRRORS: Readonly<Record<string, Mutant>> = {
   "mirror-restamps-writes": {
     breaks: "a mirrored write gets a new timestamp from the receiver's clock",
     seeds: 10,
+    first: 1,
     workload: "mirrors",
     checkers: ["original-timestamps"],
     file: "src/coordinator/mirror/record-writer",
@@ -22,6 +23,7 @@ export const MIRRORS: Readonly<Record<string, Mutant>> = {
   "mirror-checkpoint-before-data": {
     breaks: "a mirror's cursor advances before its page is stored, so a failure skips the page",
     seeds: 200,
+    first: 6,
     workload: "mirrors",
     checkers: ["complete-up-to", "convergence"],
     file: "src/node/mirror/puller",
@@ -31,6 +33,7 @@ export const MIRRORS: Readonly<Record<string, Mutant>> = {
   "mirror-collects-unsent-tombstone": {
     breaks: "a tombstone is collected before the mirror's peer has it",
     seeds: 50,
+    first: 7,
     workload: "mirrors",
     checkers: ["complete-up-to", "convergence", "no-resurrection"],
     file: "src/node/tombstone-gc/sweeper",
