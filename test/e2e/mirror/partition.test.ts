@@ -3,6 +3,7 @@ import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
+import type { BucketGiven } from "../../../src/client/client.ts";
 import { integer } from "../../../src/core/config/option-values.ts";
 import { startSites } from "../../support/processes/sites.ts";
 import type { Site, SiteOptions, Sites } from "../../support/processes/sites.ts";
@@ -18,14 +19,19 @@ const PAUSE_MS = 50;
 const KEYS = Array.from({ length: 100 + 10 * CUT_SECONDS }, (_, at) => `key-${at}`);
 /** The names hash to the same member, so that one kill stops all workers of a site. */
 const BUCKETS = { lww: "sessions", siblings: "carts", strong: "users" } as const;
-const UNMIRRORED = "default";
+const UNMIRRORED = "unmirrored";
 
-const CONFIG_MODULE = pathToFileURL(join(PROJECT, "dist/src/core/config/config.js")).href;
-const WITHOUT_MINIMUM = `import { OPTIONS } from "${CONFIG_MODULE}"; OPTIONS.forgetAfterMs.parse = Number;`;
-/** `kv serve` refuses a retention under 15 minutes. A preloaded module lifts that limit in the unbundled build. */
+const CORE = pathToFileURL(join(PROJECT, "dist/src/core")).href;
+const WITHOUT_MINIMUMS = `
+import { PROPERTIES } from "${CORE}/buckets/bucket-properties.js";
+import { OPTIONS } from "${CORE}/config/config.js";
+OPTIONS.forgetAfterMs.parse = PROPERTIES.deletesKeptSeconds.parse = Number;`;
+/** A bucket with a change feed has its own retention, in addition to `forgetAfterMs`. */
+const SHORT_FEED = { changes: "on", deletesKeptSeconds: 3 } as const;
+/** Nodes refuse a retention of seconds. A preloaded module lifts the minimums in the unbundled build. */
 const SHORT_RETENTION: SiteOptions = {
   main: () => join(PROJECT, "dist/src/cli/main.js"),
-  execArgv: ["--import", `data:text/javascript,${encodeURIComponent(WITHOUT_MINIMUM)}`],
+  execArgv: ["--import", `data:text/javascript,${encodeURIComponent(WITHOUT_MINIMUMS)}`],
   nodeOptions: {
     forgetAfterMs: "3000",
     antiEntropyEveryMs: "1000",
@@ -61,7 +67,8 @@ test(
   async () => {
     await using sites = await startSites(SHORT_RETENTION);
     const both = [sites.a, sites.b];
-    const models = await mirrorBuckets(sites);
+    for (const { client } of both) await client.putBucket(UNMIRRORED, SHORT_FEED);
+    const models = await mirrorBuckets(sites, SHORT_FEED);
     const probes = models.flatMap((model) =>
       model.writers.flatMap((site, at) =>
         (["delete", "expire"] as const).map((op) => ({ model, site, op, key: `${op}-${at}` })),
@@ -98,13 +105,16 @@ test(
 );
 
 /** Fills and mirrors a bucket of each mode: two-way, except for `strong`. */
-async function mirrorBuckets(sites: Sites): Promise<readonly BucketModel[]> {
+async function mirrorBuckets(
+  sites: Sites,
+  properties: BucketGiven = {},
+): Promise<readonly BucketModel[]> {
   const { a, b } = sites;
   const models: BucketModel[] = [];
   for (const mode of ["lww", "siblings", "strong"] as const) {
     const isTwoWay = mode !== "strong";
     const model = new BucketModel(BUCKETS[mode], isTwoWay ? [a, b] : [a]);
-    await a.client.putBucket(model.bucket, { mode });
+    await a.client.putBucket(model.bucket, { ...properties, mode });
     for (let at = 0; at < KEYS.length; at += 50)
       await Promise.all(KEYS.slice(at, at + 50).map((key) => model.apply(a, "put", key)));
     await sites.addMirror(model.bucket, ...(isTwoWay ? ["--two-way"] : []));

@@ -19,7 +19,10 @@ const SITE = { nodeOptions: { requestTimeoutMaxMs: "5000" } };
 /** With equal clocks, timestamps and fencing tokens would grow across a promotion by themselves. */
 const SLOW_SITE = {
   ...SITE,
-  execArgv: ["--import", "data:text/javascript,const { now } = Date; Date.now = () => now() - 600000;"],
+  execArgv: [
+    "--import",
+    "data:text/javascript,const { now } = Date; Date.now = () => now() - 600000;",
+  ],
 };
 
 interface Write {
