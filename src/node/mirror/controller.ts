@@ -121,9 +121,14 @@ export class Controller {
     }
     const waitMs = Math.min(requestTimeoutMaxMs, forgetAfterMs || Infinity);
     if (awakeNow(clock) < this.#clearing.since + waitMs) return own;
-    // If the peer has been lost meanwhile, this is the only copy.
-    const { mirror: source } = await peer.request(this.#bucket, own);
-    return arePaired(own, source) && isSending(source) ? { ...own, hadRecords: false } : own;
+    const source = await peer.request(this.#bucket, own).then(
+      ({ mirror }) => mirror,
+      () => undefined,
+    );
+    if (source !== undefined && arePaired(own, source) && isSending(source))
+      return { ...own, hadRecords: false };
+    // This may be the only copy now. Waiting in this phase would block repairs, and with them all tombstone collection.
+    return enter(own, "joining");
   }
 
   /** Takes over the changes of a two-way peer before it deletes its copy. @returns whether that is complete */

@@ -139,6 +139,16 @@ describe("a reseed", () => {
     return sites;
   }
 
+  test("waits for a lost peer without blocking repairs, and continues when it returns", async () => {
+    const sites = await openClearing();
+    sites.network.cut();
+    await sites.until("b", ({ state }) => state === "joining");
+    sites.network.heal();
+    await sites.until("b", ({ state }) => state === "active");
+
+    expect(await valuesAt(sites, "b", ...KEYS)).toEqual(KEYS);
+  });
+
   test("keeps the old copy if the peer is lost before the deletion starts", async () => {
     const sites = await openClearing();
     sites.network.cut();
