@@ -98,7 +98,8 @@ test(
 
     expect.soft(await stopLoad()).toEqual([]);
     await expectConverged(sites, models);
-    for (const { model, key } of probes)
+    // A `siblings` bucket keeps the record of a deleted key, for its causal context.
+    for (const { model, key } of probes.filter((it) => it.model.bucket !== BUCKETS.siblings))
       for (const site of both) await untilCollected(site, model.bucket, key);
     await expectConverged(sites, models);
   },
