@@ -71,6 +71,8 @@ export interface Mirror {
   readonly inbound?: InboundFence | undefined;
   /** Where the peer starts in this site's change feed; undefined: with a snapshot. */
   readonly startCursor?: string | undefined;
+  /** Two-way only: any value up to this timestamp that the peer has, it has copied from this site. */
+  readonly seededUpTo?: HlcTimestamp | undefined;
   /** Set while joining after a reseed. */
   readonly collected?: CollectedDeletes | undefined;
   /** While clearing: the old copy is still intact, because its records may be in flight. */

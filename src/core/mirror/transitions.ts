@@ -57,6 +57,7 @@ function newEpoch(epoch: number, peer: Mirror): Partial<Mirror> {
     startCursor: undefined,
     completeUpToMs: undefined,
     collected: undefined,
+    seededUpTo: undefined,
   };
 }
 
@@ -91,7 +92,10 @@ export function accepted(own: Mirror, peer: SiteState, timestamp: HlcTimestamp):
     peer.properties.mode === "strong" && peer.mirror.collected !== undefined;
   return enter(own, "active", {
     ...newEpoch(Math.max(own.epoch, peer.mirror.epoch) + 1, peer.mirror),
-    ...(own.role === "two-way" && { inbound: inboundFrom(own, timestamp) }),
+    ...(own.role === "two-way" && {
+      inbound: inboundFrom(own, timestamp),
+      seededUpTo: highest(timestamp, peer.timestamp),
+    }),
     ...(mayHaveIssuedTokens && { timestampFloor: floorAbove(own, peer) }),
   });
 }

@@ -87,13 +87,17 @@ export class LocalSite {
   /** Which of the values that this site lacks count as deleted here. */
   collectedDeletes(
     bucket: BucketName,
-    { isDetached }: Mirror,
+    { isDetached, seededUpTo }: Mirror,
     { checkpoint, fence }: SiteSummary,
   ): CollectedDeletes {
     if (!isDetached) return { upTo: NO_TIMESTAMP, directories: [] };
     const { clock, clusterConfig } = this.#modules;
     const { buckets, voters, gone = [] } = clusterConfig();
-    const received = highest(checkpoint.ceiling, timestampOfMs(checkpoint.complete?.senderMs ?? 0));
+    const received = highest(
+      seededUpTo,
+      checkpoint.ceiling,
+      timestampOfMs(checkpoint.complete?.senderMs ?? 0),
+    );
     // A newer value's tombstone would still be here.
     const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
     const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
