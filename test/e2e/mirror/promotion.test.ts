@@ -4,7 +4,6 @@ import { isDeepStrictEqual } from "node:util";
 import { describe, expect, test } from "vitest";
 import { hasCode } from "../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
-import { needs } from "../../support/needs.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import { startSites } from "../../support/processes/sites.ts";
 import type { Site, Sites } from "../../support/processes/sites.ts";
@@ -18,7 +17,13 @@ const WRITES_PER_PHASE = 40;
 /** A reseed waits this long for messages in flight. */
 const SITE = { nodeOptions: { requestTimeoutMaxMs: "5000" } };
 /** With equal clocks, timestamps and fencing tokens would grow across a promotion by themselves. */
-const SLOW_SITE = { ...SITE, wrap: () => ["faketime", "-m", "-f", "-600s"] };
+const SLOW_SITE = {
+  ...SITE,
+  execArgv: [
+    "--import",
+    "data:text/javascript,const { now } = Date; Date.now = () => now() - 600000;",
+  ],
+};
 
 interface Write {
   readonly key: string;
@@ -74,7 +79,7 @@ class Writer {
   }
 }
 
-describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behind", () => {
+describe("a target whose clocks are ten minutes behind", () => {
   test("planned promotions there and back under load lose no acknowledged write, and fencing tokens grow", async () => {
     await using sites = await startSites(SITE, SLOW_SITE);
     const { a, b } = sites;
@@ -92,7 +97,7 @@ describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behin
       expect(writers.map(({ site }) => site === to)).toEqual([true, true, true]);
     }
 
-    expect(await stopLoad()).toEqual([]);
+    expect.soft(await stopLoad()).toEqual([]);
     await expectComplete(sites, writers);
   });
 
@@ -105,7 +110,7 @@ describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behin
     await Promise.all(MODES.map((bucket) => b.caughtUp(bucket)));
     relay.cut();
     await Promise.all(writers.map((writer) => writer.untilMoreWrites()));
-    expect(await stopLoad()).toEqual([]);
+    expect.soft(await stopLoad()).toEqual([]);
     const unreplicatedToken = await fencingToken(a);
     await Promise.all(Object.values(a.cluster.nodes).map((node) => node.kill()));
 
@@ -150,7 +155,7 @@ describe.skipIf(!needs("faketime"))("a target whose clocks are ten minutes behin
     await Promise.all(writers.map((writer) => writer.untilMoreWrites()));
 
     expect(await fencingToken(a)).toBeGreaterThan(promotedToken);
-    expect(await stopFailbackLoad()).toEqual([]);
+    expect.soft(await stopFailbackLoad()).toEqual([]);
     await expectComplete(sites, writers);
   });
 });
@@ -161,6 +166,7 @@ async function mirrorBuckets(sites: Sites): Promise<readonly Writer[]> {
     await sites.addMirror(mode);
   }
   await Promise.all(MODES.map((bucket) => sites.b.caughtUp(bucket)));
+  await sites.a.until("lww", ({ clockOffsetMs }) => (clockOffsetMs ?? 0) < -500_000);
   return MODES.map((bucket) => new Writer(sites, bucket));
 }
 
