@@ -23,7 +23,7 @@ export const MIRRORS: Readonly<Record<string, Mutant>> = {
   "mirror-checkpoint-before-data": {
     breaks: "a mirror's cursor advances before its page is stored, so a failure skips the page",
     seeds: 200,
-    first: 6,
+    first: 8,
     workload: "mirrors",
     checkers: ["complete-up-to", "convergence"],
     file: "src/node/mirror/puller",
