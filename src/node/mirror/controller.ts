@@ -142,9 +142,12 @@ export class Controller {
     if (this.#merge?.id !== id) this.#merge = { id, after: undefined };
     const until = clock.now() + MERGE_MS_MAX;
     do {
-      const page = await peer.compare(bucket, own, this.#merge.after);
-      if (page.peer.id !== frozen.id || page.peer.revision !== frozen.revision) return false;
+      const scanned = await peer.scan(bucket, own, this.#merge.after);
+      if (scanned.mirror.id !== frozen.id || scanned.mirror.revision !== frozen.revision)
+        return false;
+      // Read before the local keys, so that every client write that the comparison misses is above this fence.
       const summary = await local.quorum(own, { bucket });
+      const page = await peer.compare(bucket, own, this.#merge.after, scanned);
       if (local.mirror(bucket).revision !== own.revision) return false;
       const limits = {
         local: local.collectedDeletes(bucket, own, summary),

@@ -26,7 +26,6 @@ interface PeerSiteModules {
 }
 
 interface ComparedPage {
-  readonly peer: Mirror;
   readonly differences: readonly RecordPair[];
   readonly compared: number;
   readonly next: Key | undefined;
@@ -69,12 +68,21 @@ export class PeerSite {
     }
   }
 
-  /** Compares one page of keys. */
-  async compare(bucket: BucketName, mirror: Mirror, after: Key | undefined): Promise<ComparedPage> {
+  scan(bucket: BucketName, mirror: Mirror, after: Key | undefined): Promise<SiteResponse> {
+    return this.request(bucket, mirror, { kind: "scan", after: after && base64url(after) });
+  }
+
+  /** Compares one page of keys. @param scanned the peer's page, if the caller has read it */
+  async compare(
+    bucket: BucketName,
+    mirror: Mirror,
+    after: Key | undefined,
+    scanned?: SiteResponse,
+  ): Promise<ComparedPage> {
     const { clock, feed } = this.#modules;
     const [ours, theirs] = await Promise.all([
       feed.scan(bucket, after),
-      this.request(bucket, mirror, { kind: "scan", after: after && base64url(after) }),
+      scanned ?? this.scan(bucket, mirror, after),
     ]);
     const [next] = [ours, theirs]
       .flatMap((page) => (page.next === undefined ? [] : [fromBase64url(page.next) as Key]))
@@ -87,7 +95,7 @@ export class PeerSite {
       ({ local, peer }) => liveVersions(local, now).length + liveVersions(peer, now).length > 0,
     );
     const differences = live.filter((pair) => !haveSameValues(pair, now));
-    return { peer: theirs.mirror, differences, compared: live.length, next };
+    return { differences, compared: live.length, next };
   }
 }
 

@@ -100,3 +100,22 @@ test("a two-way site that replaces its own keys does not send them to the peer",
   await reseed(sites, "b");
   expect(await valuesAt(sites, "a", "stale")).toEqual([undefined]);
 });
+
+test("a site that detaches before its first pull after a reseed keeps its deletes through the next reseed", async () => {
+  const sites = await openSites();
+  await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
+  await writeAt(sites, "b", { k: "1" });
+  const { revision } = await sites.apply("b", { action: "freeze" });
+  await sites.apply("b", { action: "reseed", revision });
+  await sites.until("b", ({ state }) => state === "clearing");
+  sites.network.cut(["a"]);
+  await sites.until("b", ({ state }) => state === "active");
+  sites.network.cut();
+  await writeAt(sites, "a", { k: undefined });
+  await passRetention(sites);
+  expect(sites.a.node(1).record("k")).toBeUndefined();
+
+  sites.network.heal();
+  await reseed(sites, "b");
+  expect(await valuesAt(sites, "b", "k")).toEqual([undefined]);
+});
