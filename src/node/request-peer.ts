@@ -15,7 +15,12 @@ export interface PeerRequestModules {
 
 /** Sends one request to a peer and resolves with the response. */
 export function requestPeer<T>(
-  { peer, request, deadline }: { peer: NodeId; request: PeerRequest; deadline: Instant },
+  {
+    peer,
+    request,
+    deadline,
+    isLongPoll = false,
+  }: { peer: NodeId; request: PeerRequest; deadline: Instant; isLongPoll?: boolean },
   decode: (payload: Uint8Array) => ReplicaResponse<T>,
   { clock, clusterConfig, transport }: PeerRequestModules,
 ): Promise<ReplicaResponse<T>> {
@@ -23,6 +28,7 @@ export function requestPeer<T>(
   return new Promise((resolve) => {
     transport.send(peer, {
       deadline,
+      isLongPoll,
       encode: (writer) => encodeRequest(writer, envelope, request),
       onReply: (reply) => resolve(responseOf(reply, decode)),
     });

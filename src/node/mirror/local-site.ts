@@ -130,12 +130,18 @@ export class LocalSite {
       const timer = clock.after(timeoutMs, () => {
         for (const node of pending) onResponse(node, { kind: "unknown", reason: "deadline" });
       });
+      // Scanning a bucket takes long, which must not make the member suspect.
+      const isLongPoll = query.records !== undefined;
       const deadline = clock.now() + timeoutMs;
       for (const peer of pending) {
         const response =
           peer === self && member !== undefined
             ? member.respond(request.json)
-            : requestPeer({ peer, request, deadline }, decodeReportResponse, this.#modules);
+            : requestPeer(
+                { peer, request, deadline, isLongPoll },
+                decodeReportResponse,
+                this.#modules,
+              );
         response.then((each) => onResponse(peer, each)).catch(reject);
       }
     });
