@@ -189,10 +189,10 @@ export class ChangeFeed {
 
   async #attempt(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
     const { snapshot } = cursor;
-    const attempt = await (snapshot === undefined
-      ? readLogs(cursor, plan, this.#modules)
-      : (plan.snapshotPage?.({ ...cursor, snapshot }) ??
-        snapshotPage({ ...cursor, snapshot }, plan, this.#modules)));
+    const attempt = await (plan.readPage?.(cursor) ??
+      (snapshot === undefined
+        ? readLogs(cursor, plan, this.#modules)
+        : snapshotPage({ ...cursor, snapshot }, plan, this.#modules)));
     // A page that succeeds without a member must not restart the wait of the subscribers that need it.
     for (const node of attempt.queried) {
       if (!attempt.silent.includes(node)) this.#silentSince.delete(node);

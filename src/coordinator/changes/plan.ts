@@ -1,4 +1,4 @@
-import type { CursorScope, SnapshotProgress } from "../../core/changes/change-cursor.ts";
+import type { CursorScope } from "../../core/changes/change-cursor.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
@@ -15,7 +15,6 @@ import type { Deadline } from "../rounds/deadline.ts";
 import { propertiesOf } from "../target.ts";
 import type { ResolveModules } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
-import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 
 /** The parameters for building one change feed page. */
 export interface ChangesPlan extends CursorScope {
@@ -25,14 +24,8 @@ export interface ChangesPlan extends CursorScope {
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly limit: number;
   readonly mirror: Mirror | undefined;
-  /** Replaces the snapshot in key order. */
-  readonly snapshotPage?: (
-    cursor: ChangeCursor & { readonly snapshot: SnapshotProgress },
-  ) => Promise<PageAttempt>;
-  /** As in `LogRequest`. */
-  readonly withoutMirrored?: boolean;
-  /** If set, it receives the record metadata of each change before `fill` is called. */
-  readonly resolved?: Map<Change, KeyedRecord>;
+  /** Replaces the usual way to build a page. */
+  readonly readPage?: (cursor: ChangeCursor) => Promise<PageAttempt>;
   /** Minimum time for which tombstones are kept. */
   readonly deletesKeptMs: number;
   readonly deadline: Deadline;

@@ -17,7 +17,7 @@ interface MemberQuery<T> {
     onResponse: (response: ReplicaResponse<T>) => void,
   ) => void;
   /** After this long, stop waiting for slow members if the responses so far are enough. */
-  readonly stragglerMs?: number;
+  readonly stragglerMs?: number | undefined;
   /** Whether to retry a member after this failure. Until it responds, it counts as unresponsive. */
   readonly isRetried?: (failure: Failure) => boolean;
   /** Whether these responses are sufficient. */

@@ -9,7 +9,7 @@ import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
-import type { LogResponse, LogPosition } from "../../core/messages/changes.ts";
+import type { LogResponse, LogPosition, LogRequest } from "../../core/messages/changes.ts";
 import { keyOfRecordKey, partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -31,7 +31,10 @@ export async function readLogs(
 ): Promise<PageAttempt> {
   // Everything below the watermark is already on all replicas, and therefore in their logs.
   const clusterWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
-  const responses = await requestLogs(cursor, plan, modules);
+  const responses = await requestLogs(cursor, plan, modules, {
+    entriesMax: Math.min(plan.limit, LOG_ENTRIES_MAX),
+    withMetadata: true,
+  });
   const queried = plan.members;
   const silent = queried.filter((node) => !responses.has(node));
   if (partitionsMissed(plan.replicasOf, countsIn(responses)).length > 0)
@@ -45,7 +48,7 @@ export async function readLogs(
   const now = modules.timestamps.latest(clock);
   const resolved = await resolveChanges(
     replicaVersions,
-    { replicasOf: plan.replicasOf, now, resolved: plan.resolved },
+    { replicasOf: plan.replicasOf, now },
     modules,
   );
   const [failure] = resolved.open.values();
@@ -77,21 +80,27 @@ export function countsIn(responses: ReadonlyMap<NodeId, LogResponse>): Counts {
   );
 }
 
-function requestLogs(
+export function requestLogs(
   cursor: ChangeCursor,
-  { followed, since, replicasOf, members, limit, deadline, withoutMirrored }: ChangesPlan,
+  { followed, since, replicasOf, members, deadline }: ChangesPlan,
   modules: ChangesModules,
+  {
+    stragglerMs,
+    ...wanted
+  }: Pick<LogRequest, "entriesMax" | "withMetadata" | "withoutMirrored"> & {
+    readonly stragglerMs?: number;
+  },
 ): Promise<ReadonlyMap<NodeId, LogResponse>> {
-  const request = { ...followed, since, fence: cursor.fence, withMetadata: true, withoutMirrored };
-  const entriesMax = Math.min(limit, LOG_ENTRIES_MAX);
+  const request = { ...followed, since, fence: cursor.fence, ...wanted };
   return queryMembers<LogResponse>(
     {
       isRetried: isLogStarting,
       nodes: members,
+      stragglerMs,
       deadline,
       send: (replica, node, onResponse) => {
         const position = cursor.members.get(node);
-        replica.log({ ...request, entriesMax, position }, deadline.at, onResponse);
+        replica.log({ ...request, position }, deadline.at, onResponse);
       },
       isEnough: (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
     },
@@ -102,7 +111,7 @@ function requestLogs(
 /**
  * The new log positions. Members that did not respond keep theirs; those that cannot resume from theirs are dropped.
  */
-function positionsAfter(
+export function positionsAfter(
   cursor: ChangeCursor,
   responses: ReadonlyMap<NodeId, LogResponse>,
   done: ReadonlyMap<NodeId, LogShare>,

@@ -6,11 +6,10 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { keyOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { withoutValue, metadataOf } from "../../core/version/record-metadata.ts";
+import { withoutValue } from "../../core/version/record-metadata.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { needsValues, viewOf } from "../../core/version/view.ts";
 import type { Change } from "../../ports/operations.ts";
-import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 
 /** Limit on concurrent reads of keys whose replicas differ. */
 const READS_MAX = 16;
@@ -24,8 +23,6 @@ interface ResolvePlan {
   readonly replicasOf: (partition: number) => ReplicaSet;
   /** The highest clock reading among the responding replicas. */
   readonly now: HlcTimestamp;
-  /** As in `ChangesPlan`. */
-  readonly resolved?: Map<Change, KeyedRecord> | undefined;
 }
 
 export interface ResolvedChanges {
@@ -40,26 +37,20 @@ export interface ResolvedChanges {
  */
 export async function resolveChanges(
   replicaVersions: readonly ReplicaVersions[],
-  { replicasOf, now, resolved }: ResolvePlan,
+  { replicasOf, now }: ResolvePlan,
   { settle }: ResolveModules,
 ): Promise<ResolvedChanges> {
   const changes = new Map<RecordKey, Change>();
   const open = new Map<RecordKey, KvError>();
   const due: (ReplicaVersions & { readonly holders: number })[] = [];
-  const changeOf = (
-    { key }: ReplicaVersions,
-    record: KvRecord | undefined,
-    metadata = record,
-  ): Change => {
+  const changeOf = ({ key }: ReplicaVersions, record: KvRecord | undefined): Change => {
     const { version, expired, siblings } = viewOf(record, now);
-    const change = {
+    return {
       key: keyOfRecordKey(key),
       version: version && withoutValue(version),
       expired,
       siblings: siblings.map(withoutValue),
     };
-    if (metadata !== undefined) resolved?.set(change, { key, record: metadata });
-    return change;
   };
   for (const versions of replicaVersions) {
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(versions.key)));
@@ -79,7 +70,7 @@ export async function resolveChanges(
           "a newer version exists on a replica that could not be read",
         );
       }
-      changes.set(key, changeOf(versions, found, resolved && found && metadataOf(key, found)));
+      changes.set(key, changeOf(versions, found));
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       open.set(key, error);

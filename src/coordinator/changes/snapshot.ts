@@ -112,7 +112,7 @@ export async function snapshotPage(
   };
   const { changes: all, open } = await resolveChanges(
     replicaVersions.filter(isChanged),
-    { replicasOf, now, resolved: plan.resolved },
+    { replicasOf, now },
     modules,
   );
   const [failure] = open.values();

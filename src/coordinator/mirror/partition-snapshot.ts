@@ -1,9 +1,5 @@
 import type { ChangeCursor, SnapshotProgress } from "../../core/changes/change-cursor.ts";
-import { holdersNeeded, membersNeeded } from "../../core/changes/coverage.ts";
-import { mergedOf } from "../../core/changes/replica-versions.ts";
-import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
-import { equalBytes } from "../../core/encoding/bytes.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import { membersNeeded } from "../../core/changes/coverage.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
@@ -12,12 +8,10 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import { isPlacedBy, keyOfRecordKey, recordKeyIn } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
-import { metadataOf } from "../../core/version/record-metadata.ts";
-import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { queryMembers } from "../changes/query-members.ts";
-import { resolveChanges } from "../changes/resolve-changes.ts";
+import { resolveRecords } from "./read-records.ts";
 
 /** A member that is skipped leaves the cursor, and may cause another snapshot later. */
 const STRAGGLER_MS = 2_000;
@@ -67,22 +61,12 @@ export async function partitionSnapshotPage(
       entries: page.entries.map((value) => ({ key: keyOfRecordKey(value.key), value })),
     })),
   );
-  const differing: ReplicaVersions[] = [];
-  for (const { values } of entries) {
-    const [first] = values;
-    if (first === undefined || !isPlacedBy(first.key, followed)) continue;
-    const isSettled =
-      values.length >= holdersNeeded(replicas) &&
-      values.every(({ record }) => equalBytes(record.bytes, first.record.bytes)) &&
-      (first.record.mode !== "strong" || first.record.isUncontested);
-    if (isSettled) records.push(first);
-    else
-      differing.push({
-        key: first.key,
-        records: Array.from(responses, (_, at) => values[at]?.record),
-      });
-  }
-  records.push(...(await resolveRecords(differing, plan, modules)));
+  const versions = entries.flatMap(({ values }) => {
+    const key = values[0]?.key;
+    if (key === undefined || !isPlacedBy(key, followed)) return [];
+    return { key, records: Array.from(responses, (_, at) => values[at]?.record) };
+  });
+  records.push(...(await resolveRecords(versions, plan, modules)));
   const members = new Map([...cursor.members].filter(([node]) => !silent.includes(node)));
   const next = through === undefined ? partition + 1 : partition;
   const rest =
@@ -90,23 +74,4 @@ export async function partitionSnapshotPage(
       ? { since: cursor.since, fence, members }
       : { ...cursor, members, snapshot: { ...cursor.snapshot, partition: next, after: through } };
   return { queried, silent, page: { changes: [], cursor: rest, isCurrent: false } };
-}
-
-/** The merged record of each key, or the result of a read with repair if too few replicas have that. */
-async function resolveRecords(
-  differing: readonly ReplicaVersions[],
-  { replicasOf }: ChangesPlan,
-  modules: ChangesModules,
-): Promise<readonly KeyedRecord[]> {
-  const resolved = new Map(differing.map((versions) => [versions.key, mergedOf(versions)]));
-  const settle = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
-    resolved.set(key, await modules.settle(key, replicas)).get(key);
-  const metadata = differing.map(({ key, records }) => ({
-    key,
-    records: records.map((record) => record && metadataOf(key, record)),
-  }));
-  const { open } = await resolveChanges(metadata, { replicasOf, now: NO_TIMESTAMP }, { settle });
-  const [failure] = open.values();
-  if (failure !== undefined) throw failure;
-  return [...resolved].flatMap(([key, record]) => (record === undefined ? [] : [{ key, record }]));
 }

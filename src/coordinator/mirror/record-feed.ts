@@ -2,13 +2,12 @@ import { cursorText, parseCursor } from "../../core/changes/change-cursor.ts";
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
-import type { BucketName, Key } from "../../core/ids.ts";
+import type { BucketName, Key, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord, RecordPage } from "../../core/mirror/site-messages.ts";
-import type { Change } from "../../ports/operations.ts";
 import type { AdmissionModules } from "../admission/admission.ts";
 import { checkLease } from "../admission/lease-check.ts";
 import type { ChangeFeed } from "../changes/change-feed.ts";
@@ -16,13 +15,14 @@ import { planOf } from "../changes/plan.ts";
 import type { ChangesPlan } from "../changes/plan.ts";
 import { snapshotPage, snapshotStart } from "../changes/snapshot.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { fetchRecords } from "./fetch-records.ts";
 import { partitionSnapshotPage } from "./partition-snapshot.ts";
 import type { PartitionSnapshotModules } from "./partition-snapshot.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
+import { PAGE_BYTES_MAX, readRecords, sizeOf } from "./read-records.ts";
+import { readLogRecords } from "./log-records.ts";
+import { recordKey } from "../../core/record-key.ts";
 
 /** A response combines pages of the change feed up to these limits, so that round trips do not limit its throughput. */
-const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 const RESPONSE_RECORDS_MAX = 8_000;
 const RESPONSE_MS_MAX = 500;
 const PAGE_TIMEOUT_MS = 4_000;
@@ -43,7 +43,7 @@ export class RecordFeed {
 
   /** The cursor for future changes only. */
   end(bucket: BucketName): Promise<string> {
-    return this.#run(bucket, [], async (plan) =>
+    return this.#run(bucket, async (plan) =>
       cursorText(plan, await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules)),
     );
   }
@@ -66,13 +66,13 @@ export class RecordFeed {
     do {
       const watermark = bucketWatermark(isUncapped ? undefined : mirror, clusterWatermark());
       const end = { wallMs: clock.wallMs(), watermark, isDrain };
-      const page = await this.#page(bucket, { role, isDrain }, next, records);
+      const page = await this.#page(bucket, isDrain, next, records);
       next = page.next;
       if (page.isCurrent) return { records, next, end };
     } while (
       clock.now() < until &&
       records.length < RESPONSE_RECORDS_MAX &&
-      sizeOf(records) < RESPONSE_BYTES_MAX
+      sizeOf(records) < PAGE_BYTES_MAX
     );
     return { records, next };
   }
@@ -80,10 +80,22 @@ export class RecordFeed {
   /** One page of all records, in key order. */
   scan(bucket: BucketName, after: Key | undefined): Promise<RecordPage> {
     const records: KeyedRecord[] = [];
-    return this.#run(bucket, records, async (plan) => {
+    return this.#run(bucket, async (plan) => {
       const start = await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules);
       const snapshot = { fence: start.fence, hasCopy: true, after };
-      const { page, silent } = await snapshotPage({ ...start, snapshot }, plan, this.#modules);
+      const fill: ChangesPlan["fill"] = async (changes) => {
+        const keys = changes.map(({ key }) =>
+          recordKey(bucket, key, plan.followed.partitionSegments),
+        );
+        const isQueried = (node: NodeId): boolean => start.members.has(node);
+        const { count } = await readRecords(keys, { ...plan, isQueried }, records, this.#modules);
+        return changes.slice(0, count);
+      };
+      const { page, silent } = await snapshotPage(
+        { ...start, snapshot },
+        { ...plan, fill },
+        this.#modules,
+      );
       if (page === undefined)
         throw new KvError("read-unavailable", `${silent.join(", ")} did not respond`);
       const last = page.cursor.snapshot?.after;
@@ -93,11 +105,11 @@ export class RecordFeed {
 
   #page(
     bucket: BucketName,
-    { role, isDrain }: Pick<Mirror, "role"> & { readonly isDrain: boolean },
+    isDrain: boolean,
     since: string | undefined,
     records: KeyedRecord[],
   ): Promise<{ readonly next: string; readonly isCurrent: boolean }> {
-    return this.#run(bucket, records, async (usual) => {
+    return this.#run(bucket, async (usual) => {
       // A drain reads every replica. An unacknowledged write on one of them would later appear at this site alone.
       const replicasOf: ChangesPlan["replicasOf"] = (partition) => {
         const replicas = usual.replicasOf(partition);
@@ -106,8 +118,10 @@ export class RecordFeed {
       const plan: ChangesPlan = {
         ...usual,
         replicasOf,
-        withoutMirrored: role === "two-way",
-        snapshotPage: (cursor) => partitionSnapshotPage(cursor, plan, records, this.#modules),
+        readPage: ({ snapshot, ...cursor }) =>
+          snapshot === undefined
+            ? readLogRecords(cursor, plan, records, this.#modules)
+            : partitionSnapshotPage({ ...cursor, snapshot }, plan, records, this.#modules),
       };
       const from =
         usableCursor(plan, since) ??
@@ -117,12 +131,7 @@ export class RecordFeed {
     });
   }
 
-  /** Runs `read` with a plan that appends the records of its page to `records`. */
-  async #run<T>(
-    bucket: BucketName,
-    records: KeyedRecord[],
-    read: (plan: ChangesPlan) => Promise<T>,
-  ): Promise<T> {
+  async #run<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
     const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
     const [outcome, until] = ["not-applied", clock.now() + PAGE_TIMEOUT_MS] as const;
     await caughtUp(outcome, until);
@@ -131,31 +140,10 @@ export class RecordFeed {
     const deadline = new Deadline(clock, PAGE_TIMEOUT_MS);
     const cohort = running.begin();
     try {
-      const resolved = new Map<Change, KeyedRecord>();
-      const fill: ChangesPlan["fill"] = async (changes) => {
-        const wanted = changes.flatMap((change) => resolved.get(change) ?? []);
-        const limits = {
-          replicasOf: plan.replicasOf,
-          bytesMax: RESPONSE_BYTES_MAX - sizeOf(records),
-        };
-        const fetched = await fetchRecords(wanted, limits, this.#modules);
-        for (const [at, { key }] of wanted.entries()) {
-          const record = fetched[at];
-          if (record !== undefined) records.push({ key, record });
-        }
-        const omitted = wanted[fetched.length];
-        if (omitted === undefined) return changes;
-        return changes.slice(
-          0,
-          changes.findIndex((change) => resolved.get(change) === omitted),
-        );
-      };
       const followed = { bucket, prefix: EMPTY_BYTES };
-      const plan: ChangesPlan = {
-        ...planOf(config, { followed, limit: LOG_ENTRIES_MAX, deadline, fill }),
-        deletesKeptMs: Infinity,
-        resolved,
-      };
+      const fill: ChangesPlan["fill"] = async (changes) => changes;
+      const usual = planOf(config, { followed, limit: LOG_ENTRIES_MAX, deadline, fill });
+      const plan = { ...usual, deletesKeptMs: Infinity };
       const result = await read(plan);
       await checkLease({ version: config.version, outcome, until: deadline.endsAt }, this.#modules);
       running.checkNotOvertaken(cohort, outcome);
@@ -180,8 +168,4 @@ function usableCursor(plan: ChangesPlan, since: string | undefined): ChangeCurso
     if (hasCode(error, "cursor-too-old", "cursor-invalid")) return undefined;
     throw error;
   }
-}
-
-function sizeOf(records: readonly KeyedRecord[]): number {
-  return records.reduce((sum, { record }) => sum + record.bytes.length, 0);
 }

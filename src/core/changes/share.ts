@@ -36,7 +36,7 @@ export function sharesOf(
 }
 
 /** Truncates the share before its first entry for any of these keys. */
-export function without(share: LogShare, keys: ReadonlySet<string>): LogShare {
+export function without(share: LogShare, keys: Pick<ReadonlySet<string>, "has">): LogShare {
   const at = share.entries.findIndex(({ key }) => keys.has(latin1Text(key)));
   const first = share.entries[at];
   if (first === undefined) return share;

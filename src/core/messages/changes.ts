@@ -27,7 +27,7 @@ export interface LogRequest extends PlacedBucket {
   readonly fence: HlcTimestamp;
   /** `end`: only report where the log ends. undefined: the member derives the position from the fence. */
   readonly position: LogPosition | "end" | undefined;
-  /** At most {@link LOG_ENTRIES_MAX}. */
+  /** At most {@link LOG_ENTRIES_MAX} or {@link LOG_NAMES_MAX}. */
   readonly entriesMax: number;
   /** Whether to include each key's record metadata. */
   readonly withMetadata: boolean;
@@ -36,6 +36,8 @@ export interface LogRequest extends PlacedBucket {
 }
 
 export const LOG_ENTRIES_MAX = 1_000;
+/** The limit without metadata. Requires the feature `mirrors`. */
+export const LOG_NAMES_MAX = 4_000;
 
 export interface LogEntry {
   readonly number: number;
@@ -115,7 +117,10 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
   reader.finish();
   if (!isBucketName(bucket) || kind === undefined)
     throw new DecodeError("invalid change log request");
-  if (prefix.length > KEY_BYTES_MAX || entriesMax > LOG_ENTRIES_MAX) {
+  if (
+    prefix.length > KEY_BYTES_MAX ||
+    entriesMax > (withMetadata ? LOG_ENTRIES_MAX : LOG_NAMES_MAX)
+  ) {
     throw new DecodeError("invalid page of changes");
   }
   return {

@@ -58,7 +58,7 @@ export function haveSameValues({ local, peer }: RecordPair, now: HlcTimestamp): 
   );
 }
 
-export function isSameWrite(a: Version, b: Version): boolean {
+function isSameWrite(a: Version, b: Version): boolean {
   return a.stamp === b.stamp && a.actor === b.actor && a.writeId === b.writeId;
 }
 

@@ -58,6 +58,19 @@ describe("a one-way mirror", () => {
     },
   );
 
+  test("sends a backlog of large values in several pages, and each value once", async () => {
+    const sites = await TwoSites.open({ b: { nodes: 1 } });
+    await sites.mirror();
+    await sites.apply("b", { action: "pause" });
+    const keys = Array.from({ length: 10 }, (_, at) => `k${at}`);
+    for (const key of keys) await writeAt(sites, "a", { [key]: key.padEnd(600_000) });
+    await sites.apply("b", { action: "resume" });
+    await sites.caughtUp("b");
+
+    expect((await valuesAt(sites, "b", ...keys)).map((value) => value?.trimEnd())).toEqual(keys);
+    expect((await sites.status("b")).receivedRecords).toBe(keys.length);
+  });
+
   test("creates the target bucket, which rejects reads until the copy is complete", async () => {
     const sites = await TwoSites.open({ nodes: 1 });
     const { a, b } = sites;

@@ -1,0 +1,166 @@
+import { holdersNeeded } from "../../core/changes/coverage.ts";
+import { mergedOf } from "../../core/changes/replica-versions.ts";
+import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
+import { equalBytes } from "../../core/encoding/bytes.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
+import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
+import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
+import { partitionOfRecordKey } from "../../core/record-key.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import { responseAt } from "../../core/response.ts";
+import type { OnResponse, ReplicaResponse } from "../../core/response.ts";
+import { metadataOf } from "../../core/version/record-metadata.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";
+import { resolveChanges } from "../changes/resolve-changes.ts";
+
+export const PAGE_BYTES_MAX = 4 * 1024 * 1024;
+const PAGE_MS_MAX = 1_000;
+/** How many keys with large records are read at a time. */
+const LARGE_KEYS_MAX = 4;
+const REPLICA_MS_MAX = 2_000;
+
+type Found = ReplicaResponse<ReadResponse | DigestResponse>;
+
+interface KeyRead {
+  readonly key: RecordKey;
+  readonly responses: Map<NodeId, Found>;
+}
+
+interface ReadProgress {
+  /** How many of the first keys were read: at least one. */
+  readonly count: number;
+  /** The members that could not read one of them. */
+  readonly failed: ReadonlySet<NodeId>;
+}
+
+/**
+ * Reads the keys from their replicas, and appends their records to `records` until that is full or the time is up.
+ *
+ * @throws KvError as a read does
+ */
+export async function readRecords(
+  keys: readonly RecordKey[],
+  plan: ChangesPlan & { readonly isQueried: (node: NodeId, partition: number) => boolean },
+  records: KeyedRecord[],
+  modules: ChangesModules,
+): Promise<ReadProgress> {
+  const { clock, replicas } = modules;
+  const until = clock.now() + PAGE_MS_MAX;
+  const failed = new Set<NodeId>();
+  let [count, bytes] = [0, sizeOf(records)];
+  let group: KeyRead[] = [];
+  while (count < keys.length && (count === 0 || (bytes < PAGE_BYTES_MAX && clock.now() < until))) {
+    if (group.length === 0)
+      group = await readGroup(keys.slice(count, count + BATCH_ITEMS_MAX), plan, modules);
+    const large = group.filter(({ responses }) => [...responses.values()].some(isDigest));
+    const excess = large[LARGE_KEYS_MAX];
+    const reads = group.splice(0, excess === undefined ? group.length : group.indexOf(excess));
+    const singles = large.slice(0, LARGE_KEYS_MAX).flatMap(({ key, responses }) =>
+      [...responses]
+        .filter(([, found]) => isDigest(found))
+        .map(async ([node]) => {
+          responses.set(
+            node,
+            await within<ReadResponse>(clock, (at, respond) =>
+              replicas.of(node).read(key, at, respond),
+            ),
+          );
+        }),
+    );
+    await Promise.all(singles);
+    const versions = reads.map(({ key, responses }) => {
+      const stored: (KvRecord | undefined)[] = [];
+      for (const [node, found] of responses) {
+        if (found.kind === "ok" && "record" in found.value) stored.push(found.value.record);
+        else failed.add(node);
+      }
+      return { key, records: stored };
+    });
+    const resolved = await resolveRecords(versions, plan, modules);
+    records.push(...resolved);
+    bytes += sizeOf(resolved);
+    count += reads.length;
+  }
+  return { count, failed };
+}
+
+/** One request to each member. It returns a digest in place of a large record. */
+async function readGroup(
+  keys: readonly RecordKey[],
+  { isQueried, members, replicasOf }: Parameters<typeof readRecords>[1],
+  { clock, replicas }: ChangesModules,
+): Promise<KeyRead[]> {
+  const reads = keys.map((key): KeyRead => ({ key, responses: new Map() }));
+  const query = async (node: NodeId): Promise<void> => {
+    const own = reads.filter(({ key }) => {
+      const partition = partitionOfRecordKey(key);
+      return replicasOf(partition).list.includes(node) && isQueried(node, partition);
+    });
+    if (own.length === 0) return;
+    const ownKeys = own.map(({ key }) => key);
+    const response = await within<readonly Found[]>(clock, (at, respond) =>
+      replicas.of(node).readMany(ownKeys, at, respond),
+    );
+    own.forEach(({ responses }, at) => responses.set(node, responseAt(response, at)));
+  };
+  await Promise.all(members.map(query));
+  return reads;
+}
+
+/** The merge of each key's full records, or the result of a read with repair if too few replicas have that. */
+export async function resolveRecords(
+  all: readonly ReplicaVersions[],
+  { replicasOf }: ChangesPlan,
+  modules: ChangesModules,
+): Promise<readonly KeyedRecord[]> {
+  const agreed: KeyedRecord[] = [];
+  const differing: ReplicaVersions[] = [];
+  const merged = new Map<RecordKey, KvRecord | undefined>();
+  for (const { key, records } of all) {
+    const [record] = records;
+    const isAgreed =
+      record !== undefined &&
+      records.length >= holdersNeeded(replicasOf(partitionOfRecordKey(key))) &&
+      records.every((other) => other !== undefined && equalBytes(other.bytes, record.bytes)) &&
+      (record.mode !== "strong" || record.isUncontested);
+    if (isAgreed) agreed.push({ key, record });
+    else {
+      merged.set(key, mergedOf({ key, records }));
+      differing.push({ key, records: records.map((each) => each && metadataOf(key, each)) });
+    }
+  }
+  const settle = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
+    merged.set(key, await modules.settle(key, replicas)).get(key);
+  const { open } = await resolveChanges(differing, { replicasOf, now: NO_TIMESTAMP }, { settle });
+  const [failure] = open.values();
+  if (failure !== undefined) throw failure;
+  return [...agreed, ...[...merged].flatMap(([key, record]) => (record ? [{ key, record }] : []))];
+}
+
+export function sizeOf(records: readonly KeyedRecord[]): number {
+  return records.reduce((sum, { record }) => sum + record.bytes.length, 0);
+}
+
+function isDigest(found: Found): boolean {
+  return found.kind === "ok" && "digest" in found.value;
+}
+
+/** The local replica ignores its deadline while its disk hangs. */
+function within<T>(
+  clock: Clock,
+  send: (deadline: Instant, onResponse: OnResponse<T>) => void,
+): Promise<ReplicaResponse<T>> {
+  return new Promise((resolve) => {
+    const timer = clock.after(REPLICA_MS_MAX, () =>
+      resolve({ kind: "unknown", reason: "deadline" }),
+    );
+    send(clock.now() + REPLICA_MS_MAX, (response) => {
+      timer.cancel();
+      resolve(response);
+    });
+  });
+}
