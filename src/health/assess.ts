@@ -6,7 +6,7 @@ import { endpointProblems } from "./endpoint-problems.ts";
 import { about } from "./report.ts";
 import type { EndpointReport, Health, Problem } from "./report.ts";
 import { memberProblems, peerViewsOf } from "./member-problems.ts";
-import { mirrorFindings, mirrorsOf } from "./mirrors.ts";
+import { mirrorFindings, mirrorsOf } from "./convergence/mirrors.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems } from "./lost-data.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";

@@ -11,7 +11,7 @@ import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { lagText, mirrorsOf, readOnlyCaveat } from "../../health/mirrors.ts";
+import { lagText, mirrorsOf, readOnlyCaveat } from "../../health/convergence/mirrors.ts";
 import { examine } from "../status/examine.ts";
 import { relayedStatuses } from "../status/peer-reports.ts";
 import type { EndpointReport, Health } from "../../health/report.ts";

@@ -1,5 +1,5 @@
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
-import { lagText, mirrorFindings } from "../../../health/mirrors.ts";
+import { lagText, mirrorFindings } from "../../../health/convergence/mirrors.ts";
 import { Badge } from "../../parts/badge.tsx";
 import { Card } from "../../parts/card.tsx";
 import { linkTo } from "../frame/place.ts";

@@ -1,5 +1,5 @@
 import { computed } from "@preact/signals";
-import { mirrorsOf } from "../../../health/mirrors.ts";
+import { mirrorsOf } from "../../../health/convergence/mirrors.ts";
 import { nodes } from "./nodes.ts";
 
 export const mirrors = computed(() =>

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
-import { mirrorFindings, mirrorsOf } from "../../../../src/health/mirrors.ts";
+import { mirrorFindings, mirrorsOf } from "../../../../src/health/convergence/mirrors.ts";
 import { startStubNode } from "../../../support/fakes/stub-node.ts";
 import { mirrorStatusOf, statusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";

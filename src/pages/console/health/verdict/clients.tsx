@@ -1,5 +1,5 @@
 import "./clients.css";
-import { readOnlyCaveat } from "../../../../health/mirrors.ts";
+import { readOnlyCaveat } from "../../../../health/convergence/mirrors.ts";
 import { mirrors } from "../../node/mirrors.ts";
 import { nodes } from "../../node/nodes.ts";
 import { abilitiesText } from "./abilities.ts";

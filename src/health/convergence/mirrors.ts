@@ -1,7 +1,7 @@
-import type { ClusterStatus } from "../client/calls/cluster-status.ts";
-import type { MirrorStatus } from "../core/mirror/status.ts";
-import type { Health, Problem } from "./report.ts";
-import { bytesText, durationText } from "./usage-text.ts";
+import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
+import type { MirrorStatus } from "../../core/mirror/status.ts";
+import type { Health, Problem } from "../report.ts";
+import { bytesText, durationText } from "../usage-text.ts";
 
 // The same thresholds as in the alert rules.
 const LAG_SECONDS_MAX = 60;
