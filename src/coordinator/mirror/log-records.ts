@@ -7,11 +7,12 @@ import type { NodeId } from "../../core/ids.ts";
 import { LOG_NAMES_MAX } from "../../core/messages/changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
-import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
+import { keyOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { countsIn, positionsAfter, requestLogs } from "../changes/read-logs.ts";
 import { readRecords } from "./read-records.ts";
+import type { LogResponse } from "../../core/messages/changes.ts";
 
 /** A member that is skipped falls behind the others, and its keys are then sent a second time. */
 const STRAGGLER_MS = 1_000;
@@ -28,7 +29,7 @@ export async function readLogRecords(
   records: KeyedRecord[],
   modules: ChangesModules,
 ): Promise<PageAttempt> {
-  const { followed, members: queried, mirror, replicasOf } = plan;
+  const { members: queried, mirror, replicasOf } = plan;
   const watermark = bucketWatermark(mirror, modules.clusterWatermark());
   const responses = await requestLogs(cursor, plan, modules, {
     entriesMax: Math.ceil(LOG_NAMES_MAX * Math.min(1, replicasOf(0).n / queried.length)),
@@ -40,42 +41,64 @@ export async function readLogRecords(
   const counts = countsIn(responses);
   if (partitionsMissed(replicasOf, counts).length > 0) return { page: undefined, queried, silent };
 
-  const isQueried = (node: NodeId, partition: number): boolean =>
-    counts.get(node)?.has(partition) === true;
-  const keys = new Map<string, RecordKey>();
-  // A member's position must not pass a key that was not read from it.
-  const blockedAt = new Map<NodeId, string>();
-  const longest = Math.max(...[...responses.values()].map(({ entries }) => entries.length));
-  for (let rank = 0; rank < longest; rank++) {
-    for (const [node, { entries }] of responses) {
-      const entry = entries[rank];
-      if (entry === undefined || blockedAt.has(node)) continue;
-      const id = latin1Text(entry.key);
-      const key = keys.get(id) ?? recordKey(followed.bucket, entry.key, followed.partitionSegments);
-      const partition = partitionOfRecordKey(key);
-      if (isQueried(node, partition) || !replicasOf(partition).list.includes(node))
-        keys.set(id, key);
-      else blockedAt.set(node, id);
-    }
-  }
-  const { count, failed } = await readRecords(
-    [...keys.values()],
-    { ...plan, isQueried },
-    records,
-    modules,
-  );
-
-  const read = new Set([...keys.keys()].slice(0, count));
-  const done = new Map<NodeId, LogShare>();
-  for (const [node, { entries, through, ended }] of responses) {
-    if (through === undefined) continue;
-    const isOpen = (id: string): boolean =>
-      failed.has(node) || !read.has(id) || id === blockedAt.get(node);
-    done.set(node, without({ entries, through, ended }, { has: isOpen }));
-  }
+  const done = await readEntries(responses, plan, records, modules);
   const ended = new Map([...counts].filter(([node]) => done.get(node)?.ended === true));
   const isCurrent = partitionsMissed(replicasOf, ended).length === 0;
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
   const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, done) };
   return { page: { changes: [], cursor: next, isCurrent }, queried, silent };
+}
+
+/** @returns the part of each log whose records were appended. It ends before a key that its member could not read. */
+async function readEntries(
+  responses: ReadonlyMap<NodeId, LogResponse>,
+  plan: ChangesPlan,
+  records: KeyedRecord[],
+  modules: ChangesModules,
+): Promise<ReadonlyMap<NodeId, LogShare>> {
+  const { bucket, partitionSegments } = plan.followed;
+  const requested = new Set<string>();
+  const unreadable = new Map<NodeId, Set<string>>();
+  const onUnreadable = (node: NodeId, key: RecordKey): void =>
+    void unreadable.set(node, (unreadable.get(node) ?? new Set<string>()).add(idOf(key)));
+
+  // Interleaves the logs, so that a truncated page advances in all of them.
+  function* keys(): Generator<RecordKey> {
+    const longest = Math.max(...[...responses.values()].map(({ entries }) => entries.length));
+    for (let rank = 0; rank < longest; rank++) {
+      for (const [node, { entries }] of responses) {
+        const key = entries[rank]?.key;
+        if (key === undefined || unreadable.has(node) || requested.has(latin1Text(key))) continue;
+        requested.add(latin1Text(key));
+        yield recordKey(bucket, key, partitionSegments);
+      }
+    }
+  }
+
+  const first = records.length;
+  const count = await readRecords(
+    keys(),
+    { ...plan, queried: [...responses.keys()], onUnreadable },
+    records,
+    modules,
+  );
+  const read = new Set([...requested].slice(0, count));
+  const done = new Map<NodeId, LogShare>();
+  for (const [node, { entries, through, ended }] of responses) {
+    const isOpen = (id: string): boolean => !read.has(id) || unreadable.get(node)?.has(id) === true;
+    if (through !== undefined)
+      done.set(node, without({ entries, through, ended }, { has: isOpen }));
+  }
+  if (unreadable.size > 0) {
+    // The keys after an unreadable one would otherwise be sent with every page until it is repaired.
+    const passed = new Set(
+      [...done.values()].flatMap(({ entries }) => entries.map(({ key }) => latin1Text(key))),
+    );
+    records.push(...records.splice(first).filter(({ key }) => passed.has(idOf(key))));
+  }
+  return done;
+}
+
+function idOf(key: RecordKey): string {
+  return latin1Text(keyOfRecordKey(key));
 }

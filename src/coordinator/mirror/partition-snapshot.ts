@@ -12,6 +12,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { queryMembers } from "../changes/query-members.ts";
 import { resolveRecords } from "./read-records.ts";
+import { canSnapshot } from "../changes/snapshot.ts";
 
 /** A member that is skipped leaves the cursor, and may cause another snapshot later. */
 const STRAGGLER_MS = 2_000;
@@ -54,7 +55,13 @@ export async function partitionSnapshotPage(
     modules,
   );
   const silent = queried.filter((node) => !responses.has(node));
-  if (responses.size < membersNeeded(replicas)) return { queried, silent, page: undefined };
+  const members = new Map([...cursor.members].filter(([node]) => !silent.includes(node)));
+  // Waiting for a member that other partitions need is cheaper than starting again without it.
+  if (
+    responses.size < membersNeeded(replicas) ||
+    (silent.length > 0 && !canSnapshot({ ...cursor, members }, plan))
+  )
+    return { queried, silent, page: undefined };
   const { entries, through } = mergePages(
     [...responses.values()].map((page) => ({
       ended: page.ended,
@@ -67,7 +74,6 @@ export async function partitionSnapshotPage(
     return { key, records: Array.from(responses, (_, at) => values[at]?.record) };
   });
   records.push(...(await resolveRecords(versions, plan, modules)));
-  const members = new Map([...cursor.members].filter(([node]) => !silent.includes(node)));
   const next = through === undefined ? partition + 1 : partition;
   const rest =
     next === PARTITION_COUNT

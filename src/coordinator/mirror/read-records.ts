@@ -30,32 +30,30 @@ interface KeyRead {
   readonly responses: Map<NodeId, Found>;
 }
 
-interface ReadProgress {
-  /** How many of the first keys were read: at least one. */
-  readonly count: number;
-  /** The members that could not read one of them. */
-  readonly failed: ReadonlySet<NodeId>;
+interface RecordsPlan extends ChangesPlan {
+  readonly queried: readonly NodeId[];
+  readonly onUnreadable?: (node: NodeId, key: RecordKey) => void;
 }
 
 /**
  * Reads the keys from their replicas, and appends their records to `records` until that is full or the time is up.
  *
+ * @returns how many of the first keys were read: at least one
  * @throws KvError as a read does
  */
 export async function readRecords(
-  keys: readonly RecordKey[],
-  plan: ChangesPlan & { readonly isQueried: (node: NodeId, partition: number) => boolean },
+  keys: Iterator<RecordKey>,
+  plan: RecordsPlan,
   records: KeyedRecord[],
   modules: ChangesModules,
-): Promise<ReadProgress> {
+): Promise<number> {
   const { clock, replicas } = modules;
   const until = clock.now() + PAGE_MS_MAX;
-  const failed = new Set<NodeId>();
   let [count, bytes] = [0, sizeOf(records)];
   let group: KeyRead[] = [];
-  while (count < keys.length && (count === 0 || (bytes < PAGE_BYTES_MAX && clock.now() < until))) {
-    if (group.length === 0)
-      group = await readGroup(keys.slice(count, count + BATCH_ITEMS_MAX), plan, modules);
+  while (count === 0 || (bytes < PAGE_BYTES_MAX && clock.now() < until)) {
+    if (group.length === 0) group = await readGroup(keys, plan, modules);
+    if (group.length === 0) break;
     const large = group.filter(({ responses }) => [...responses.values()].some(isDigest));
     const excess = large[LARGE_KEYS_MAX];
     const reads = group.splice(0, excess === undefined ? group.length : group.indexOf(excess));
@@ -76,7 +74,7 @@ export async function readRecords(
       const stored: (KvRecord | undefined)[] = [];
       for (const [node, found] of responses) {
         if (found.kind === "ok" && "record" in found.value) stored.push(found.value.record);
-        else failed.add(node);
+        else plan.onUnreadable?.(node, key);
       }
       return { key, records: stored };
     });
@@ -85,21 +83,25 @@ export async function readRecords(
     bytes += sizeOf(resolved);
     count += reads.length;
   }
-  return { count, failed };
+  return count;
 }
 
-/** One request to each member. It returns a digest in place of a large record. */
+/** Reads the next keys with one request to each member, which returns a digest in place of a large record. */
 async function readGroup(
-  keys: readonly RecordKey[],
-  { isQueried, members, replicasOf }: Parameters<typeof readRecords>[1],
+  keys: Iterator<RecordKey>,
+  { queried, replicasOf }: RecordsPlan,
   { clock, replicas }: ChangesModules,
 ): Promise<KeyRead[]> {
-  const reads = keys.map((key): KeyRead => ({ key, responses: new Map() }));
+  const reads: KeyRead[] = [];
+  while (reads.length < BATCH_ITEMS_MAX) {
+    const next = keys.next();
+    if (next.done === true) break;
+    reads.push({ key: next.value, responses: new Map() });
+  }
   const query = async (node: NodeId): Promise<void> => {
-    const own = reads.filter(({ key }) => {
-      const partition = partitionOfRecordKey(key);
-      return replicasOf(partition).list.includes(node) && isQueried(node, partition);
-    });
+    const own = reads.filter(({ key }) =>
+      replicasOf(partitionOfRecordKey(key)).list.includes(node),
+    );
     if (own.length === 0) return;
     const ownKeys = own.map(({ key }) => key);
     const response = await within<readonly Found[]>(clock, (at, respond) =>
@@ -107,7 +109,7 @@ async function readGroup(
     );
     own.forEach(({ responses }, at) => responses.set(node, responseAt(response, at)));
   };
-  await Promise.all(members.map(query));
+  await Promise.all(queried.map(query));
   return reads;
 }
 

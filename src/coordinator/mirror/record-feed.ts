@@ -2,7 +2,7 @@ import { cursorText, parseCursor } from "../../core/changes/change-cursor.ts";
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
-import type { BucketName, Key, NodeId } from "../../core/ids.ts";
+import type { BucketName, Key } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
@@ -87,8 +87,13 @@ export class RecordFeed {
         const keys = changes.map(({ key }) =>
           recordKey(bucket, key, plan.followed.partitionSegments),
         );
-        const isQueried = (node: NodeId): boolean => start.members.has(node);
-        const { count } = await readRecords(keys, { ...plan, isQueried }, records, this.#modules);
+        const queried = [...start.members.keys()];
+        const count = await readRecords(
+          keys.values(),
+          { ...plan, queried },
+          records,
+          this.#modules,
+        );
         return changes.slice(0, count);
       };
       const { page, silent } = await snapshotPage(

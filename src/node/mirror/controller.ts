@@ -136,6 +136,8 @@ export class Controller {
     const { collected } = frozen;
     // Without a common epoch the changes are already merged, or there is no way to distinguish them from stale keys.
     if (own.role !== "two-way" || collected === undefined || !arePaired(own, frozen)) return true;
+    // A site whose last reseed did not finish has had no writes since that merge.
+    if (frozen.completeUpToMs === undefined && frozen.seededUpTo === undefined) return true;
     const { clock, local, peer, writer } = this.#modules;
     const bucket = this.#bucket;
     const id = [own.id, own.revision, frozen.id, frozen.revision].join();

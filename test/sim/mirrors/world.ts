@@ -177,7 +177,10 @@ export class MirrorWorld {
 
   start(site: SiteName, node: VirtualNode): Promise<void> {
     this.#watchDisk(site, node);
-    return node.start();
+    const started = node.start();
+    // A kill during an fsync leaves records that were not reported. Opening the disk has just recovered them.
+    for (const [key, bytes] of node.disk.entries()) node.disk.onStored(key, bytes);
+    return started;
   }
 
   /** By the site's fastest clock. */
@@ -219,8 +222,6 @@ export class MirrorWorld {
         stored?.set(text, version);
       }
     };
-    // A kill during an fsync leaves records that were not reported.
-    for (const [key, bytes] of disk.entries()) disk.onStored(key, bytes);
   }
 }
 

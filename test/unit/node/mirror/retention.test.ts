@@ -7,15 +7,20 @@ const RETENTION_SECONDS = 3_600;
 /** Several rounds of tombstone collection. */
 const COLLECTION_MS = 60_000;
 
+const FAST_GC = {
+  forgetAfterMs: 4_000,
+  requestTimeoutMaxMs: 2_000,
+  antiEntropyKeysPerSecond: 10_000,
+  antiEntropyEveryMs: 4_000,
+  clockOffsetMaxMs: 500,
+};
+
 function openSites(): Promise<TwoSites> {
-  const options = {
-    forgetAfterMs: 4_000,
-    requestTimeoutMaxMs: 2_000,
-    antiEntropyKeysPerSecond: 10_000,
-    antiEntropyEveryMs: 4_000,
-    clockOffsetMaxMs: 500,
-  };
-  return TwoSites.open({ nodes: 1, bucket: { deletesKeptSeconds: RETENTION_SECONDS }, options });
+  return TwoSites.open({
+    nodes: 1,
+    bucket: { deletesKeptSeconds: RETENTION_SECONDS },
+    options: FAST_GC,
+  });
 }
 
 async function passRetention({ a, b, time }: TwoSites): Promise<void> {
@@ -118,4 +123,39 @@ test("a site that detaches before its first pull after a reseed keeps its delete
   sites.network.heal();
   await reseed(sites, "b");
   expect(await valuesAt(sites, "b", "k")).toEqual([undefined]);
+});
+
+test("a reseed that is started again does not merge the old copy a second time", async () => {
+  const sites = await openSites();
+  await writeAt(sites, "a", { k: "1" });
+  await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
+  sites.network.cut();
+  await writeAt(sites, "a", { k: undefined });
+  await passRetention(sites);
+  sites.network.heal();
+  const { revision } = await sites.apply("b", { action: "freeze" });
+  await sites.apply("b", { action: "reseed", revision });
+  await sites.until("b", ({ state }) => state === "clearing");
+
+  await reseed(sites, "b");
+  expect(await valuesAt(sites, "a", "k")).toEqual([undefined]);
+});
+
+test("a mirror catches up after a rebalance has copied records that are newer than its cursor", async () => {
+  const sites = await TwoSites.open({ a: { nodes: 5, options: FAST_GC }, b: { nodes: 1 } });
+  const { a } = sites;
+  const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
+  const writeAll = (value: string): Promise<void> =>
+    writeAt(sites, "a", Object.fromEntries(keys.map((key) => [key, value])));
+  await sites.mirror();
+  await sites.apply("b", { action: "pause" });
+  await writeAll("1");
+  await sites.time.advance(COLLECTION_MS / 2);
+  await a.run(a.node(1).change({ kind: "remove-member", id: a.node(5).id }));
+  await a.untilRebalanced();
+  await writeAll("2");
+  await sites.apply("b", { action: "resume" });
+  await sites.caughtUp("b");
+
+  expect(await valuesAt(sites, "b", ...keys)).toEqual(keys.map(() => "2"));
 });
