@@ -22,6 +22,9 @@ import { propertiesOf } from "../target.ts";
 
 /** Groups in flight: enough to overlap the replicas' fsyncs, and few enough not to delay client writes. */
 const GROUPS_MAX = 3;
+/** Groups start at this size, and grow only while they finish in time, so that a backlog does not starve the clients. */
+const GROUP_RECORDS_MIN = 16;
+const GROUP_MS_MAX = 150;
 const TIMEOUT_MS = 5_000;
 /** The parts of a plan that only client writes use. */
 const NO_REQUEST = {
@@ -72,10 +75,17 @@ export class RecordWriter {
 
   /** @throws KvError as a write does, after which any of the records may be stored */
   async write(records: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
+    const { clock } = this.#modules;
+    let size = GROUP_RECORDS_MIN;
     // A failure closes the generator, which ends the other loops too.
-    const groups = groupsOf(records);
+    const groups = groupsOf(records, () => size);
     const work = async (): Promise<void> => {
-      for (const group of groups) await this.#writeGroup(group, write);
+      for (const group of groups) {
+        const begun = clock.now();
+        await this.#writeGroup(group, write);
+        const next = clock.now() - begun < GROUP_MS_MAX ? 2 * group.length : group.length / 2;
+        size = Math.min(BATCH_ITEMS_MAX, Math.max(GROUP_RECORDS_MIN, next));
+      }
     };
     await allFinished(Array.from({ length: GROUPS_MAX }, work));
   }
@@ -172,12 +182,15 @@ export class RecordWriter {
   }
 }
 
-function* groupsOf(records: readonly KeyedRecord[]): Generator<readonly KeyedRecord[]> {
+function* groupsOf(
+  records: readonly KeyedRecord[],
+  recordsMax: () => number,
+): Generator<readonly KeyedRecord[]> {
   let group: KeyedRecord[] = [];
   let bytes = 0;
   for (const each of records) {
     const size = each.key.length + each.record.bytes.length;
-    if (group.length === BATCH_ITEMS_MAX || (bytes > 0 && bytes + size > GROUP_BYTES_MAX)) {
+    if (group.length >= recordsMax() || (bytes > 0 && bytes + size > GROUP_BYTES_MAX)) {
       yield group;
       [group, bytes] = [[], 0];
     }

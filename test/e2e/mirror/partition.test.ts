@@ -13,7 +13,7 @@ import { contentsOf, expectNoBugs, startLoad } from "./support.ts";
 
 const CUT_SECONDS = integer({ min: 1, max: 3_600 })(process.env["MIRROR_CUT_SECONDS"] ?? "10");
 const CUT_MS = CUT_SECONDS * 1_000;
-const TIMEOUT = { timeout: CUT_MS + 300_000 };
+const TIMEOUT = { timeout: 3 * CUT_MS + 300_000 };
 const PAUSE_MS = 50;
 /** About two operations per key, so that many keys conflict and many early deletes are final. */
 const KEYS = Array.from({ length: 100 + 10 * CUT_SECONDS }, (_, at) => `key-${at}`);

@@ -4,6 +4,8 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
 import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
+import { parseRecordKey } from "../../../../src/core/record-key.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
 
 describe("a one-way mirror", () => {
   test.each(MODES)(
@@ -70,6 +72,36 @@ describe("a one-way mirror", () => {
     expect((await valuesAt(sites, "b", ...keys)).map((value) => value?.trimEnd())).toEqual(keys);
     expect((await sites.status("b")).receivedRecords).toBe(keys.length);
   });
+
+  test.each([
+    { syncMs: 0, grows: true },
+    { syncMs: 200, grows: false },
+  ])(
+    "stores a backlog in growing groups only while commits are fast (fsync of $syncMs ms)",
+    async ({ syncMs, grows }) => {
+      const sites = await TwoSites.open({ nodes: 1 });
+      const { a, b } = sites;
+      await sites.mirror();
+      await sites.apply("b", { action: "pause" });
+      await a.run(
+        Promise.all(Array.from({ length: 200 }, (_, at) => a.node(1).put(`k${at}`, "1"))),
+      );
+      const { clock, disk } = b.node(1);
+      let [records, largestCommit] = [0, 0];
+      disk.onStored = (key) => {
+        if (parseRecordKey(key) !== undefined) largestCommit = Math.max(largestCommit, ++records);
+      };
+      disk.pause = async (work) => {
+        if (work !== "sync") return;
+        records = 0;
+        await sleep(clock, syncMs);
+      };
+      await sites.apply("b", { action: "resume" });
+      await sites.caughtUp("b");
+
+      expect(largestCommit > 3 * 16).toBe(grows);
+    },
+  );
 
   test("creates the target bucket, which rejects reads until the copy is complete", async () => {
     const sites = await TwoSites.open({ nodes: 1 });
