@@ -27,7 +27,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     breaks:
       "records that a replica copies are not logged, even if subscribers have not received them",
     file: "src/node/store/change-log",
-    find: "if (isCopy && isLww && merged.stamp <= alike)",
+    find: "if (isCopy && isLww && merged.stamp <= alike && mirror?.inbound === undefined)",
     replace: "if (isCopy)",
   },
   "deletes-forgotten-early": {

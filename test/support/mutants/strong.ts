@@ -24,8 +24,8 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/node/store/commit-requests",
-    find: 'next,\n            durability: "sync"',
-    replace: 'next, durability: record === undefined ? "async" : "sync"',
+    find: '"client",\n            durability: "sync"',
+    replace: '"client", durability: record === undefined ? "async" : "sync"',
   },
   "unmet-without-a-round": {
     breaks: "a read or a failed write may report a version that only a minority accepted",

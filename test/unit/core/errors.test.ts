@@ -6,10 +6,10 @@ import { errorBytes } from "../../../src/core/messages/error.ts";
 
 const CODES = Object.keys(ERRORS).filter(isErrorCode);
 
-/** Statuses that API.md lists for errors, and nginx's own 502. */
+/** Statuses that docs/errors.md lists for errors, and nginx's own 502. */
 const STATUSES = [
-  400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 414, 415, 421, 422, 428, 429, 431, 500, 502,
-  503, 504, 507,
+  400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 414, 415, 421, 422, 424, 428, 429, 431, 500,
+  502, 503, 504, 507,
 ];
 
 describe("the error table", () => {

@@ -58,6 +58,8 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
   tlsKey: { good: "/etc/tls.key", bad: "" },
   tlsCa: { good: "/etc/ca.crt", bad: "" },
   users: { good: "/etc/quorate/users.json", bad: "" },
+  mirrorTokens: { good: "/etc/quorate/mirror-tokens.json", bad: "" },
+  mirrorCa: { good: "/etc/west-ca.crt", bad: "" },
   console: { good: "off", bad: "false" },
   corsOrigins: { good: "https://app.example.com", bad: "app" },
   publicNames: { good: "kv.example.com", bad: "http://kv" },
