@@ -112,8 +112,10 @@ export class Puller {
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.stamp), 0);
     if (newest > this.#storedCeiling) {
+      // A two-way reseed takes a missing value below the ceiling for a deleted one, so there it must be exact.
+      const step = mirror.role === "two-way" ? 0 : CEILING_STEP;
       const checkpoint = updateCheckpoint(bucket, mirror, member, ({ ceiling }) => ({
-        ceiling: highest(ceiling, newest + CEILING_STEP),
+        ceiling: highest(ceiling, newest + step),
       }));
       await local.quorum(mirror, { bucket, checkpoint });
       this.#storedCeiling = checkpoint.ceiling;
