@@ -49,8 +49,9 @@ test("after both sites have detached, a reseed keeps the writes and the deletes 
   const sites = await openSites();
   await writeAt(sites, "a", { deletedAtA: "1", deletedAtB: "1", changed: "1" });
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
+  await writeAt(sites, "a", { lastBeforeCut: "1" });
+  await sites.caughtUp("b");
   sites.network.cut();
-  await sites.time.advance(5_000);
   await writeAt(sites, "a", { deletedAtA: undefined, newAtA: "2" });
   await writeAt(sites, "b", { deletedAtB: undefined, newAtB: "2", changed: "2" });
   await passRetention(sites);
