@@ -76,7 +76,7 @@ export interface Mirror {
   /** Set while joining after a reseed. */
   readonly collected?: CollectedDeletes | undefined;
   /** While clearing: the old copy is still intact, because its records may be in flight. */
-  readonly hadRecords?: boolean | undefined;
+  readonly keepsOldCopy?: boolean | undefined;
   /** As in `MirrorStatus`, at the last promotion or at the end of the first copy. */
   readonly completeUpToMs?: number | undefined;
 }
@@ -112,7 +112,7 @@ export function isReceiving({ role, phase, isDetached }: Mirror): boolean {
 }
 
 export function isPurging(mirror: Mirror | undefined): boolean {
-  return mirror?.phase === "clearing" && mirror.hadRecords !== true;
+  return mirror?.phase === "clearing" && mirror.keepsOldCopy !== true;
 }
 
 /** Whether tombstones are kept for the peer. A diverged site keeps them so that its deletes can be saved. */

@@ -8,14 +8,14 @@ import type { SiteState } from "./site-messages.ts";
 // The state machine of one site. Each site changes only its own state, in response to an operator or to the peer's.
 
 /** What a site must do about its peer's state. */
-export type Reaction = "accept" | "clear" | "demote" | "undemote" | "follow" | "diverge";
+export type Reaction = "accept" | "clear" | "demote" | "cancel-demotion" | "follow" | "diverge";
 
 export function reactionTo(own: Mirror, peer: Mirror): Reaction | undefined {
   // A node of the peer may respond from an older configuration.
   const isStale = peer.id === own.peerId && peer.revision <= own.peerRevision;
   if (peer.peerId !== own.id || isStale) return undefined;
   if (peer.phase === "joining") {
-    if (own.phase === "demoting") return "undemote";
+    if (own.phase === "demoting") return "cancel-demotion";
     return isWritable(own) ? "accept" : undefined;
   }
   if (peer.id !== own.peerId) return undefined;
@@ -27,7 +27,7 @@ export function reactionTo(own: Mirror, peer: Mirror): Reaction | undefined {
     return isHandover ? "follow" : "diverge";
   }
   if (peer.epoch < own.epoch || own.role !== "source") return undefined;
-  if (own.phase === "demoting") return "undemote";
+  if (own.phase === "demoting") return "cancel-demotion";
   return peer.phase === "promoting" && canReplicate(own, peer) ? "demote" : undefined;
 }
 
@@ -100,10 +100,10 @@ export function accepted(own: Mirror, peer: SiteState, timestamp: HlcTimestamp):
   });
 }
 
-export function clearing(own: Mirror, peer: SiteState, hadRecords: boolean): Mirror {
+export function clearing(own: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
   return enter(own, "clearing", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),
-    hadRecords,
+    keepsOldCopy,
     inbound: { start: NO_TIMESTAMP, fence: NO_TIMESTAMP, settled: NO_TIMESTAMP },
     timestampFloor: floorAbove(own, peer),
   });

@@ -24,7 +24,7 @@ import type { PullerModules } from "./puller.ts";
 
 /** Each step of a fence is a configuration change, which clears the proposers' caches. */
 const FENCE_STEPS = 4;
-/** A long merge is interrupted this often, so that the worker keeps reporting. */
+/** A long merge is interrupted this often, so that the worker polls the peer again. */
 const MERGE_MS_MAX = 1_000;
 
 export interface ControllerModules extends PullerModules {
@@ -47,7 +47,7 @@ export class Controller {
     this.#fenceStep = timestampOfMs(options.forgetAfterMs / FENCE_STEPS);
   }
 
-  /** The steps that are no reaction to the peer. @returns `own` if none is due, and undefined to delete a removed mirror */
+  /** Clears the bucket or advances its fence. @returns `own` if none is due, and undefined to delete a removed mirror */
   async advance(own: Mirror): Promise<Mirror | undefined> {
     if (own.phase === "clearing") return this.#clear(own);
     const { clusterWatermark, local, member } = this.#modules;
@@ -92,7 +92,7 @@ export class Controller {
         const isReady = peer.checkpoint.drainedRevision === peer.mirror.revision;
         return isReady ? demoting(own, peer.mirror, timestamp) : own;
       }
-      case "undemote":
+      case "cancel-demotion":
         return enter(own, "active");
       case "follow":
         return following(own, peer);
@@ -126,7 +126,7 @@ export class Controller {
       () => undefined,
     );
     if (source !== undefined && arePaired(own, source) && isSending(source))
-      return { ...own, hadRecords: false };
+      return { ...own, keepsOldCopy: false };
     // This may be the only copy now. Waiting in this phase would block repairs, and with them all tombstone collection.
     return enter(own, "joining");
   }

@@ -126,6 +126,18 @@ export class MirrorMember {
     state.checkpoint = mirror && newestCheckpoint(mirror, [state.checkpoint, checkpoint]);
   }
 
+  /** Changes the checkpoint in this member's memory. The worker's next report takes it to all members. */
+  updateCheckpoint(
+    bucket: BucketName,
+    mirror: Mirror,
+    changesOf: (checkpoint: Checkpoint) => Partial<Checkpoint>,
+  ): Checkpoint {
+    const before = newestCheckpoint(mirror, [this.#bucket(bucket).checkpoint]);
+    const checkpoint = { ...before, ...changesOf(before), sequence: before.sequence + 1 };
+    this.remember(bucket, checkpoint);
+    return checkpoint;
+  }
+
   /** Deletes what is left of a removed mirror. */
   async drop(bucket: BucketName): Promise<void> {
     this.#buckets.delete(bucket);

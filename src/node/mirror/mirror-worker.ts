@@ -13,7 +13,7 @@ import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { Controller } from "./controller.ts";
 import type { ControllerModules } from "./controller.ts";
 import { TAKEOVER_MS } from "./mirror-member.ts";
-import { Puller, updateCheckpoint } from "./puller.ts";
+import { Puller } from "./puller.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
 
 const TICK_MS = 500;
@@ -135,7 +135,7 @@ export class MirrorWorker {
   ): void {
     if (mirror.id !== own.peerId) return;
     const { clock, member } = this.#modules;
-    updateCheckpoint(this.#bucket, own, member, () => ({
+    member.updateCheckpoint(this.#bucket, own, () => ({
       clockOffsetMs: Math.round(wallMs - (requestedMs + clock.wallMs()) / 2),
       timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
       // This site is the sender, so the point is already by its clock.

@@ -2,7 +2,6 @@ import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
 import type { RecordWriter } from "../../coordinator/mirror/record-writer.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteResponse } from "../../core/mirror/site-messages.ts";
@@ -31,19 +30,6 @@ export interface PullerModules {
 interface Pulled extends SiteResponse {
   /** When the request was sent, by the local wall clock. */
   readonly requestedMs: number;
-}
-
-/** Changes the checkpoint in this member's memory. The worker's next report takes it to all members. */
-export function updateCheckpoint(
-  bucket: BucketName,
-  mirror: Mirror,
-  member: MirrorMember,
-  changesOf: (checkpoint: Checkpoint) => Partial<Checkpoint>,
-): Checkpoint {
-  const before = newestCheckpoint(mirror, [member.state(bucket).checkpoint]);
-  const checkpoint = { ...before, ...changesOf(before), sequence: before.sequence + 1 };
-  member.remember(bucket, checkpoint);
-  return checkpoint;
 }
 
 /** Copies the peer's changes within one revision of a mirror. After a failure, a new one resumes from the checkpoint. */
@@ -112,9 +98,9 @@ export class Puller {
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.stamp), 0);
     if (newest > this.#storedCeiling) {
-      // A two-way reseed takes a missing value below the ceiling for a deleted one, so there it must be exact.
+      // A two-way reseed treats a missing value below the ceiling as deleted, so that ceiling must be exact.
       const step = mirror.role === "two-way" ? 0 : CEILING_STEP;
-      const checkpoint = updateCheckpoint(bucket, mirror, member, ({ ceiling }) => ({
+      const checkpoint = member.updateCheckpoint(bucket, mirror, ({ ceiling }) => ({
         ceiling: highest(ceiling, newest + step),
       }));
       await local.quorum(mirror, { bucket, checkpoint });
@@ -124,7 +110,7 @@ export class Puller {
   }
 
   #advance({ records, next, end, requestedMs }: Pulled): Checkpoint {
-    return updateCheckpoint(this.#bucket, this.#mirror, this.#modules.member, (before) => ({
+    return this.#modules.member.updateCheckpoint(this.#bucket, this.#mirror, (before) => ({
       cursor: next,
       receivedRecords: before.receivedRecords + records.length,
       ...(end?.isDrain === true && { drainedRevision: this.#mirror.revision }),

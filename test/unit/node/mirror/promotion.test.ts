@@ -33,6 +33,22 @@ describe("a planned promotion", () => {
     expect((await sites.apply("b", { action: "cancel-promotion" })).state).toBe("active");
   });
 
+  test.each(MODES)(
+    "of a %s bucket with N = 1 finishes when a dead member returns",
+    async (mode) => {
+      const sites = await TwoSites.open({ bucket: { mode, n: 1, r: 1, w: 1 } });
+      await sites.mirror();
+      await writeAt(sites, "a", { k: "1", l: "2", m: "3" });
+      sites.a.node(3).kill();
+      await sites.apply("b", { action: "promote" });
+      await sites.time.advance(5_000);
+      await sites.a.run(sites.a.node(3).start());
+      await sites.until("a", ({ role }) => role === "target");
+      expect(await valuesAt(sites, "b", "k", "l", "m")).toEqual(["1", "2", "3"]);
+      expect(await differingKeys(sites, "b")).toEqual([]);
+    },
+  );
+
   test("makes the source writable again when it is cancelled during the drain", async () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
