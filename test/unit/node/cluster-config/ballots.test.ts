@@ -1,3 +1,5 @@
+// Members vote on configuration changes by Paxos, so a voter must never forget a promise.
+
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { VoteRequest } from "../../../../src/core/messages/config-vote.ts";
@@ -44,6 +46,7 @@ test("a member grants no vote while its data directory may have lost earlier pro
   // The node has just started, and its peers may yet report that it was rolled back.
   expect(await ballots.respond(promise(1))).toMatchObject({ granted: false });
   resync.hasListened = true;
+  // A rollback was detected, and the data directory has not been given a new id yet.
   directory.isAwaitingNewId = true;
   expect(await ballots.respond(promise(2))).toMatchObject({ granted: false });
   expect(storedPromises).toEqual([]);

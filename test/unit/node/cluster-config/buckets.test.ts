@@ -1,3 +1,6 @@
+// Bucket settings are part of the cluster configuration, which changes by majority vote. A node serves
+// quorum requests only while it holds a lease that confirms its configuration is current.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { KvError } from "../../../../src/core/errors.ts";
@@ -45,7 +48,7 @@ function isHeartbeat({ leg, from, payload }: Message, node: VirtualNode): boolea
   );
 }
 
-/** Drops messages to the node once n1 has the change. @returns the previous `fate`. */
+/** Drops messages to the node once n1 has the change. @returns the previous delivery policy. */
 function isolateAfterChange(
   cluster: VirtualCluster,
   node: VirtualNode,

@@ -1,3 +1,6 @@
+// `ConfigChanges` before majority voting is enabled: one member collects every member's configuration,
+// applies the change to the newest, and sends the result to all.
+
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { KvError } from "../../../../src/core/errors.ts";

@@ -1,3 +1,6 @@
+// `ConfigManager` stores a node's cluster configuration and blocks requests while a peer has a newer
+// one. `finality` holds the cluster's identity and the release of its last finalised upgrade.
+
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
@@ -51,7 +54,7 @@ test("a configuration that is being stored is not overwritten by its predecessor
   );
 });
 
-test("a later epoch from a non-member does not block a node whose version another member confirms", async () => {
+test("a node ignores a non-member's later layout epoch once a member confirms its configuration version", async () => {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const configManager = configManagerOf("n2", {
     clusterConfig: { ...first, version: 5 },

@@ -1,3 +1,6 @@
+// Before majority voting is enabled, the member with the lowest id (the sequencer) runs all
+// configuration changes. After losing its disk, it must first find the newest configuration.
+
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";

@@ -1,3 +1,6 @@
+// Checks on a node that is being added. `cluster.machine()` creates a node that is not yet a member,
+// and `NO_PLAN` is an empty rebalance plan.
+
 import { expect, test } from "vitest";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";

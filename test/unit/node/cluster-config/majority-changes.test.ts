@@ -48,7 +48,7 @@ test("a member that cannot store its own change waits for its lease to expire be
   expect(time.now()).toBeGreaterThan(4_000);
 });
 
-test("a change waits for the vote that completes its majority, which takes 200 ms", async () => {
+test("a change succeeds when each vote takes a 200 ms round trip", async () => {
   const cluster = await VirtualCluster.open();
   await cluster.time.advance(1_000);
   cluster.deliveryPolicy = () => [100];

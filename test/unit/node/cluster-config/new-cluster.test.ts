@@ -103,7 +103,7 @@ describe("a new cluster (N=3 R=W=2)", () => {
     expect(cluster.time.now()).toBe(0);
   });
 
-  test("waits for every member's report, and names the missing member", async () => {
+  test("rejects requests until every member has started, and names the missing member", async () => {
     const cluster = VirtualCluster.stopped();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(Promise.all([n1.start(), n2.start()]));

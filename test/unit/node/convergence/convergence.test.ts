@@ -1,3 +1,6 @@
+// On-demand repair and its status. A member is "verified" once a Merkle tree exchange with its peers
+// has shown that it lacks no write.
+
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { MemberConvergence } from "../../../../src/core/convergence.ts";
 import { TreeStore } from "../../../../src/node/store/trees/tree-store.ts";
@@ -55,7 +58,7 @@ test.each(["lww", "siblings", "strong"] as const)(
   },
 );
 
-test("a member that cannot store a missed write is behind", async () => {
+test("a member whose disk is too full to store a missed write is reported as behind", async () => {
   const cluster = await VirtualCluster.open({ options });
   await missWrite(cluster);
   const node = cluster.node(3);
@@ -79,7 +82,7 @@ test("with a dead member nobody is verified, although an earlier repair succeede
   expect(members[0]?.verifiedAgoMs).toBeGreaterThanOrEqual(5_000);
 });
 
-test("a member without the feature is not sent the request, and is unknown", async () => {
+test("a member that does not support on-demand repair is reported as unknown", async () => {
   const cluster = await VirtualCluster.open({ options });
   cluster.node(3).handshakeOverrides = { features: [] };
   await missWrite(cluster);
@@ -113,7 +116,7 @@ async function withoutTreeBuilder(
   };
 }
 
-test("a stale partition does not affect members that do not replicate it", async () => {
+test("a stale Merkle tree does not prevent verifying members that do not replicate its partition", async () => {
   const { cluster, invalidate } = await withoutTreeBuilder(5);
   invalidate();
   const verified = (await repaired(cluster)).filter(({ state }) => state === "verified");

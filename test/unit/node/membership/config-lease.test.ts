@@ -1,3 +1,5 @@
+// A node serves requests only while a majority of voters confirms that its configuration is current.
+
 import { expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

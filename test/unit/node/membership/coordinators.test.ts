@@ -1,3 +1,6 @@
+// A member's record of coordinator-only nodes. `recordRequest` returns whether it granted a
+// configuration lease; `quietMs` is the time since it last granted one.
+
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Coordinators } from "../../../../src/node/membership/coordinators.ts";

@@ -1,3 +1,5 @@
+// After `IDLE_AFTER_MS` without requests, members enter idle mode and send fewer heartbeats.
+
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
@@ -151,7 +153,7 @@ describe("members in idle mode", () => {
   });
 });
 
-test("a busy member of 7 sends its heartbeats together, at the usual rate, and keeps its lease", async () => {
+test("an active member of a 7-node cluster sends heartbeats to all peers in one burst per interval, and keeps its lease", async () => {
   const cluster = await VirtualCluster.open({ nodes: 7 });
   await cluster.time.advance(1_000);
   const instants: number[] = [];

@@ -1,3 +1,6 @@
+// Heartbeats and peer liveness. A peer is "met" once heartbeats have been exchanged in both
+// directions, and "prompt" if the failure detector does not suspect it either.
+
 import { describe, expect, test } from "vitest";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
