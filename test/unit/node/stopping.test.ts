@@ -76,7 +76,7 @@ test("a graceful stop does not wait for peers whose disks hang", async () => {
   expect((await cluster.run(writing)).outcome).toBe("unknown");
 });
 
-test("a sibling that its sequencer failed to store while stopping is not superseded by its writes after a restart", async () => {
+test("a sibling that its sequencing replica failed to store during shutdown survives that replica's later writes", async () => {
   const cluster = await VirtualCluster.open({
     bucket: { mode: "siblings", blindWrites: "sibling" },
     options: { recordCacheBytes: 0 },

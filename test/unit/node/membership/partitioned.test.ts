@@ -1,3 +1,6 @@
+// A node is isolated (`cutOff`) if it is partitioned from most members. `cluster.cut` breaks
+// connections; `cluster.silence` leaves them open but drops every message.
+
 import { describe, expect, test } from "vitest";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 

@@ -1,3 +1,6 @@
+// Nodes measure their clock offsets by heartbeats. A node whose clock differs from most of the cluster
+// by more than `clockOffsetMaxMs` rejects client requests with clock-unsafe.
+
 import { describe, expect, test } from "vitest";
 import { VERSION } from "../../../../src/core/releases/build.ts";
 import { KvError } from "../../../../src/core/errors.ts";
@@ -30,7 +33,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     const cluster = await openWithClockGuard({ bucket: { mode } });
     const n1 = cluster.node(1);
     const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
-    // Another replica may write it for n1.
+    // The write may still succeed, because n1 can forward it to another replica.
     const writing = n1.put(key, "early").then(
       () => "written",
       (error: unknown) => (error instanceof KvError ? error.code : error),

@@ -1,3 +1,6 @@
+// `PeerServer` decodes requests from other nodes, passes them to the local replica, and encodes its
+// responses.
+
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";

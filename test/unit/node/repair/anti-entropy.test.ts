@@ -1,3 +1,5 @@
+// Anti-entropy: a periodic background pass that compares the replicas' keys and repairs differences.
+
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
@@ -208,7 +210,7 @@ describe("the cost of anti-entropy", () => {
     );
     const gaps = pages.slice(1).map(({ at }, i) => at - (pages[i]?.at ?? 0));
     expect(pages.length).toBeGreaterThan(20);
-    // Partitions are read 64 at a time, and each read is delayed twice.
+    // n1 compares 85 partitions, read 64 at a time at 10 ms per read. It must pause 10 times as long.
     expect(Math.min(...gaps)).toBeGreaterThan(10 * Math.ceil(85 / 64) * 10);
   });
 

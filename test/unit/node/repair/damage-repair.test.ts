@@ -1,3 +1,6 @@
+// A replica quarantines a corrupt record until enough other replicas can supply the newest version. In
+// a siblings bucket, a repair also gives the node a new actor id, which grows version vectors.
+
 import { describe, expect, test } from "vitest";
 import { OPTIONS } from "../../../../src/core/config/config.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -129,7 +132,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
 });
 
 describe("corrupt records in a siblings bucket", () => {
-  test("repairing 200 of them adds only one actor to another key", async () => {
+  test("repairing 200 of them adds only one entry to the version vector of a frequently written key", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" }, options: NO_CACHE });
     const n1 = cluster.node(1);
     const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
@@ -144,7 +147,7 @@ describe("corrupt records in a siblings bucket", () => {
   });
 });
 
-test("gradual corruption of 20 records leaves another siblings key with fewer than 10 actors", async () => {
+test("repairing 20 records that become corrupt one by one keeps another key's version vector below 10 entries", async () => {
   const options = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500, heartbeatEveryMs: 5_000 };
   const cluster = await VirtualCluster.open({
     bucket: { mode: "siblings" },

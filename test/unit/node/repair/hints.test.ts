@@ -1,3 +1,6 @@
+// A hint is an in-memory note of a key whose write a replica missed. It holds no value: delivering it
+// repairs the key.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -87,6 +90,7 @@ describe("hints for a peer", () => {
     expect(hintCount()).toBe(100_000);
     await cluster.time.advance(60_000);
     expect(hintCount()).toBe(0);
+    // One batch of 64 hints is attempted per second.
     expect(tried).toBe(30 * 64);
   });
 

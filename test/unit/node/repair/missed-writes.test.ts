@@ -1,3 +1,5 @@
+// A coordinator-only node keeps no hints. It reports the keys that a replica missed to a member.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
@@ -30,7 +32,7 @@ async function reporting() {
   return { time, sent, reporter, miss };
 }
 
-test("a single write that is missed during a report is in the next one", async () => {
+test("a write missed while a report is in flight is included in the next report", async () => {
   const { time, sent, miss } = await reporting();
   miss("other");
   const applied = new ByteWriter();

@@ -1,3 +1,5 @@
+// A node that restarts with lost data must not make a read quorum miss an acknowledged write.
+
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";

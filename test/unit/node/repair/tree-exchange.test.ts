@@ -1,3 +1,6 @@
+// In a tree exchange, a replica compares its Merkle trees with a peer's and pulls the records of the
+// segments (groups of keys) whose hashes differ.
+
 import { expect, test, vi } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { AntiEntropy } from "../../../../src/node/repair/anti-entropy.ts";
@@ -42,7 +45,7 @@ function sent({ requests }: VirtualCluster, kind: string): number {
 }
 
 test.for(["lww", "siblings", "strong"] as const)(
-  "a crashed replica pulls small and large records (%s)",
+  "a restarted replica pulls the small and large records that it missed (%s)",
   async (mode) => {
     const bucket = mode === "siblings" ? ({ mode, blindWrites: "sibling" } as const) : { mode };
     const cluster = await withN3Down(["changed", "same"], { bucket });
@@ -54,7 +57,7 @@ test.for(["lww", "siblings", "strong"] as const)(
   },
 );
 
-test("one missed delete among 400 keys of a partition reads fewer than 20 records", async () => {
+test("finding one missed delete among 400 keys of a partition reads fewer than 20 records", async () => {
   const cluster = await withN3Down(KEYS);
   const n1 = cluster.node(1);
   await cluster.run(n1.delete(KEY));
@@ -87,7 +90,7 @@ test("equal replicas of buckets with N=1, 2 and 3 need one request per peer", as
   expect(sent(cluster, "tree")).toBe(2);
 });
 
-test("a difference with nothing to pull is listed only once", async () => {
+test("a segment in which only the peer is stale is not read again by the next exchange", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await putAll(cluster, [KEY], "old");
@@ -102,7 +105,7 @@ test("a difference with nothing to pull is listed only once", async () => {
   expect([n1.disk.read.values - before, sent(cluster, "read-many")]).toEqual([0, 0]);
 });
 
-test("a segment that contradicts its hash makes the peer rebuild its tree", async () => {
+test("a peer rebuilds its Merkle tree if a segment's records do not match its hash", async () => {
   const cluster = await withN3Down(KEYS);
   await putAll(cluster, [KEY], "new");
   cluster.node(1).disk.overwrite(addressOf(KEY), writeOf(KEY, "older").record.bytes);
@@ -111,7 +114,7 @@ test("a segment that contradicts its hash makes the peer rebuild its tree", asyn
   expect(cluster.stored(KEY)[2]).toBe("new");
 });
 
-test("a peer without the feature gets no tree request", async () => {
+test("a peer that does not support tree exchange is sent no tree request", async () => {
   const cluster = await withN3Down([KEY]);
   for (const number of [1, 2]) cluster.node(number).handshakeOverrides = { features: [] };
   await returnOfN3(cluster);

@@ -1,3 +1,6 @@
+// Large values are stored separately from their record metadata. `ValueCheck` verifies their checksums
+// in the background.
+
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";

@@ -1,3 +1,6 @@
+// One replica's part of a key listing. A request with `aliveAt` returns only the keys that are live at
+// that time; without it, tombstones and expired records are included.
+
 import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -198,6 +201,7 @@ describe("the disk reads of a listing", () => {
     expect(responses).toEqual(refused("damaged-record"));
   });
 
+  // The last column is the number of records read: a first batch of 4, then batches of 32.
   test.each([
     ["200 ms", 60_000, 4 + 5 * 32],
     ["half of the time that is left", 150, 4 + 2 * 32],

@@ -1,3 +1,6 @@
+// `ReadAhead` buffers the entries that follow a scanned range. A partition's `ticket` changes with
+// every write to it.
+
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { ReadAhead } from "../../../../src/node/replica/read-ahead.ts";
@@ -35,7 +38,7 @@ function open() {
   return { state, readAhead };
 }
 
-test("a range is served completely or not at all", async () => {
+test("a look-up returns either every entry of the range or a miss, never a partial result", async () => {
   const byte = fc.nat(254);
   for (const [from, after, before] of fc.sample(fc.tuple(byte, byte, byte), {
     numRuns: 300,

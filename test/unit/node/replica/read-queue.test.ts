@@ -1,3 +1,5 @@
+// A replica batches the reads of one event-loop tick into one `getMany` call on the storage.
+
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { addressOf, refused, ReplicaBench, textOf, unknown, writeOf } from "../support.ts";

@@ -1,3 +1,6 @@
+// The copier resyncs n1 by fetching pages of records from n2 and n3. A scan's `hint` lets a source
+// skip sending a page that is identical to the other source's.
+
 import { describe, expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { compareBytes, latin1Text } from "../../../../src/core/encoding/bytes.ts";
@@ -212,7 +215,7 @@ describe("resync throttling", () => {
     expect(progress()).toBeUndefined();
   });
 
-  test("a raised limit ends a long pause within a second", async () => {
+  test("raising the rate limit resumes a throttled copy within a second", async () => {
     const { finish, progress, state, time } = await startCopy({ limit: 1_024 });
     await time.advance(15_000);
     expect(progress()).toMatchObject({ bytesPerSecond: 0, limitBytesPerSecond: 1_024 });

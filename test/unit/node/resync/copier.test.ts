@@ -1,3 +1,6 @@
+// The copier fetches the partitions that a node lacks, after data loss or when it joins. The
+// `generation` increases whenever the resync has to start over.
+
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
@@ -20,7 +23,7 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 const REQUEST_MS_MAX = 1_000;
 const EMPTY_PAGE = { page: { entries: [], ended: true }, isBusy: false };
 
-test("the copier waits again for in-flight requests when a new resync generation starts mid-pass", async () => {
+test("when a resync starts over, the copier again waits one request timeout for in-flight writes", async () => {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   const clusterConfig = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));

@@ -1,3 +1,6 @@
+// A wiped node resyncs by scanning its peers (the sources). A scan's `hint` lets a source reply with a
+// digest instead of a page that the node already has.
+
 import { expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
@@ -15,7 +18,7 @@ async function wipeFirst(cluster: VirtualCluster): Promise<void> {
   await cluster.time.runUntil(() => node.resync?.progress !== undefined);
 }
 
-test("a source without the feature scan-digests is sent no hints", async () => {
+test("a source that does not support scan-digests receives only plain scans", async () => {
   const cluster = await VirtualCluster.open({ options: OPTIONS });
   cluster.node(3).handshakeOverrides = {
     features: Object.keys(FEATURES).filter((name) => name !== "scan-digests"),
@@ -32,7 +35,7 @@ test("a source without the feature scan-digests is sent no hints", async () => {
   expect([...scans].toSorted()).toEqual(["n2 hinted", "n3 plain"]);
 });
 
-test("a resync follows the cluster's limit as it changes, and yields to reads on its sources", async () => {
+test("a resync obeys changes to the transfer rate limit, and slows down while its sources serve reads", async () => {
   const cluster = await VirtualCluster.open({ options: OPTIONS });
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
   const limit = (bytesPerSecond: number | null) =>

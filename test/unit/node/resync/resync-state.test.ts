@@ -1,3 +1,7 @@
+// A node with an empty data directory cannot tell whether it is new or was wiped. Each peer's
+// heartbeat reports the directory that it last saw on this node (`remembered`); a mismatch starts a
+// resync.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
@@ -239,6 +243,7 @@ test("a configuration change restarts a resync only if it affects partition owne
   };
   const name = DEFAULT_BUCKET;
   const vote = { kind: "introduce", id: N4, directory: DIRECTORY, address: undefined } as const;
+  // 200 of the 256 partitions have been copied, so 56 are missing.
   expect(await change(vote)).toBe(56);
   expect(await change({ kind: "put", name, given: { ttlSeconds: 60 }, expect: "present" })).toBe(
     56,

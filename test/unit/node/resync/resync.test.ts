@@ -1,3 +1,6 @@
+// Peers remember each node's data directory id and commit position. A node that restarts behind that
+// state must resync (copy its 256 partitions) before it counts towards read quorums.
+
 import { describe, expect, test } from "vitest";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";

@@ -1,3 +1,6 @@
+// The change log numbers the entries of a change feed. It reserves sequence numbers in blocks, by
+// storing its state in the same batch as the entries.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
@@ -15,7 +18,7 @@ const CONFIG = {
 } as unknown as ClusterConfig;
 
 test.each(["failed on a full disk", "was followed by an older state"])(
-  "a restart reuses no entry number if the batch that reserved it %s",
+  "a restart reuses no sequence number if the batch that reserved it %s",
   async (fault) => {
     const storage = await new MemoryDisk().open();
     const modules = { clock: { wallMs: () => Date.UTC(2026, 0) }, storage };

@@ -1,3 +1,6 @@
+// The commit queue merges incoming writes with the stored records and commits them in batches.
+// `writeOf(key, value, timestampMs)` builds a write; an undefined value is a delete.
+
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { compareBytes, hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -357,6 +360,7 @@ describe("deadlines and queue limits", () => {
       await bench.time.advance(10);
       stored.push([first, small, ...large].map(({ length }) => length).join(""));
     }
+    // One string per commit, with a 1 for each acknowledged write: first, small, then the 3 large.
     expect(stored).toEqual(["10000", "11100", "11110", "11111"]);
   });
 

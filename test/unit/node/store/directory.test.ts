@@ -1,3 +1,6 @@
+// A data directory's identity. Its actor id, which identifies the writer of a version, is the
+// directory id (16 hex digits) followed by an epoch (8 hex digits) that increases after a crash.
+
 import { describe, expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";

@@ -10,6 +10,7 @@ const CARTS = parseBucketName("carts");
 const MiB = 1024 * 1024;
 const OPTIONS = { diskFreeBytesMin: MiB, recordCacheBytes: 0 };
 
+/** Shrinks the disk so that only `freeBytes` remain free. */
 function fill({ disk }: VirtualNode, freeBytes: number): void {
   disk.capacityBytes -= disk.freeBytes - freeBytes;
 }

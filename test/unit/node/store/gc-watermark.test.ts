@@ -1,3 +1,6 @@
+// Tombstones at or below the GC watermark may be removed. The write fence rejects client writes old
+// enough to resurrect a removed key. The third argument of `writeOf` is the timestamp in ms.
+
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { isCollectable } from "../../../../src/core/version/gc-eligibility.ts";

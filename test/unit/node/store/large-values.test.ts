@@ -1,3 +1,6 @@
+// Large values are stored separately from their record metadata, so that operations that need only the
+// metadata do not read them.
+
 import { expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";

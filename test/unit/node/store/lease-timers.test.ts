@@ -1,3 +1,6 @@
+// A replica times each lease (a TTL on a strong key) on its monotonic clock. A lease is "requested"
+// (exclusive at the client's request), "inferred" (exclusive, written by 0.6.0) or "plain".
+
 import { expect, test } from "vitest";
 import { EMPTY_BYTES, hex } from "../../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
@@ -38,7 +41,7 @@ async function open() {
   return { time, timers };
 }
 
-test("a lease is not renewed by storing it again, but by another write with the same timestamp", async () => {
+test("storing the same write again does not restart its lease timer, but a different write does", async () => {
   const { time, timers } = await open();
   const [first, second] = [leased("w1"), leased("w2")];
   timers.note(KEY, undefined, first);
@@ -49,7 +52,7 @@ test("a lease is not renewed by storing it again, but by another write with the 
   expect(timers.leftMs(KEY, second.version)).toBe(5_000);
 });
 
-test("a lease without a timer has ended, unless a failed commit may have stored it", async () => {
+test("a lease without a timer counts as expired, but gets its full TTL after a failed commit resets the timers", async () => {
   const { timers } = await open();
   expect(timers.leftMs(KEY, leased("w1").version)).toBe(0);
   timers.reset();
@@ -60,7 +63,7 @@ test.each([
   { isExclusive: false, leftMs: 5_000 },
   { isExclusive: true, leftMs: undefined },
 ])(
-  "only other exclusive leases evict a lock's timer, and it is then unknown: %o",
+  "when timer memory is full, only exclusive leases evict a lock's timer: %o",
   async ({ isExclusive, leftMs }) => {
     const { timers } = await open();
     const lock = leased("w1");
@@ -73,7 +76,7 @@ test.each([
   },
 );
 
-test("a requested lease differs from one of 0.6.0 only in the prefix of its id", () => {
+test("the id of a requested lease starts with ffffff, which distinguishes it from one written by 0.6.0", () => {
   expect(leased("w1").version?.lease).toEqual({
     id: "ffffffa2618b2dbd",
     ms: 5_000,
@@ -81,7 +84,7 @@ test("a requested lease differs from one of 0.6.0 only in the prefix of its id",
   });
 });
 
-test("an expired lease of 0.6.0 gets no more time from a restart or from being copied", async () => {
+test("an expired lease written by 0.6.0 is not extended by a restart or by replication", async () => {
   const { timers } = await open();
   const token = leased("w1", { kind: "inferred" });
   timers.reset();
@@ -92,6 +95,7 @@ test("an expired lease of 0.6.0 gets no more time from a restart or from being c
 
 test("the encodings of a leased version and of a promise that reports it are stable", () => {
   const record = leased("w1", { kind: "inferred" });
+  // Header, timestamp, actor, expiry, lease id, lease ms, exclusive flag, write id, content.
   const stored =
     "020128" +
     "0000000000000001" +

@@ -1,3 +1,6 @@
+// A replica quarantines a corrupt record: it accepts writes of the key, but fails reads until the
+// record is repaired from its peers.
+
 import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";

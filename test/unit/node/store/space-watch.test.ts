@@ -1,3 +1,5 @@
+// A node polls its free disk space and becomes read-only below a watermark (`diskFreeBytesMin`).
+
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
