@@ -1,3 +1,6 @@
+// `explain` is a read-only diagnostic: it compares a key's replicas and predicts what a read would
+// return for each R.
+
 import { describe, expect, test } from "vitest";
 import type { ReplicaFacts } from "../../../src/core/explain/explanation.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";

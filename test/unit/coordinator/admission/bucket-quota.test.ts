@@ -1,3 +1,6 @@
+// Writes wait for the first measurement of a bucket's size. If it never completes, only a small
+// allowance of the quota can be reserved.
+
 import { expect, test } from "vitest";
 import { BucketQuota } from "../../../../src/coordinator/admission/bucket-quota.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

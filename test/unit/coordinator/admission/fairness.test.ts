@@ -1,3 +1,6 @@
+// One user's load must not starve another. `BatchPacer` runs a heavy user's batches in slices while a
+// light user is active.
+
 import { expect, test } from "vitest";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { get, put } from "../batching/support.ts";

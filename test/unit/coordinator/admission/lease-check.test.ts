@@ -1,3 +1,6 @@
+// An operation that outlives its node's configuration lease, for example in a process pause, waits for
+// the renewal. It may still succeed only if it is at most one configuration version behind.
+
 import { expect, test } from "vitest";
 import { checkLease } from "../../../../src/coordinator/admission/lease-check.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";

@@ -1,3 +1,6 @@
+// `ResponseBudget` limits concurrent batch reads by their expected response size, which it estimates
+// from recently observed values.
+
 import { expect, test } from "vitest";
 import { ResponseBudget } from "../../../../src/coordinator/admission/response-budget.ts";
 import { sleep } from "../../../../src/ports/clock.ts";

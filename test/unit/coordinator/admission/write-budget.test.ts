@@ -1,3 +1,6 @@
+// `WriteBudget` limits the bytes of large writes in flight. The limit grows while writes finish
+// quickly and shrinks when they are slow.
+
 import { describe, expect, test } from "vitest";
 import { WriteBudget } from "../../../../src/coordinator/admission/write-budget.ts";
 import { KvError } from "../../../../src/core/errors.ts";

@@ -1,3 +1,6 @@
+// A batch sends each replica one message for all of its keys (the "-many" requests). A key that needs
+// more work falls back to an individual operation.
+
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
@@ -28,6 +31,7 @@ function sent({ requests }: VirtualCluster): readonly string[] {
   return requests.map(({ kind }) => kind).filter((kind) => /read|digest|learn|write/.test(kind));
 }
 
+/** The numbers of items that ran in a group, fell back from one, and ran individually from the start. */
 function paths({ telemetry }: VirtualNode): readonly number[] {
   return ["grouped", "dropped", "single"].map((path) => telemetry.count("batchItems", path));
 }

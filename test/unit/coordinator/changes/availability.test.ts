@@ -1,3 +1,6 @@
+// A change feed subscriber first receives an initial snapshot of the bucket, then reads the members'
+// change logs.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { isSnapshotCursor } from "../../../../src/core/changes/change-cursor.ts";
@@ -155,7 +158,7 @@ describe("the change feed with all nodes up", () => {
       expect([...copy.values.values()].every(({ length }) => length === 50_000)).toBe(true);
     });
 
-    test("ends each page at 2 MiB, although five logs begin with five values of 1 MiB (N=1)", async () => {
+    test("limits each page to 2 MiB when five members each hold a value of 1 MiB (N=1)", async () => {
       const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 1, r: 1, w: 1 } });
       const copy = await subscriber(cluster);
       const keys = cluster.nodes.map((node) => cluster.keyOf(node));

@@ -1,3 +1,6 @@
+// A change feed is like an etcd watch on a bucket. `FeedSubscriber` keeps a local copy of the bucket
+// by polling the given nodes until it has caught up.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";

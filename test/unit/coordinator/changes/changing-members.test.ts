@@ -1,3 +1,6 @@
+// A change feed cursor holds a position in each member's change log, so it must survive changes of
+// members and disks.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";

@@ -1,3 +1,6 @@
+// A change feed cursor holds a position in each member's change log. If a restart invalidated that
+// position, the subscriber would receive every key again.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";

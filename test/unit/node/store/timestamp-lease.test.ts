@@ -1,3 +1,6 @@
+// A node stores an upper limit (the timestamp lease) before it assigns timestamps below it, so that a
+// restart never reuses one. A dot is an actor id plus a timestamp.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { NO_TIMESTAMP, timestampOfMs, TIMESTAMPS_PER_MS } from "../../../../src/core/hlc.ts";

@@ -1,3 +1,6 @@
+// Each partition of a bucket has a Merkle tree, updated with every commit. On disk, keys starting with
+// "h" hold the trees and their journal, "i" the key index of large trees, and "r" the records.
+
 import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { MerkleTree, slotOf } from "../../../../src/core/merkle/merkle-tree.ts";
@@ -46,7 +49,7 @@ function purge({ store }: ReplicaBench, key: string): void {
   void store.commits.maintain({ kind: "purge", key: addressOf(key), canPurge: () => true });
 }
 
-test("the hash and the slot of a record never change", () => {
+test("a record's hash and tree slot match the golden values", () => {
   const { key, record } = writeOf("key", "value");
   expect([recordHash(key, record), slotOf(key)]).toMatchInlineSnapshot(`
     [
@@ -75,7 +78,7 @@ test("a crash after the journal has wrapped around loses no update", async () =>
 });
 
 test.for([1, 2, 3])(
-  "a tree that is rebuilt and indexed during writes and purges is exact (seed %i)",
+  "a tree rebuilt during concurrent writes and purges matches the stored records (seed %i)",
   async (seed) => {
     const bench = await open();
     const rng = new SeededRng(seed);
@@ -167,7 +170,7 @@ test("the scrub finds a tree that does not match the records, and only that one"
   expect([bench.telemetry.count("treeMismatches"), treeOf(bench)?.keys]).toEqual([1, 2]);
 });
 
-test("an indexed tree that grows to 4,096 segments is exact after a crash", async () => {
+test("a tree that has grown to 4,096 segments matches the stored records after a crash", async () => {
   const bench = await open();
   for (const key of KEYS) bench.write(writeOf(key, "v"));
   await bench.time.advance(2_000);
@@ -204,7 +207,7 @@ test("100 corrupt records that are repaired over 50 s cost at most 5 rebuilds", 
   expect(treeOf(bench)?.keys).toBe(103);
 });
 
-test("the simulator's check exempts only the tree of a corrupted record", async () => {
+test("inconsistentTrees() skips a tree only if it contains a key listed as corrupt", async () => {
   const bench = await withOneKey();
   bench.corruptRecord(KEY);
   expect(await inconsistentTrees(bench.disk, [addressOf(KEY)])).toEqual([]);

@@ -1,3 +1,6 @@
+// Key-value separation, as in WiscKey: a large record is stored as metadata under its key (prefix "r")
+// and a value under the prefix "v". It is enabled once the upgrade is finalised.
+
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { equalBytes, hex, latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import type { RecordKey } from "../../../../src/core/record-key.ts";

@@ -1,3 +1,6 @@
+// Garbage collection in strong buckets, where each key is a Paxos register. A replica may delete a
+// register that has no live value once the GC watermark has passed its promised ballot.
+
 import { describe, expect, test } from "vitest";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
@@ -126,7 +129,7 @@ test("a value that a majority has collected stays expired when all clocks are se
   expect(valueOf(await cluster.run(cluster.node(2).get(key)))).toBe("recreated");
 });
 
-test("a node that lost its disk stores the others' fence before it votes again", async () => {
+test("a wiped node persists its peers' write fence before it votes again", async () => {
   const cluster = await openCluster();
   const node = cluster.node(3);
   await cluster.time.advance(10_000);
@@ -159,7 +162,7 @@ test("the repair of a quarantined register does not bring back a collected value
   expect(valueOf(await cluster.run(node.get("k")))).toBeUndefined();
 });
 
-test("the tombstone of an old value has a recent ballot, by which it is collected", async () => {
+test("reading an expired value replaces it with a tombstone whose ballot has the current time", async () => {
   const cluster = await openCluster({ options: { forgetAfterMs: 0, antiEntropyKeysPerSecond: 0 } });
   const node = cluster.node(1);
   await cluster.run(node.put("k", "v", { ttlSeconds: 100 }));

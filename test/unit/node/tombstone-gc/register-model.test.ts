@@ -1,3 +1,6 @@
+// Runs random schedules against an abstract model of Paxos register garbage collection, to show that
+// its rules are sufficient and that each one is necessary.
+
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { RegisterModel, RULES } from "./register-model.ts";

@@ -1,3 +1,6 @@
+// Once a tombstone is collected, nothing marks the key as deleted. These tests combine tombstone GC
+// with restored disks, wiped disks and wrong clocks.
+
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";

@@ -1,3 +1,7 @@
+// Tombstone GC advances in three steps. The write fence, which rejects older writes, trails the clock
+// by `forgetAfterMs`. An anti-entropy pass (`begin` to `compared`) syncs the replicas up to the fence.
+// The GC watermark then rises to that fence.
+
 import { expect, test } from "vitest";
 import { msOfTimestamp, NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
@@ -81,7 +85,7 @@ test("a process pause does not count as waiting for requests in flight", async (
   expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
 });
 
-test("a pass during which the layout changed is not reported", async () => {
+test("an anti-entropy pass does not count if the layout changed while it ran", async () => {
   const { cluster, fence, gc, time } = await inPass();
   cluster.generation = "2";
   await time.advance(5_000);
@@ -89,7 +93,7 @@ test("a pass during which the layout changed is not reported", async () => {
   expect(gc.state.compared).toBe(NO_TIMESTAMP);
 });
 
-test("nothing advances during a rebalance, and a pass that begins then has no fence", async () => {
+test("the write fence and the GC watermark do not advance during a rebalance", async () => {
   const { cluster, fence, gc, time } = await inPass();
   gc.compared(fence);
   cluster.isSteady = false;

@@ -1,3 +1,6 @@
+// A node that hands off a key forgets the versions that it wrote. It must change its actor id, or the
+// causal context of a later write would cover, and so discard, those versions.
+
 import { expect, test } from "vitest";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";

@@ -1,3 +1,6 @@
+// Before it copies or deletes data, a rebalance waits for operations that began under the previous
+// layout epoch. Nodes report when theirs have drained; without a report, it waits out the timeout.
+
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { RunningOperations } from "../../../../src/coordinator/admission/running-operations.ts";
@@ -150,7 +153,7 @@ describe("a transfer reports that it is waiting for", () => {
   });
 });
 
-test("a peer without the feature is sent no drain report", async () => {
+test("a peer that does not support drain reports is sent none", async () => {
   const cluster = await open();
   const three = cluster.node(3);
   three.handshakeOverrides = {

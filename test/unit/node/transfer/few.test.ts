@@ -1,3 +1,5 @@
+// Membership changes in clusters of one or two nodes.
+
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { describe, expect, test } from "vitest";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";

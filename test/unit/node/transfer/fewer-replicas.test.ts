@@ -1,3 +1,6 @@
+// After a rebalance, handoff cleanup deletes the keys that a node no longer replicates. A copy left
+// behind would miss later deletes, and reappear if the node became a replica again.
+
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";

@@ -1,3 +1,6 @@
+// Handoff cleanup deletes the keys that a node no longer replicates after a rebalance. `clearedEpoch`
+// is the last layout epoch that it finished. Here, requests drain after `DRAIN_MS`.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,6 @@
+// `cluster.machine()` creates a node that is not yet a member; `cluster.join()` also starts and adds
+// it. A rebalance is first "planned", then "moving" while partitions are copied.
+
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";

@@ -1,3 +1,6 @@
+// The sequencer is the replica that assigns the versions of a siblings key. Here, a coordinator with
+// an outdated layout forwards writes to a node that has just lost that role.
+
 import { expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";

@@ -1,3 +1,6 @@
+// `Transfers` advances a rebalance from "planned" to "moving" to complete, once the members involved
+// are ready. Normally one member, the configuration sequencer, does this.
+
 import { describe, expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";

@@ -1,3 +1,6 @@
+// Cursors, session tokens and causal contexts are bound to the identity of the cluster that issued
+// them.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";

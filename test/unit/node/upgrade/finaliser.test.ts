@@ -1,3 +1,6 @@
+// Finalisation ends an upgrade, like etcd's cluster version update: it enables the new formats and
+// rules out a rollback. The configuration's `finality` records the release and the cluster identity.
+
 import { describe, expect, test } from "vitest";
 import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
@@ -36,6 +39,7 @@ function killOldRelease(node: VirtualNode): void {
 
 /** Starts three nodes, of which n3 runs release 0.1.0. */
 async function startMixed(cluster: VirtualCluster): Promise<void> {
+  // Like release 0.1.0, the node announces no release in its handshake.
   cluster.node(3).isSilent = true;
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();

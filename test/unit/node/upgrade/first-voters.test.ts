@@ -1,3 +1,6 @@
+// The first finalisation of an upgrade switches configuration changes from unanimity to majority
+// voting. A configuration with `voters` uses the new protocol.
+
 import { expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";

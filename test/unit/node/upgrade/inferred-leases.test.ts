@@ -1,3 +1,7 @@
+// Release 0.6.0 treated every conditional write with a short TTL as an exclusive lease, which only
+// monotonic clocks can expire. Now only locks are exclusive; other values (here, a one-time token)
+// have an ordinary TTL.
+
 import { describe, expect, test } from "vitest";
 import { Node } from "../../../../src/node/node.ts";
 import { formerNode } from "../../../support/former/former-node.ts";

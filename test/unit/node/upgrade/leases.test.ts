@@ -1,3 +1,6 @@
+// TTLs of strong keys in a mixed-release cluster. A touch renews a TTL; like a delete, it is a write
+// without a value, so the tests send it through `delete`.
+
 import { describe, expect, test } from "vitest";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
@@ -29,7 +32,7 @@ describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
     await cluster.time.advance(2_000);
   }
 
-  test("it rounds a TTL up to whole seconds, and another proposer recognises the retry", async () => {
+  test("n1 rounds a TTL up to whole seconds, and an upgraded proposer still recognises a retry of that write", async () => {
     const cluster = await mixed();
     const [key, node] = [cluster.keyOf(...cluster.nodes), cluster.node(2)];
     const request = { ttlSeconds: 1.25, writeId: writeIdOf("once") };
@@ -59,7 +62,7 @@ describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
     expect(removed).toEqual([undefined, undefined, true]);
   });
 
-  test("touches and stored leases wait for the finalisation", async () => {
+  test("a touch is rejected, and no lease is stored, until the upgrade is finalised", async () => {
     const cluster = await mixed();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const key = cluster.keyOf(n2, cluster.node(3), n1);

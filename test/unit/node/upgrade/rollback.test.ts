@@ -1,3 +1,6 @@
+// Finalisation ends an upgrade. Once a node has stored it, the previous release refuses that node's
+// data directory. The test crashes a node after each disk write of the finalisation in turn.
+
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";

@@ -1,3 +1,6 @@
+// Upgrades from the previous release, whose real code runs in the virtual cluster. A node's `program`
+// is either that release or `Node`, the current one. Finalisation ends the upgrade.
+
 import { beforeAll, describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text } from "../../../../src/core/encoding/bytes.ts";

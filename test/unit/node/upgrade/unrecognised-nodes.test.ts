@@ -1,3 +1,6 @@
+// A cluster gets its random identity when it is first finalised. Nodes of two clusters with the same
+// name must reject each other even if one cluster has no identity yet.
+
 import { expect, test } from "vitest";
 import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";

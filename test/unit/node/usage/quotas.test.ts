@@ -104,7 +104,7 @@ test("overwrites of 3 times the quota all succeed, also while a member hangs", a
 });
 
 test.each(["lww", "siblings", "strong"] as const)(
-  "the running sum equals a scan, if the quota is set during small and large writes (%s)",
+  "tracked quota usage matches a full scan when the quota is set during concurrent writes (%s)",
   async (mode) => {
     const { cluster, n1 } = await open(undefined, { bucket: { mode } });
     const churn = KEYS.slice(0, 8).map(async (key, at) => {
@@ -165,5 +165,6 @@ test("without a quota, nothing is sent or stored that 0.6.0 cannot read", async 
 
 test("one large partition does not inflate the estimate of the missing ones", () => {
   expect(bucketSize([1, 1, 1])).toBeUndefined();
+  // The 4 known partitions total 1,003 bytes; each of the other 252 is estimated at 1 byte.
   expect(bucketSize([1, 1, 1, 1_000])).toBe(1_255);
 });

@@ -1,3 +1,6 @@
+// `UsageCounter` counts a member's keys and bytes per bucket by scanning on demand. `state.read`
+// counts the records scanned; changing `state.ticket` simulates a write.
+
 import { expect, test } from "vitest";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
