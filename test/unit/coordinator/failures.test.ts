@@ -1,3 +1,6 @@
+// `cluster.cut` breaks connections, so nodes know of the failure at once; `cluster.silence` drops
+// messages unnoticed. `cluster.keyOf` finds a key with the given preference list.
+
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../src/core/encoding/bytes.ts";
 import type { Message } from "../../../src/testing/in-process-network.ts";

@@ -1,3 +1,6 @@
+// An actor id identifies the writer of a version. A node takes a new one whenever it may have lost
+// writes.
+
 import { describe, expect, test } from "vitest";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 

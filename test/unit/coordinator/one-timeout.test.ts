@@ -1,3 +1,6 @@
+// An operation may wait first for a newer configuration and then for the configuration lease. Neither
+// wait may restart its timeout.
+
 import { expect, test } from "vitest";
 import { Coordinator } from "../../../src/coordinator/coordinator.ts";
 import type { CoordinatorModules } from "../../../src/coordinator/coordinator.ts";

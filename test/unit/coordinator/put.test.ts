@@ -1,3 +1,6 @@
+// `put` validates a request before it calls back for the value, so that the HTTP server need not read
+// the body of a request that will fail.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,5 @@
+// A write id is an idempotency key. Each record remembers its last 16 write ids, for up to 10 minutes.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";

@@ -71,7 +71,7 @@ describe("small values in an lww bucket (N=3 R=W=2)", () => {
   const fill = (cluster: VirtualCluster) =>
     cluster.run(Promise.all(keys.map((key) => cluster.node(1).put(key, "old", { w: 3 }))));
 
-  test("come with the listing, without a read", async () => {
+  test("are returned inline in the list responses, without separate reads", async () => {
     const cluster = await VirtualCluster.open();
     await fill(cluster);
     cluster.requests.length = 0;
@@ -94,7 +94,7 @@ describe("small values in an lww bucket (N=3 R=W=2)", () => {
     expect(cluster.stored("b")).toEqual(["new", "new", "new"]);
   });
 
-  test("are current although the replicas have read ahead of the page", async () => {
+  test("reflect writes made after the replicas prefetched the next page", async () => {
     const cluster = await VirtualCluster.open();
     await fill(cluster);
     const node = cluster.node(1);

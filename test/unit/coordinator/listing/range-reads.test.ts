@@ -1,3 +1,6 @@
+// With `partitionSegments: 2`, the first two segments of a key ("user/4") are its partition key, as in
+// Cassandra. A listing within one partition key reads a single partition.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
@@ -52,7 +55,7 @@ test.each<Partial<BucketProperties>>([
   { mode: "strong" },
   { partitionSegments: undefined },
 ])(
-  "bounds and reverse order hold across pages, tombstones and a stale replica in a bucket with %o",
+  "forward and reverse listings honour their range despite paging, tombstones and a stale replica (%o)",
   async (properties) => {
     const cluster = await open(properties);
     const items = itemsOf(70);
@@ -81,7 +84,7 @@ test.each<Partial<BucketProperties>>([
 );
 
 describe("a bucket with partition keys (N=3 R=W=2)", () => {
-  test("serves the newest keys with one request for one partition, and binds the cursor to the direction", async () => {
+  test("reads only one partition for a reverse listing, and rejects its cursor in a forward listing", async () => {
     const cluster = await open({});
     const items = itemsOf(30);
     await putAll(cluster, items);
@@ -117,7 +120,7 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     const [coordinator, stale] = [cluster.node(1), cluster.node(3)];
     stale.kill();
     await putAll(cluster, ["user/4/missed"]);
-    // Loses the hint.
+    // Crash the coordinator to discard its hint, so that only anti-entropy can repair the key.
     coordinator.kill();
     await cluster.run(Promise.all([coordinator.start(), stale.start()]));
     const address = recordKey(bucket, keyOf("user/4/missed"), 2);

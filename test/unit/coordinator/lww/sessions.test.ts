@@ -1,3 +1,6 @@
+// A session token gives one client read-your-writes and monotonic reads, even at R=1. Passing
+// `session: "new"` starts a session, and each response returns the updated token.
+
 import { describe, expect, test } from "vitest";
 import type { KvError } from "../../../../src/core/errors.ts";
 import { SEEN_MAX } from "../../../../src/core/session/session.ts";
@@ -100,7 +103,7 @@ describe("a session that reads through a replica that missed its writes (N=3 W=2
 });
 
 describe("a session of reads at R=1", () => {
-  test("still reads and lists with one node down after it has read more than SEEN_MAX keys", async () => {
+  test("still reads and lists with one node down after reading more keys than its token can track", async () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     const keys = Array.from({ length: SEEN_MAX + 2 }, (_, i) => `key-${i}`);

@@ -1,3 +1,6 @@
+// Hedged requests (Cassandra's speculative retry). A round is one set of requests to a key's replicas;
+// if one is slow, the coordinator also asks another, within a budget.
+
 import { describe, expect, test } from "vitest";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

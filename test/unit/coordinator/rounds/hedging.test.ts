@@ -1,3 +1,6 @@
+// When, and how often, a coordinator may send a hedged request. The `spareDelay` options limit the
+// hedge delay.
+
 import { describe, expect, test } from "vitest";
 import { Hedging } from "../../../../src/coordinator/rounds/hedging.ts";
 

@@ -1,3 +1,5 @@
+// The sequencer is the replica that creates a key's new versions. It must store each one itself.
+
 import { expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
 import { Hedging } from "../../../../src/coordinator/rounds/hedging.ts";

@@ -1,3 +1,6 @@
+// Per-key locks that serialise writes. A waiter gives up at `until`, or already at `halfAt` if the
+// queue has not moved; `take` then returns undefined instead of a release function.
+
 import { expect, test } from "vitest";
 import { KeyLocks } from "../../../../src/coordinator/sequencing/key-locks.ts";
 import { sleep } from "../../../../src/ports/clock.ts";

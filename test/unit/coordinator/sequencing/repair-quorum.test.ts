@@ -1,3 +1,6 @@
+// A strong key is repaired by asking its Paxos proposer to propose the current value again. A
+// successful repair responds with "unmet", because it writes no new version.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,6 @@
+// A node's actor id is its entry in version vectors. If the node may have lost a version that it
+// wrote, the id is no longer trusted and must be replaced before the next write.
+
 import { describe, expect, test } from "vitest";
 import { ActorTrust } from "../../../../src/coordinator/siblings/actor-trust.ts";
 

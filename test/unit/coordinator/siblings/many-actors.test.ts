@@ -1,3 +1,5 @@
+// A siblings key has a version vector with one entry per actor (writer id). Its size is limited.
+
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { CONTEXT_ACTORS_MAX } from "../../../../src/core/causal/context-tokens.ts";

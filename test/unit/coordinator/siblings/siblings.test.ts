@@ -1,3 +1,7 @@
+// A siblings bucket keeps concurrent writes, as in Riak. A write replaces the versions in its causal
+// context; a blind write has no context. One replica, the sequencer, gives each version its dot (actor
+// id and timestamp).
+
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES as NONE, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";

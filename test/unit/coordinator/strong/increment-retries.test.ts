@@ -1,3 +1,6 @@
+// A counter remembers the write ids and results of its last increments (the write-id window), so that
+// a retry is not counted twice. These tests shrink the window to 4 entries.
+
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import type { Increment } from "../../../../src/core/version/strong/update.ts";
@@ -45,7 +48,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     expect(await value()).toBeUndefined();
   });
 
-  test("does not count towards the next window of a rate limit", async () => {
+  test("is not counted again after the counter has expired and been recreated", async () => {
     const { cluster, key, n2, send, value } = await open();
     const request = { ...X, ttlSeconds: 1 };
     await send({}, request);
@@ -77,7 +80,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     expect(await value()).toBe("6");
   });
 
-  test("is applied if the window covers everything since a version that the client saw", async () => {
+  test("is applied if the window reaches back to a version that the client saw before its first attempt", async () => {
     const { cluster, key, n2, send, others } = await open();
     await others(10);
     const { stamp: after } = (await cluster.run(n2.increment(key))).version;
@@ -184,7 +187,7 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     expect(await value()).toBe(total);
   });
 
-  test("fails as unknown for all of its increments, so that none is sent elsewhere", async () => {
+  test("fails all of its increments as write-unknown if its first proposer gets no responses", async () => {
     const { cluster, key, n1, n2, n3, value } = await open();
     await cluster.run(n1.increment(key));
     const holder = n1.increment(key);

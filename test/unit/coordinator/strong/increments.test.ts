@@ -89,7 +89,7 @@ describe("an increment (N=3)", () => {
     ]);
   });
 
-  test("leaves room for a value of the largest size on top of a full window", async () => {
+  test("is still deduplicated after a 1 MiB put on a counter with a full write-id window", async () => {
     const { cluster, key, n1, n2 } = await openCounters();
     const writeId = writeIdOf("last");
     for (let i = 0; i < 11; i++) {

@@ -1,3 +1,6 @@
+// A lock is an exclusive lease: a TTL that only monotonic clocks measure, so that a wall-clock step
+// cannot end it early. An ordinary TTL, such as that of a one-time token, ends by either clock.
+
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
@@ -91,11 +94,11 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
       return scenario;
     }
 
-    test.each(["waiter", "reader", "listing"] as const)("for a %s", async (by) => {
+    test.each(["waiter", "reader", "listing"] as const)("as observed by a %s", async (by) => {
       expectBetween(await (await stepped()).lastedMs(by), LEASE_MS);
     });
 
-    test("for a write in the wait queue", async () => {
+    test("as observed by a write that is queued for the lock", async () => {
       const scenario = await stepped();
       const { cluster, key } = scenario;
       await cluster.time.advance(1_000);

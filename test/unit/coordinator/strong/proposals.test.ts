@@ -1,3 +1,6 @@
+// The CASPaxos proposer, against fake acceptors. A record remembers only its recent write ids, so a
+// preempted write whose id may have been evicted must fail as unknown instead of being applied twice.
+
 import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
 import type { ForwardPlan } from "../../../../src/coordinator/rounds/forward.ts";

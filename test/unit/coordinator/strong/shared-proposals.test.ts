@@ -1,3 +1,6 @@
+// Queued writes of one strong key share a Paxos proposal, and the keys of a batch share messages.
+// `put(key, value, writeId)` builds a batch item; a successful one is summarised as its write id.
+
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
@@ -77,7 +80,7 @@ describe("operations that wait for one strong key (N=3)", () => {
     expect(found).toBe(created);
   });
 
-  test("a write id is recognised within its proposal, and even if that proposal evicts it", async () => {
+  test("a duplicate write id is detected within one proposal, even if that proposal evicts it from the recent ids", async () => {
     const cluster = await open();
     await run(
       cluster,

@@ -1,3 +1,6 @@
+// Strong buckets (CASPaxos) under faults. A read needs a Paxos proposal only if the replicas disagree
+// or the value has expired.
+
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import type { PeerRequest } from "../../../../src/core/messages/request.ts";

@@ -1,3 +1,6 @@
+// In a strong bucket, each key is a linearizable CASPaxos register. Writes are forwarded to the key's
+// first replica, the proposer, which skips the prepare phase while it is not preempted.
+
 import { describe, expect, test } from "vitest";
 import { KvError } from "../../../../src/core/errors.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
@@ -225,7 +228,7 @@ describe("a strong bucket (N=3)", () => {
     }
   });
 
-  test("predicts only a majority read in explain", async () => {
+  test("makes explain predict only the result of a majority read", async () => {
     const cluster = await open();
     await cluster.run(cluster.node(1).put("k", "a"));
     await cluster.time.advance(10);

@@ -1,3 +1,5 @@
+// A touch changes a key's TTL without rewriting its value, like EXPIRE in Redis.
+
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
@@ -126,7 +128,7 @@ test("a strong delete reports whether it removed a value, except in a retry that
 });
 
 test.each(["lww", "siblings", "strong"] as const)(
-  "a TTL of 0.25 s holds through every node (%s)",
+  "a value with a TTL of 0.25 s expires on time, whichever node wrote it (%s)",
   async (mode) => {
     const cluster = await VirtualCluster.open({ nodes: 4, bucket: { mode } });
     for (const node of cluster.nodes) {

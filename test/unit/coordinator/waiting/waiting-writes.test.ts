@@ -1,3 +1,6 @@
+// Blocking lock acquisition: a create with `wait` queues at the key's Paxos proposer until the key is
+// deleted or expires. `hasLeft` reports whether the client has disconnected.
+
 import { describe, expect, test } from "vitest";
 import { PLACE_KEPT_MS, TURN_MS } from "../../../../src/coordinator/waiting/wait-queue.ts";
 import { WAITERS_MAX } from "../../../../src/coordinator/waiting/wait-queues.ts";
@@ -53,7 +56,7 @@ async function heldLock(options: VirtualClusterOptions = {}, ttlSeconds?: number
 }
 
 describe("writes that wait for a key to have no value", () => {
-  test("are served in order of arrival through members and a coordinator-only node, with rising tokens", async () => {
+  test("are served in arrival order with increasing fencing tokens, whichever node coordinates them", async () => {
     const { cluster, n1, n2, n3, first, granted, enqueue, handOver } = await heldLock();
     const c1 = await cluster.coordinator();
     const nodes = [c1, n3, n1, n2, c1, n1];
@@ -176,7 +179,7 @@ describe("writes that wait for a key to have no value", () => {
     expect(await revoked).toMatchObject({ code: "unauthenticated", outcome: "not-applied" });
   });
 
-  test("a waiter whose coordinator has crashed delays the next one by TURN_MS", async () => {
+  test("a waiter whose coordinator has crashed blocks the next one until its turn times out", async () => {
     const { cluster, n1, n2, n3, granted, enqueue, handOver } = await heldLock();
     await enqueue([n2, n3]);
     n2.kill();

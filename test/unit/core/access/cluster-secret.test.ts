@@ -1,3 +1,6 @@
+// During a secret rotation, a node has two secrets: index 0 is the current one and 1 the previous.
+// `found(peer, index)` records which one a peer uses; `signer` is the index used for signing.
+
 import { expect, test } from "vitest";
 import { ClusterSecret } from "../../../../src/core/access/cluster-secret.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";

@@ -1,14 +1,17 @@
+// A token bucket. `take(cost, nowMs)` returns undefined if the request is admitted, and otherwise the
+// time to wait in ms.
+
 import { expect, test } from "vitest";
 import { RateLimit } from "../../../../src/core/access/rate-limit.ts";
 import { parseUsers } from "../../../../src/core/access/users.ts";
 
-test("at 2 per second, a burst has 2 requests however long the pause was", () => {
+test("a limit of 2 requests/s admits a burst of only 2, even after a minute of inactivity", () => {
   const limit = new RateLimit(2);
   for (const now of [0, 60_000])
     expect([1, 1, 1].map((cost) => limit.take(cost, now))).toEqual([undefined, undefined, 1_000]);
 });
 
-test("at 10 per second, a batch of 59 runs and delays the next request by 5 s", () => {
+test("a limit of 10 requests/s admits a batch of 59, then rejects requests for 5 s", () => {
   const limit = new RateLimit(10);
   expect([limit.take(59, 0), limit.take(1, 0), limit.take(1, 5_000)]).toEqual([
     undefined,

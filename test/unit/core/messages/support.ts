@@ -1,3 +1,5 @@
+// Generators and helpers for the property tests of the peer wire format.
+
 import fc from "fast-check";
 import { DOUBTS, REFUSALS } from "../../../../src/core/response.ts";
 import type { ReplicaResponse, Failure } from "../../../../src/core/response.ts";
