@@ -1,3 +1,4 @@
+// The benchmark that compares client libraries. A contender is one of the systems being compared.
 import { expect, test } from "vitest";
 import { batchBodies } from "../../../bench/compare/clients/batches.ts";
 import { tableOf } from "../../../bench/compare/clients/markdown.ts";
@@ -7,6 +8,7 @@ import { parseOptions } from "../../../bench/compare/options.ts";
 import { interleaved } from "../../../bench/compare/rounds.ts";
 import type { Sample } from "../../../bench/compare/sample.ts";
 
+/** One round of GETs. Only the rate and the median latency vary. */
 function sample(contender: string, round: number, perSecond: number): Sample {
   const latencies = { p50Ms: 1_000 / perSecond, p99Ms: 9, p999Ms: 9 };
   const load = {
@@ -27,7 +29,7 @@ function sample(contender: string, round: number, perSecond: number): Sample {
   };
 }
 
-test("a ratio is the median of the rounds' ratios, not the ratio of the medians", () => {
+test("the table's ratio is the median of the per-round ratios, not the ratio of the medians", () => {
   const samples = [
     ...[1_000, 2_000, 9_000].map((rate, round) => sample("KvClient", round, rate)),
     ...[250, 2_000, 1_000].map((rate, round) => sample("etcd3", round, rate)),
@@ -39,7 +41,7 @@ test("a ratio is the median of the rounds' ratios, not the ratio of the medians"
   expect(tableOf(lone, samples)).toContain("| 0.25 (0.11–1.00) |");
 });
 
-test("a read fails if the key is absent or has another key's value, and so does a rejected call", async () => {
+test("a verifying session reports a missing key, a wrong value and a rejected call as failures", async () => {
   const values = new Map([["b", valueOf("a")]]);
   const failures: string[] = [];
   const session = verifyingSession(
@@ -59,7 +61,7 @@ test("a read fails if the key is absent or has another key's value, and so does 
   expect(failures).toHaveLength(3);
 });
 
-test("batches are full, and no key is in two operations (200 keys, 64 a batch)", () => {
+test("200 keys make three full batches of 64 without a repeated key", () => {
   const batches = batchBodies("put", { prefix: "k", count: 200 }, 64).map(
     (body) => (JSON.parse(body) as { operations: { key: string }[] }).operations,
   );
@@ -74,7 +76,7 @@ test("each round runs every workload on every contender, and rotates which conte
   ).toBe("0Pa 0Pb 0Ga 0Gb 1Pb 1Pa 1Gb 1Ga");
 });
 
-test("--before and --part need the clients matrix, and a part must exist", () => {
+test("rejects --before without --matrix clients, and an unknown --part", () => {
   expect(() => parseOptions(["--before", "HEAD"])).toThrow("need --matrix clients");
   expect(() => parseOptions(["--matrix", "clients", "--part", "all"])).toThrow("--part must be");
   expect(parseOptions(["--matrix", "clients", "--part", "lone"])).toMatchObject({

@@ -1,3 +1,4 @@
+// Argument parsing of `npm run bench`.
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// `npm run bench -- compare`. A contender is a store being compared, and a matrix is a set of workloads.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { spawn } from "node:child_process";

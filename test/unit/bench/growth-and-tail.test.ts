@@ -1,3 +1,4 @@
+// The benchmarks `growth` (cost by data and cluster size) and `tail` (latency during faults).
 import { describe, expect, test } from "vitest";
 import * as growthOptions from "../../../bench/growth/options.ts";
 import { pageOf as growthPage } from "../../../bench/growth/page.ts";
@@ -8,7 +9,7 @@ import { phaseOf, PHASES } from "../../../bench/tail/run.ts";
 import type { TailSeries } from "../../../bench/tail/run.ts";
 import { HOSTILE, MACHINE } from "./support.ts";
 
-describe("the 'apart' key distribution", () => {
+describe("the key distribution 'apart', which scatters consecutive requests", () => {
   test.each([1, 2, 1_000, 10_000])("visits each of %i keys exactly once", (count) => {
     const drawn = drawnKeys("apart", { prefix: "k", count });
     expect(drawn).toHaveLength(count);
@@ -40,6 +41,7 @@ describe("options of the growth and tail benchmarks", () => {
   });
 });
 
+/** `p99s` has the p99 latency of each second before, during and after the fault. */
 function seriesOf(variant: string, p99s: readonly (readonly number[])[]): TailSeries {
   return {
     trouble: HOSTILE,

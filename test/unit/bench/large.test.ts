@@ -1,3 +1,4 @@
+// The benchmark with gigabytes of data. `recordsOf(n)` is n MB, or 1,000 × n records.
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// The load generators. An open loop sends at a fixed rate; a closed loop waits for each response.
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { once } from "node:events";
@@ -39,12 +40,13 @@ describe("generated keys", () => {
 });
 
 describe("generated values", () => {
+  // Base64 carries 6 bits per byte, so 30,000 random characters compress to about 75%.
   test("of neighbouring keys do not compress beyond their base64 encoding", () => {
     const values = Array.from({ length: 300 }, (_, at) => seededText(keyName(SET, at), 100));
     expect(gzipSync(values.join("")).length).toBeGreaterThan(0.74 * 30_000);
   });
 
-  test.skipIf(!hasWrk())("from wrk and the open loop differ and have the stated size", async () => {
+  test.skipIf(!hasWrk())("are incompressible and have the requested size, from both wrk and the open loop", async () => {
     const bodies: Promise<string>[] = [];
     const server = createServer((request, response) => {
       // Without further responses the load stops, and the test uses little CPU time.

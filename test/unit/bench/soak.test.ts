@@ -33,7 +33,7 @@ function sampleAt(atSeconds: number, gauges: Gauges | undefined): SoakSample {
   return { atSeconds, load, gauges: { n1: gauges, [HOSTILE]: undefined } };
 }
 
-/** Half an hour, a sample every ten seconds. */
+/** Half an hour, a sample every ten seconds. `share` is the elapsed fraction of the run. */
 function run(gaugesAt: (share: number) => Gauges | undefined): readonly SoakSample[] {
   return Array.from({ length: 180 }, (_, i) => sampleAt(10 * (i + 1), gaugesAt((i + 1) / 180)));
 }
@@ -43,7 +43,7 @@ function rising(samples: readonly SoakSample[]): readonly string[] {
 }
 
 describe("leak detection in a soak test", () => {
-  test("reports flat despite cache warm-up in the first third and a spike in every tenth sample", () => {
+  test("reports no leak despite cache warm-up in the first third and a spike in every tenth sample", () => {
     let nth = 0;
     const samples = run((share) => {
       nth += 1;

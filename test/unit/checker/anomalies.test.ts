@@ -1,3 +1,6 @@
+// Runs all checkers on anomalies known from other databases.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll, STRONG_CHECKERS } from "../../../src/checker/check-all.ts";
 import type { History } from "../../../src/checker/history.ts";

@@ -1,3 +1,6 @@
+// Properties that all consistency checkers share.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
@@ -34,7 +37,7 @@ const EVERY_CHECKER = [
 describe("a correct register", () => {
   const sizes = { operationsMax: 80, keys: 3 };
 
-  test("passes all checkers: atomic, any interleaving, unknown outcomes", () => {
+  test("passes all checkers, with any interleaving and with unknown outcomes", () => {
     forAll([atomicHistory(sizes)], (seen) => {
       expect(summary(checkAll(seen, EVERY_CHECKER))).toMatch(/^passed$/m);
     });
@@ -47,7 +50,7 @@ describe("a correct register", () => {
   });
 });
 
-describe("checkers are total functions of the history", () => {
+describe("all checkers", () => {
   const time = fc.constantFrom(0, 1, 2, 2, 3, -1, 0.5, NaN, Infinity, -Infinity);
   const size = fc.constantFrom(0, 1, 2, 3, -1, NaN);
   const maybe = <T>(it: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
@@ -99,7 +102,7 @@ describe("checkers are total functions of the history", () => {
     replicas: fc.array(replica, { maxLength: 4 }),
   });
 
-  test("they return deterministic findings for nonsensical histories", () => {
+  test("return deterministic findings for nonsensical histories, without throwing", () => {
     forAll([garbage], (seen) => {
       const findings = checkAll(seen, EVERY_CHECKER);
       expect(findings.map(({ verdict }) => verdict)).toHaveLength(EVERY_CHECKER.length);
@@ -110,7 +113,7 @@ describe("checkers are total functions of the history", () => {
     });
   });
 
-  test("indexing a history does not change the findings", () => {
+  test("give the same findings for an indexed history", () => {
     forAll([atomicHistory({ operationsMax: 12, keys: 2 })], (seen) => {
       for (const checker of EVERY_CHECKER) {
         expect(checker(indexed(seen))).toEqual(checker(seen));
@@ -118,7 +121,7 @@ describe("checkers are total functions of the history", () => {
     });
   });
 
-  test("it does not matter in which order a history lists its operations", () => {
+  test("give the same verdicts if the operations are listed in another order", () => {
     const shuffled = shuffledStamps({ operationsMax: 10, keys: 2 }).chain((seen) =>
       fc
         .shuffledSubarray([...seen.operations], { minLength: seen.operations.length })
@@ -131,7 +134,7 @@ describe("checkers are total functions of the history", () => {
     });
   });
 
-  test("a finding lists at most VIOLATIONS_MAX violations, but counts every operation examined", () => {
+  test("list at most VIOLATIONS_MAX violations, but count every operation examined", () => {
     const stale = Array.from({ length: 100 }, (_, i) => get(undefined, 2 + i, 3 + i));
     const finding = regular(history([put("a", 0, 1), ...stale]));
     expect(finding).toMatchObject({ verdict: "false", examined: 100 });

@@ -1,3 +1,6 @@
+// A write without a response is "open": it may take effect at any later time. To shrink the linearizability search,
+// closeUnknown drops it or "closes" it, which gives it an end time.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { describe, expect, test } from "vitest";
 import { closeUnknown } from "../../../src/checker/linearizable/close-unknown.ts";
 import { get, put, refused, remove } from "./support/operations.ts";

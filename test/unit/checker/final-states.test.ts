@@ -1,3 +1,6 @@
+// Checkers of what the replicas store when a run ends. `replicasHolding` takes a [version, timestamp] per replica.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { convergence } from "../../../src/checker/guarantees/convergence.ts";
 import { durability } from "../../../src/checker/guarantees/durability.ts";
@@ -150,7 +153,7 @@ describe("every version on a replica must come from a client's write", () => {
     ]);
   });
 
-  test("a rejected write that is stored passes unwritten but fails outcome-honesty", () => {
+  test("a stored write that was reported as rejected fails the outcome-honesty checker, not the unwritten checker", () => {
     const seen = history([refused("a", 0, 1)], replicasHolding(["a", 1]));
     expect(unwritten(seen).verdict).toBe("true");
     expect(outcomeHonesty(seen).verdict).toBe("false");

@@ -1,3 +1,5 @@
+// The JSON Lines format of a history, as an external tool reads it.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { historyLines } from "../../../src/checker/lines/history-lines.ts";
@@ -66,7 +68,7 @@ describe("an exported history, read with JSON.parse alone", () => {
     expect(others).toEqual(expected);
   });
 
-  test("is enough for a checker of ten lines to find the stale read of a seeded history", () => {
+  test("has enough information for an independent checker to find a stale read", () => {
     const stale = exported(history([put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)]));
     const isOk = (line: Line, op: string): boolean => line["op"] === op && line["type"] === "ok";
     const before = (a: Line, b: Line): boolean => Number(a["return"]) < Number(b["call"]);
@@ -98,7 +100,7 @@ describe("the value, type, node and error of each kind of operation", () => {
     [read(0, 1, 2), { op: "read", value: 0 }],
   ];
 
-  test.each(cases)("%o", (operation, expected) => {
+  test.each(cases)("exports %j with the fields %j", (operation, expected) => {
     const isRegister = ["put", "delete", "get"].includes(operation.kind);
     const seen = {
       operations: isRegister ? [operation] : [],

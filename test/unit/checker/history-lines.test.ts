@@ -1,3 +1,5 @@
+// Writing and parsing a history of operations as JSON Lines.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { describe, expect, test } from "vitest";
 import { historyLines, parseHistory } from "../../../src/checker/lines/history-lines.ts";
 import type { MalformedLine } from "../../../src/checker/lines/history-lines.ts";
@@ -193,7 +195,7 @@ describe("malformed lines are reported with their line number", () => {
       '{"type":"record","node":"n1","key":"k","version":"a","stamp":1,"tombstone":true,"digest":""}',
       'no earlier line lists replica "n1"',
     ],
-  ])("%s: %s", (text, problem) => {
+  ])("rejects %s with: %s", (text, problem) => {
     expect(malformed(["", "", text])).toEqual([{ line: 3, problem }]);
   });
 
@@ -205,7 +207,7 @@ describe("malformed lines are reported with their line number", () => {
     [{ value: null }, "a read with a response needs a value"],
     [{ value: [1] }, "value must be a list of strings, a whole number or null"],
     [{ type: "info" }, "a read without a response must not have a value"],
-  ])("of a collection, %j: %s", (changes, problem) => {
+  ])("rejects a set or counter operation with %j: %s", (changes, problem) => {
     const text = JSON.stringify({ ...operationFields(read(["x"], 0, 1)), ...changes });
     expect(malformed([text])).toEqual([{ line: 1, problem }]);
   });

@@ -1,3 +1,7 @@
+// Each attempt of a retried write may get its own timestamp. The checkers treat each such "incarnation" as a separate
+// version, named like "a@5" for write "a" with timestamp 5.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { History, Operation } from "../../../src/checker/history.ts";

@@ -1,3 +1,7 @@
+// The linearizability checker. It has a fast "zone test", which compares the intervals in which versions were current,
+// and a search over orders for conditional writes.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { closeUnknown } from "../../../src/checker/linearizable/close-unknown.ts";
@@ -119,7 +123,7 @@ describe("conditional writes", () => {
     });
   });
 
-  test("an unknown put that only another unknown write required does not hide an unknown delete", () => {
+  test("a delete of unknown outcome explains a later create-if-absent, even beside a chain of puts of unknown outcome", () => {
     const unknown = [put("b", 2), put("c", 3, undefined, on("b")), remove("d", 4)];
     const seen = history([put("a", 0, 1), ...unknown, put("e", 5, 6, on(undefined))]);
     expect(linearizableRegister(seen).verdict).toBe("true");

@@ -1,3 +1,4 @@
+// `Sometimes` counts the interesting states that a series of fault tests has reached, as a measure of coverage.
 import { expect, test } from "vitest";
 import { Sometimes } from "../../../src/checker/sometimes.ts";
 

@@ -1,3 +1,5 @@
+// A zone is the interval in which one version must have been current (Gibbons and Korach), not a failure domain. Two
+// zones conflict if each must precede the other.
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { conflictsOf, emptyZone } from "../../../src/checker/indexed/zones.ts";

@@ -1,3 +1,6 @@
+// `kv check`, which checks a recorded history for consistency violations.
+// Exit codes: 2 usage error, 9 check failed.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -38,7 +41,7 @@ function siblingsHistory(): History {
   ]);
 }
 
-describe("the exit code", () => {
+describe("the exit code of kv check", () => {
   test("is 0 if every guarantee holds, and the output counts the examined operations", async () => {
     const { exitCode, stdout } = await runCheck(longHistory({ operations: 300, keys: 2 }));
     expect(stdout).toMatch(/^regular +true +\d{2,} examined$/m);
@@ -473,7 +476,7 @@ test.each([
   ":ok :read 2",
   "1 OK",
   "1",
-])("the malformed operation %j is an error", async (line) => {
+])("exits with 2 for the malformed log line %j", async (line) => {
   for (const prefix of ["", "INFO jepsen.util - "]) {
     const stdin = `${prefix}1 :invoke :read nil\n${prefix}${line}\n`;
     const { exitCode, stderr } = await kv(["check", "-"], { stdin });
@@ -481,7 +484,7 @@ test.each([
   }
 });
 
-describe.each(["--junit", "--report", "--edn"])("%s", (flag) => {
+describe.each(["--junit", "--report", "--edn"])("the output flag %s", (flag) => {
   const edn = (value: string): string =>
     `{:index 0, :time 0, :type :invoke, :process 0, :f :write, :value ${value}}`;
 

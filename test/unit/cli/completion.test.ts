@@ -1,3 +1,4 @@
+// Runs the scripts of `kv completion` in real shells.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -31,7 +32,7 @@ test("kv completion exits with 2 for an unknown shell and lists the supported on
   expect(stderr).toContain("bash, zsh, fish");
 });
 
-test("an option that takes a value in only some commands never does so in one with subcommands", () => {
+test("an option that takes a value in some commands but not in others takes it only in leaf commands", () => {
   const valued = new Set(valuedOptions(spec));
   const sometimes = allCommands(spec).filter(({ options }) =>
     options.some(({ names, value }) => value !== undefined && !names.every((it) => valued.has(it))),

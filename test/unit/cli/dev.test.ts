@@ -1,3 +1,4 @@
+// `kv dev`, which runs a local cluster.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFile, stat, writeFile } from "node:fs/promises";

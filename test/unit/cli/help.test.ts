@@ -98,7 +98,7 @@ describe("help examples", () => {
     expect(examples.filter(([, line]) => /kv ls\b.*(?<!\|)\|(?!\|)/.test(line))).toEqual([]);
   });
 
-  test("the check itself rejects an invalid example", async () => {
+  test("this file's parser rejects an invalid example", async () => {
     await expect(parsed(["put"])).rejects.toThrow("missing required argument");
     await expect(parsed(["get", "k", "-o", "xml"])).rejects.toThrow("Allowed choices");
     await expect(parsed(["get", "k", "--fast"])).rejects.toThrow("unknown option");

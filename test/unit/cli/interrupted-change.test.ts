@@ -1,3 +1,5 @@
+// Ctrl-C and --wait during commands that change the cluster configuration. The fake cluster never starts the rebalance,
+// because n3 is unreachable.
 import { expect, test } from "vitest";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
 import { FakeNode } from "../../support/fakes/fake-node.ts";

@@ -1,3 +1,5 @@
+// `kv key`, against a fake node that serves `?explain`: what each replica stores for a key. A dot identifies a version.
+// Exit codes: 2 usage error, 3 not found, 5 unavailable, 9 check failed.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
@@ -106,7 +108,7 @@ function explains(...explained: readonly KeyExplanation[]): Behaviour {
   };
 }
 
-/** Without trailing blanks, as `Output.table` prints. */
+/** The lines of stdout. */
 function lines(ran: { readonly stdout: Buffer }): readonly string[] {
   return ran.stdout.toString().split("\n");
 }

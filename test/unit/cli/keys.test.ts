@@ -1,3 +1,5 @@
+// The single-key commands against a fake node.
+// Exit codes: 2 usage error, 3 not found, 4 conflict, 5 unavailable, 6 outcome unknown, 8 unreachable.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
@@ -75,7 +77,7 @@ describe("kv get", () => {
     expect(line.stdout.toString()).toBe("text\n");
   });
 
-  test("-o json is stable, and base64 where the value or the key is not UTF-8", async () => {
+  test("-o json prints a fixed set of fields, with base64 for a key or value that is not UTF-8", async () => {
     await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "k", "v", "--content-type", "text/plain"], { env });
@@ -107,7 +109,7 @@ describe("kv get", () => {
     });
   });
 
-  test("a byte order mark is a part of the value", async () => {
+  test("keeps a byte order mark at the start of a value", async () => {
     await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "k"], { env, stdin: "\ufeffx" });
@@ -115,7 +117,7 @@ describe("kv get", () => {
     expect(JSON.parse(stdout.toString())).toMatchObject({ value: "\ufeffx", encoding: "utf8" });
   });
 
-  test("no value: exit code 3, nothing on stdout, one line on stderr with the node's reason", async () => {
+  test("exits with 3 for a missing key, and prints only the node's reason on stderr", async () => {
     const detail = "the value expired";
     await using node = await FakeNode.open(() => problem("key-not-found", { detail }));
     const ran = await kv(["get", "nope", "-e", node.url]);
@@ -126,7 +128,7 @@ describe("kv get", () => {
     );
   });
 
-  test("no value: -o json prints the context that a first put needs (blindWrites=refuse)", async () => {
+  test("-o json prints a missing key's causal context, which a first put needs with blindWrites=refuse", async () => {
     await using node = await FakeNode.open(storesSiblings({ blindWrites: "refuse" }));
     const env = { KV_ENDPOINTS: node.url };
     const ran = await kv(["get", "k", "-o", "json"], { env });
@@ -192,7 +194,7 @@ describe("kv get", () => {
 });
 
 describe("kv put and kv del", () => {
-  test("the value is an argument, a file, stdin, or what follows --", async () => {
+  test("put takes the value from an argument, a file, stdin, or the word after --", async () => {
     await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
     const folder = temporaryFolder();
@@ -368,7 +370,7 @@ describe("usage errors, connection errors and signals", () => {
     expect((await kv(["put", "k", "v"], { env })).exitCode).toBe(8);
   });
 
-  test("colours: on a terminal, unless NO_COLOR or --no-color", async () => {
+  test("errors are coloured on a terminal, unless NO_COLOR or --no-color is set", async () => {
     const escape = "\u001b[";
     const argv = ["get", ""];
     expect((await kv(argv, { terminal: true })).stderr).toContain(escape);

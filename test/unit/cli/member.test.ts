@@ -1,3 +1,5 @@
+// `kv member` against a fake node.
+// Exit codes: 2 usage error, 3 not found, 4 conflict, 6 outcome unknown, 8 unreachable.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus } from "../../../src/client/client.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
@@ -114,7 +116,7 @@ describe("kv member add", () => {
     expect(ran.stdout.toString()).toContain("n4      -     10.0.0.4:7180  member");
   });
 
-  test("--wait names the reason while the cluster has not yet confirmed the change", async () => {
+  test("--wait says why a node is unreachable while the change is still unconfirmed", async () => {
     const down = { state: "unreachable", reason: "connect ECONNREFUSED" };
     const members = membersOf(FOUR).map((one) => (one.id === "n4" ? { ...one, ...down } : one));
     const respond = respondWith(

@@ -1,3 +1,5 @@
+// `kv proxy-config`, which generates nginx and HAProxy configurations.
+// Exit codes: 2 usage error, 5 unavailable, 8 unreachable.
 import { describe, expect, test } from "vitest";
 import { nginxUpstreams } from "../../../src/cli/proxy/nginx-upstreams.ts";
 import { FakeNode, problem } from "../../support/fakes/fake-node.ts";
@@ -19,7 +21,7 @@ function attemptsOf(text: string): readonly (readonly string[])[] {
 
 describe("nginx's upstream groups", () => {
   test.each([3, 4, 7, 64])(
-    "give each of %i nodes each role once, and a request three distinct nodes",
+    "use each of %i nodes once as first choice, backup and retry, with three distinct nodes per request",
     (length) => {
       const nodes = Array.from({ length }, (_, port) => ({ address: { host: "h", port } }));
       const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
@@ -29,14 +31,14 @@ describe("nginx's upstream groups", () => {
     },
   );
 
-  test.each(["aaabbcc", "aab", "aaabbb"])("retry in another zone (%s)", (zones) => {
+  test.each(["aaabbcc", "aab", "aaabbb"])("retry in another zone if the nodes' zones are %s", (zones) => {
     const nodes = zones.split("").map((zone, port) => ({ address: { host: zone, port }, zone }));
     const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
     expect(attempts.filter(([own, , retry]) => own?.[0] !== retry?.[0])).toHaveLength(zones.length);
   });
 });
 
-test("the flags reach the file, and the command in its header generates it again", async () => {
+test("the generated file reflects the flags, and the command in its header reproduces it", async () => {
   const { stdout } = await proxyConfig(
     "nginx -e https://a,https://b:1 --cert /operator.pem --listen h:443 --tls-cert /site.pem --upstream-ca /ca.pem " +
       "--upstream-cert /p.pem --upstream-key /p.key --request-timeout-ms 4000 --request-timeout-max-ms 60000",
@@ -73,7 +75,7 @@ test.each([
   ["nginx --listen a:b", "--listen: "],
   ["nginx --request-timeout-ms 30001", "--request-timeout-ms: "],
   ["haproxy --tls-cert /c --tls-key /k", "HAProxy reads a key from its certificate's file"],
-])("%s is a usage error", async (line, message) => {
+])("kv proxy-config %s is a usage error", async (line, message) => {
   const { exitCode, stdout, stderr } = await proxyConfig(line);
   expect(stderr).toContain(message);
   expect([exitCode, stdout.toString()]).toEqual([2, ""]);

@@ -1,3 +1,5 @@
+// Client settings from flags, environment variables and profiles (named settings, like kubectl contexts).
+// Exit codes: 2 usage error.
 import {
   chmod,
   mkdir,
@@ -84,7 +86,7 @@ describe("effective settings", () => {
     expect(plain.stdout.toString()).toMatch(/^timeout +depends on the command /m);
   });
 
-  test("-o json is stable", async () => {
+  test("kv config show -o json prints each setting's value and origin", async () => {
     const { stdout } = await kv(["config", "show", "-o", "json"], { env: { KV_TIMEOUT: "9" } });
     expect(JSON.parse(stdout.toString())).toEqual({
       profile: null,
@@ -201,7 +203,7 @@ describe("kv profile", () => {
     expect(nowhere.stderr).toContain("there is no directory for profiles");
   });
 
-  test("a link to a file elsewhere is followed, not replaced", async () => {
+  test("save writes through a symlink instead of replacing it", async () => {
     await kv(["profile", "save", "a", "-b", "x"], { env });
     const linked = await mkdtemp(join(home, "linked-"));
     await mkdir(join(linked, "kv"));

@@ -1,3 +1,5 @@
+// Rolling upgrades. A rollback is possible until the upgrade is finalised.
+// Exit codes: 2 usage error, 4 conflict.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus, UpgradeStatus } from "../../../src/client/client.ts";
 import { assessHealth } from "../../../src/health/assess.ts";
@@ -15,6 +17,7 @@ const FINAL: UpgradeStatus = {
 };
 const NOT_FINAL: UpgradeStatus = { ...FINAL, final: null, identity: null };
 
+/** The release of each node; null if it is unreachable. */
 type Releases = Readonly<Record<string, string | null>>;
 
 /** The status that `node` reports when the members run these releases. */

@@ -1,3 +1,5 @@
+// `kv watch` on a bucket's change feed.
+// Exit codes: 2 usage error, 7 forbidden, 8 unreachable.
 import { describe, expect, test } from "vitest";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
 import { FakeNode, problem } from "../../support/fakes/fake-node.ts";
@@ -15,6 +17,7 @@ const CHANGES = [
   { key: "b", etag: "2", deleted: true },
   { key: "c\u001B[31m", etag: "2", expired: true },
 ];
+/** Ends the watch, which would otherwise run for ever. */
 const fatalError = () => problem("forbidden");
 
 describe("kv watch without KEY", () => {

@@ -1,3 +1,5 @@
+// Evaluates each Prometheus alert with promtool. In its notation, "1x4" is the value 1 for minutes 0 to 4, "0+5x30"
+// grows by 5 a minute for 30 minutes, and "_" is a missing sample.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -76,7 +78,7 @@ const CASES: Readonly<Record<string, Case>> = {
         at,
         labels: { job: "quorate", peer: "n3" },
       })),
-      // Pending from the start, beside a decommissioned node that still runs.
+      // The pod of n3 never starts, and the decommissioned n0 is still running.
       {
         series: { [connection("n1", "n3")]: "0x9", [connection("n0", "n3")]: "NaN ".repeat(9) },
         notYet: "1m",

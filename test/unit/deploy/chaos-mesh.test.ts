@@ -114,7 +114,7 @@ test("clock-skew exceeds the offset that a node tolerates", () => {
   expect(seconds * 1_000).toBeGreaterThan(Number(OPTIONS.clockOffsetMaxMs.default));
 });
 
-test("the workflow runs each experiment but io-error as its file defines it, then pauses", () => {
+test("the workflow runs every experiment except io-error unchanged, with a recovery pause after each", () => {
   const { entry, templates } = experiment<{ entry: string; templates: Template[] }>(
     "workflow",
   ).spec;

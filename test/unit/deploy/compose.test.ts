@@ -64,7 +64,7 @@ function configOf(service: Service): Config {
   return parseConfig({ flags: new Map(), variables: new Map(variables), file: new Map() });
 }
 
-/** `10s`, `2500ms` */
+/** Parses a duration such as `10s` or `2500ms`. */
 function milliseconds(text: string): number {
   const match = /^(\d+)(ms|s)$/.exec(text);
   if (match === null) throw new Error(`'${text}' is no time`);
@@ -95,7 +95,7 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  test("names every node option and every documented OTEL_ variable, so that none is dropped", () => {
+  test("passes every node option and every documented OTEL_ variable through to the nodes", () => {
     const page = read("docs/operate/tracing.md").replace(/Nodes read no other variables[^.]+/, "");
     const tracing = allOf(/\b(OTEL_\w+[A-Z])\b/g, page);
     const variables = [...OPTION_NAMES.map(variableOf), "KV_CONFIG", ...tracing];
@@ -133,7 +133,7 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  test("every service has a bound on memory, an init and, if its image allows it, a read-only root", () => {
+  test("every service has a memory limit, an init process and, if its image allows it, a read-only root", () => {
     for (const [name, service] of Object.entries(SERVICES)) {
       expect(service).toMatchObject({
         init: true,
@@ -145,7 +145,7 @@ describe("docker-compose.yml", () => {
     }
   });
 
-  test("services get longer to stop than they take to drain", () => {
+  test("each stop grace period exceeds the service's drain time", () => {
     const readTimeouts = allOf(/proxy_read_timeout (\w+);/g, NGINX_CONF).map(milliseconds);
     const grace = milliseconds(serviceNamed("nginx").stop_grace_period);
     const shutdown = milliseconds(oneOf(/^worker_shutdown_timeout (\w+);/, NGINX_CONF));
@@ -257,7 +257,7 @@ test.each([
 );
 
 describe("nginx.conf", () => {
-  test("nginx knows the nodes by the addresses that their containers have", () => {
+  test("nginx's extra_hosts match the IP addresses of the node containers", () => {
     const addresses = NODES.map(([name, { networks }]) => {
       const { kv } = networks as { readonly kv: { readonly ipv4_address: string } };
       return `${name}:${kv.ipv4_address}`;
@@ -305,6 +305,7 @@ describe("haproxy.cfg", () => {
     expect(allOf(/^ {4}option httpchk (.+)$/gm, HAPROXY_CFG)).toEqual(["GET /readyz"]);
   });
 
+  // A write passes through HAProxy twice: an outer hop that picks a node, and an inner hop to that node.
   test("HAProxy's timeouts exceed the nodes', and a write's outer hop times out before its inner hop", () => {
     const usual = milliseconds(oneOf(/^ {4}setenv KV_READ_TIMEOUT (\w+)/, HAPROXY_CFG));
     expect(usual).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);

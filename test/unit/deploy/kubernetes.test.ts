@@ -4,7 +4,7 @@ import { parse, parseAllDocuments } from "yaml";
 import { OPTIONS } from "../../../src/core/config/config.ts";
 import { read, RULES } from "./support.ts";
 
-// Only what a real control plane cannot judge. test/e2e/kubernetes checks the rest.
+// Static checks of the manifests. test/e2e/kubernetes checks the rest against a real control plane.
 
 interface Selector {
   readonly matchLabels: object;

@@ -66,7 +66,7 @@ describe("alerts", () => {
 });
 
 describe("runbooks", () => {
-  test.each(RUNBOOK_PAGES)("%s says what it means, how to see it and what to do", (page) => {
+  test.each(RUNBOOK_PAGES)("%s has the three standard sections and a command, and names only existing metrics", (page) => {
     const text = read("docs", "runbooks", `${page}.md`);
     const headings = text.split("\n").filter((line) => line.startsWith("#"));
     expect(headings).toEqual([

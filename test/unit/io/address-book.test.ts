@@ -1,3 +1,5 @@
+// The candidate addresses of one peer. `found` records a successful dial and `missed` a failed one. `hasEnded` means
+// that the peer's process is known to have terminated.
 import { expect, test } from "vitest";
 import { addressText, parseAddress } from "../../../src/core/address.ts";
 import { AddressBook } from "../../../src/node/io/peer/address-book.ts";

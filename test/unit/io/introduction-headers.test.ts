@@ -1,3 +1,4 @@
+// The headers that peers exchange when they connect.
 import { expect, test } from "vitest";
 import type { Introduction } from "../../../src/core/releases/features.ts";
 import {

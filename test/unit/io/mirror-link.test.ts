@@ -1,3 +1,4 @@
+// The HTTP client with which a mirror contacts the nodes of the other cluster.
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -63,7 +64,7 @@ async function open(peers: readonly object[] = []) {
   return { file, link, request, telemetry, timers, fire: (ms: number) => timers.get(ms)?.() };
 }
 
-test("after a 503, a 429, a reset and a timeout, the link stays on the connection that worked", async () => {
+test("fails over past a 503, a 429, a reset and a timeout, and then reuses the connection that worked", async () => {
   const { fire, request, timers } = await open();
   const failures: Responder[] = [
     problem(503, "read-unavailable"),
@@ -147,7 +148,7 @@ test.each([
   ['{"peers": [{"urls": ["http://s3cret@b"], "token": "t"}]}', "peers[0].urls"],
   ['{"peers": [{"urls": ["http://b"], "buckets": [], "token": "s3cret"}]}', "peers[0].buckets"],
   ['{"peers": [{"urls": ["http://b"], "token": "Bearer s3cret"}]}', "peers[0].token"],
-])("the file %s is rejected without being quoted", async (text, cause) => {
+])("rejects the token file %s without leaking its content", async (text, cause) => {
   const file = join(temporaryFolder(), "tokens.json");
   writeFileSync(file, text);
   const message = await readCredentials({ mirrorTokens: file }).catch(messageOf);

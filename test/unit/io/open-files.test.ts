@@ -1,6 +1,8 @@
+// Client connections are capped, so that file descriptors remain for storage and peers. The configured limit is 10,000.
 import { expect, test } from "vitest";
 import { connectionsWithin } from "../../../src/node/io/files/open-files.ts";
 
+/** The text of /proc/self/limits. */
 const limits = (files: number | string): string =>
   `Max processes             96000                96000                processes\nMax open files            ${files}                1048576              files\n`;
 

@@ -1,3 +1,4 @@
+// A node advertises no address that its peers cannot use: a wildcard, or loopback if they are on other hosts.
 import { expect, test } from "vitest";
 import { addressText, parseAddress } from "../../../src/core/address.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";

@@ -6,7 +6,7 @@ import { systemTelemetry } from "../../../src/node/io/telemetry.ts";
 import { metricsVisibleTo, showUsageMetrics } from "../../../src/node/io/usage-metrics.ts";
 import { mirrorStatusOf } from "../../support/processes/cluster-status.ts";
 
-test("a thousand buckets have 101 series, and a removed bucket has none", async () => {
+test("exports the 100 largest of 1,000 buckets and one series for the rest, and none for a removed bucket", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const series = async (): Promise<readonly string[]> =>
     (await telemetry.scrape()).body.match(/^kv_(bucket|stored)_keys.*/gm) ?? [];
@@ -27,7 +27,7 @@ test("a thousand buckets have 101 series, and a removed bucket has none", async 
   expect(await series()).toEqual(['kv_bucket_keys{bucket="b1"} 2', "kv_stored_keys 1"]);
 });
 
-test("a mirror has series for its known values, which only its users and monitoring see, until it is removed", async () => {
+test("mirror metrics omit unknown values, are filtered by the user's buckets, and disappear with the mirror", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const series = async (...buckets: string[]): Promise<readonly string[]> => {
     const user = {

@@ -1,3 +1,4 @@
+// As in Jepsen, a grudge is the set of links that a network partition cuts.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
@@ -21,7 +22,7 @@ function reachableSenders(
 }
 
 describe("network partitions of 3 to 9 nodes", () => {
-  test.each(GRUDGE_NAMES)("%s cuts links, without duplicates or self-links", (name) => {
+  test.each(GRUDGE_NAMES)("the partition '%s' cuts links, without duplicates or self-links", (name) => {
     fc.assert(
       fc.property(clusters, ({ ids, rng }) => {
         const { links } = GRUDGES[name](ids, rng);
@@ -35,7 +36,7 @@ describe("network partitions of 3 to 9 nodes", () => {
   });
 
   test.each(["one", "halves", "bridge", "majorities-ring"] as const)(
-    "%s cuts both ways",
+    "the partition '%s' cuts each link in both directions",
     (name) => {
       fc.assert(
         fc.property(clusters, ({ ids, rng }) => {

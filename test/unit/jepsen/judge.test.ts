@@ -1,3 +1,5 @@
+// The verdict on a fault-injection run. By default its fault-free (`calm`) period lasts from 60 s to 65 s.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { refused } from "../checker/support/operations.ts";
 import { checkRunFiles, OPERATIONS, SECOND } from "./support/run-folder.ts";

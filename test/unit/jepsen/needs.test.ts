@@ -1,7 +1,9 @@
+// Network faults are injected with network namespaces, which need root, or with TCP proxies.
 import { describe, expect, test } from "vitest";
 import type { RequirementReport } from "../../jepsen-like/harness/doctor.ts";
 import { needsOf } from "../../jepsen-like/harness/needs.ts";
 
+/** A report maps each requirement to what the host lacks for it, or to undefined if it is met. */
 const WITH_NAMESPACES: RequirementReport = new Map([["namespaces", undefined]]);
 const WITHOUT_NAMESPACES: RequirementReport = new Map([["namespaces", "root"]]);
 

@@ -1,3 +1,4 @@
+// The TCP proxies that inject network faults between nodes. Here n1 is the client and n2 the server.
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import type { AddressInfo, Socket } from "node:net";

@@ -4,7 +4,7 @@ import { ReleaseChooser } from "../../jepsen-like/harness/releases.ts";
 
 const OPTIONS = { former: "former", present: "present", members: ["n1", "n2"] };
 
-test("members start on the previous release, then upgrade and downgrade as the seed alone determines", () => {
+test("members start on the previous release, and the same seed gives the same upgrades and downgrades in any restart order", () => {
   const orders = [
     ["n1", "n2", "n3"],
     ["n3", "n2", "n1"],

@@ -1,3 +1,4 @@
+// After a fault-injection run, each node's database is dumped so that the checkers can compare the replicas.
 import { join } from "node:path";
 import { Level } from "level";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -58,7 +59,7 @@ describe("the dump of five nodes with N=3", () => {
   });
 });
 
-describe("the dumped digest of a strong register", () => {
+describe("the dumped digest of a key's Paxos state", () => {
   const { record: held } = writeOf("k", "0.1\n");
   const accepted = ballotOf({ stamp: 1 as HlcTimestamp, actor: ACTOR });
   const promised = ballotAfter(accepted);

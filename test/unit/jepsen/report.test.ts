@@ -1,3 +1,5 @@
+// The HTML and JUnit reports of a fault-injection run.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { describe, expect, test } from "vitest";
 import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../../src/harness/report/page.ts";
 import { junitXml } from "../../../src/harness/report/junit.ts";
@@ -13,7 +15,7 @@ const WRITES = [
 const staleRead = (at: number) => get("a", at * SECOND, at * SECOND + 1, { stamp: 1, client: at });
 
 describe("the report of a run", () => {
-  test("draws a stale read after the writes that it should have seen, under the fault of that time", () => {
+  test("draws a stale read on a timeline with the writes that it should have seen and the active fault", () => {
     const operations = [...WRITES, staleRead(5)];
     const page = reportPage(checkRunFiles({ operations, faults: [CUT, LATER] }));
     expect(page).toContain("<h1>register-kill-r2w2-seed1: violated</h1>");
@@ -36,7 +38,7 @@ describe("the report of a run", () => {
     expect(page).toContain("<p>2 more in the JSON results</p>");
   });
 
-  test("opens with a summary, and draws the clearest checker and violation first", () => {
+  test("opens with a summary, then lists stale reads first and the shortest definite violation first", () => {
     const read = staleRead(5);
     const violations = [
       { key: "unsure", operations: [{ ...read, outcome: "unknown" as const }] },
@@ -55,7 +57,7 @@ describe("the report of a run", () => {
     expect(page.split("<h3")[1]).toMatch(/Stale reads.*Key short.*Key long.*Key unsure/s);
   });
 
-  test("an incomplete run does not pass, and its reason stays text in HTML and XML", () => {
+  test("shows an incomplete run as undecided, and escapes the reason in HTML and XML", () => {
     const report = { ...checkRunFiles({}), incomplete: "<driver> crashed\0" };
     expect(reportPage(report)).toContain(": undecided (incomplete)</h1>");
     expect(reportPage(report)).not.toContain("<driver>");

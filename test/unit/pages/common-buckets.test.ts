@@ -1,3 +1,4 @@
+// GET /v1/nodes lists the buckets only once, in the status of the node that serves the request.
 import { expect, test } from "vitest";
 import type { ClusterStatus } from "../../../src/client/client.ts";
 import { withCommonBuckets } from "../../../src/pages/console/node/common-buckets.ts";

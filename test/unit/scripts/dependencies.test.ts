@@ -33,7 +33,7 @@ test("npm audit --omit=dev sees every bundled package, including transitive ones
   expect(bundled.filter((folder) => !audited.has(folder))).toEqual([]);
 });
 
-test("no build of the client bundles a package, and users can update those that it imports", () => {
+test("the client bundles no packages, and declares its dependencies with version ranges", () => {
   const builds = metafiles("client-");
   const { dependencies } = readJson("dist/client/package.json") as Manifest;
   expect(bundledFolders(builds)).toEqual([]);

@@ -1,3 +1,5 @@
+// The simulator's network. A `Fate` returns the delay of each copy of a message, so [] drops it and two delays
+// duplicate it. A message's `leg` says whether it is the request or the response.
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";

@@ -1,3 +1,5 @@
+// The simulator's disk, which models LevelDB's write-ahead log. The last argument of `put` is whether to fsync. The
+// callback of `losePower` chooses how many unsynced batches survive.
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { Storage, StorageWrite } from "../../../src/ports/storage.ts";

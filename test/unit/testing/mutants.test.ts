@@ -1,3 +1,4 @@
+// A mutant is a deliberate bug that the simulator patches into the build as text, to prove that its checkers find it.
 import { expect, test } from "vitest";
 import { editedModules } from "../../support/build-of.ts";
 import { MUTANTS } from "../../support/mutants/table.ts";

@@ -1,3 +1,4 @@
+// A generator's path is its seed followed by the labels of its forks, such as "7/net/n1".
 import { describe, expect, test } from "vitest";
 import { hex } from "../../../src/core/encoding/bytes.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";

@@ -58,7 +58,7 @@ describe("event order", () => {
     expect(order).toEqual(["chain", "next event"]);
   });
 
-  test("two runs of one program see the same instants", async () => {
+  test("two runs of the same program produce the same timing", async () => {
     const run = async (): Promise<readonly string[]> => {
       const time = makeTime();
       const clock = time.clock();

@@ -1,3 +1,4 @@
+// Compares the set and counter checkers with brute force. `add` and `read` take (value, callTime, endTime).
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type {

@@ -1,3 +1,5 @@
+// The checkers for grow-only sets (Jepsen's set-full) and counters.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { CollectionOperation } from "../../../../src/checker/collection-operation.ts";
@@ -102,13 +104,13 @@ describe("the set checker's verdict", () => {
       verdict: "unknown",
     },
   ];
-  test.each(cases)("$name: $verdict", ({ seen, verdict, says = "" }) => {
+  test.each(cases)("for $name is $verdict", ({ seen, verdict, says = "" }) => {
     const found = setFull(seen);
     expect(found.verdict).toBe(verdict);
     expect(found.violations.map(({ sentence }) => sentence).join()).toContain(says);
   });
 
-  test("with R + W ≤ N a stale read is counted, and a last read that lacks an element proves nothing", () => {
+  test("with R + W ≤ N is true for a stale read, and unknown if the last read lacks an element", () => {
     const weak = (it: CollectionOperation): CollectionOperation => ({
       ...it,
       sizes: { n: 3, r: 1, w: 1 },
@@ -158,7 +160,7 @@ describe("the counter checker's verdict", () => {
       says: "between 0 and 4",
     },
   ];
-  test.each(cases)("$name: $verdict", ({ seen, verdict, says = "" }) => {
+  test.each(cases)("for $name is $verdict", ({ seen, verdict, says = "" }) => {
     const found = counter(seen);
     expect(found.verdict).toBe(verdict);
     expect(found.violations.map(({ sentence }) => sentence).join()).toContain(says);

@@ -1,3 +1,6 @@
+// Conversion to and from Jepsen's EDN histories.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { parseJepsenHistory } from "../../../../src/harness/edn/read-edn.ts";
 import { jepsenLines } from "../../../../src/harness/edn/write-edn.ts";
@@ -82,7 +85,7 @@ describe("importing a Jepsen EDN history", () => {
     [done("add", "1").join(""), "entry 1: :f is :add"],
     [done("cas", "1").join(""), "entry 1: :value must be [old new]"],
     [done("write", "9007199254740993").join(""), "beyond 2^53"],
-  ])("refuses %s", (text, message) => {
+  ])("rejects %j with the error %j", (text, message) => {
     expect(() => parseJepsenHistory(text)).toThrow(message);
   });
 });
@@ -99,7 +102,7 @@ test("with repeated values the verdict matches brute force, before and after an 
 });
 
 describe("exporting a Jepsen EDN history", () => {
-  test("a correct history stays correct", () => {
+  test("a linearizable history is still linearizable after export and import", () => {
     forAll([atomicHistory({ operationsMax: 40, keys: 2 })], ({ operations }) => {
       if (operations.length === 0) return;
       expect(verdictOf(exported(operations))).toBe("true");

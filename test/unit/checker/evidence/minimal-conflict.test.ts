@@ -1,3 +1,5 @@
+// A linearizability violation is reported with the smallest set of operations that shows it.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Finding, Operation } from "../../../../src/checker/history.ts";
@@ -24,7 +26,7 @@ const setsOf = ({ violations }: Finding) =>
   violations.map(({ operations }) => operations as readonly Operation[]);
 const seenBy = (it: Operation) => (it.kind === "get" ? it : (it.found ?? it.condition))?.version;
 
-/** Without the reads and conditions whose write is in the history, but not in the set. */
+/** Drops the reads and conditions whose write is in the history, but not in the set. */
 function selfContained(set: readonly Operation[], all: readonly Operation[]): readonly Operation[] {
   const writes = (operations: readonly Operation[], version: string | undefined): boolean =>
     operations.some((it) => it.kind !== "get" && it.version === version);
@@ -54,7 +56,7 @@ function expectMinimal(all: readonly Operation[]): number {
 }
 
 describe("a reported conflict is minimal: it is not linearizable, but becomes so if any operation is removed", () => {
-  test("in the zone test", () => {
+  test("for unconditional writes, which the fast interval check decides", () => {
     const sizes = { operationsMax: 30, keys: 1 };
     let sets = 0;
     forAll([fc.oneof(anyHistory(sizes), withOneReadChanged(sizes))], ({ operations }) => {
@@ -63,7 +65,7 @@ describe("a reported conflict is minimal: it is not linearizable, but becomes so
     expect(sets).toBeGreaterThan(30);
   });
 
-  test("in the search", () => {
+  test("for conditional writes, which need the full search", () => {
     let sets = 0;
     forAll([withOneReadChanged({ operationsMax: 30, keys: 1 })], ({ operations }) => {
       // One conditional write makes the checker search.
@@ -136,7 +138,7 @@ describe("a stale read after a chain of 300 conditional writes", () => {
     expect(localConflict(chain, {})).toBeUndefined();
   });
 
-  test("keeps more operations, and says so, if the step limit is reached", () => {
+  test("is reported with extra operations, marked as not minimal, if the step limit is reached", () => {
     const { operations, isMinimal } = minimalConflict(all, {}, 500);
     expect([isMinimal, operations.length > 3]).toEqual([false, true]);
   });

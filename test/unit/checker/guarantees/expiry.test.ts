@@ -1,3 +1,6 @@
+// The TTL checker. A ClockRange is the lowest and highest offset of one node's clock, in ms.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll } from "../../../../src/checker/check-all.ts";
 import { expiry } from "../../../../src/checker/guarantees/expiry.ts";
@@ -31,7 +34,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
 
   test("accepts a version that is live before its expiry time and expired after it", () => {
     expect(verdict(three, alive(900), gone(1_000))).toBe("true");
-    // The expiry is within the get.
+    // The version expires while the gets are in flight.
     expect(verdict(three, gone(995), alive(995))).toBe("true");
   });
 
@@ -47,13 +50,14 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
     expect(verdict([ACCURATE, ACCURATE, AHEAD], gone(400))).toBe("false");
   });
 
+  // A lease may outlive its expiry time (1000) by a margin, or until the nodes' lease timers end (second column).
   test.each([
     ["within its margin", 0, [alive(1_990)], "true"],
     ["after its margin", 0, [alive(2_001)], "false"],
     ["while a timer runs", 3_000, [alive(2_999)], "true"],
     ["after its last timer", 3_000, [alive(3_000)], "false"],
     ["after it was reported as expired", 3_000, [gone(1_100), alive(1_200)], "false"],
-  ])("an exclusive lease that is returned %s", (_, timersEndAt, gets, expected) => {
+  ])("%s", (_, timersEndAt, gets, expected) => {
     const checker = expiry(three, { leaseLimitsOf: () => ({ marginMs: 1_000, timersEndAt }) });
     const seen = history([put("a", 0, 10, { stamp: 1, expiresAt: 1_000 }), ...gets]);
     expect(checker(seen).verdict).toBe(expected);
@@ -112,7 +116,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
   test("requires one expiry time per version, but lets a rewrite have its own", () => {
     const other = get("a", 20, 30, { stamp: 1, expiresAt: 1_001 });
     expect(verdict(three, alive(20), other)).toBe("false");
-    // Written twice: two versions, each with its own.
+    // A second write creates a new version with its own expiry time.
     const again = put("a", 40, 50, { stamp: 2, expiresAt: 2_000 });
     expect(verdict(three, again, get("a", 1_500, 1_510, { stamp: 2, expiresAt: 2_000 }))).toBe(
       "true",

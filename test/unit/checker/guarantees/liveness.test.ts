@@ -1,3 +1,6 @@
+// The liveness checker: operations must succeed in time during the fault-free (`calm`) periods.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Operation } from "../../../../src/checker/history.ts";

@@ -1,3 +1,6 @@
+// The monotonic-reads checker: a get never returns an older version than an earlier get.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { History, Operation, Verdict } from "../../../../src/checker/history.ts";
@@ -32,7 +35,7 @@ describe("monotonic reads without timestamps, compared with brute force", () => 
     expect(caught).toBeGreaterThan(10);
   });
 
-  test("agrees exactly if no write was acknowledged", () => {
+  test("agrees with brute force if no write was acknowledged", () => {
     const verdictCounts = new Map<boolean, number>();
     const unacknowledged = (it: Operation): Operation =>
       it.kind === "get" ? it : { ...it, outcome: "unknown" };
@@ -72,11 +75,11 @@ test("reports a get that returns a lower timestamp than an earlier get", () => {
   expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(10);
 });
 
-describe("which pairs of gets must be monotonic", () => {
+describe("a get that returns an older version than an earlier get", () => {
   const sizes = [1, 2, 3].flatMap((r) => [1, 2, 3].map((later) => ({ r, later })));
 
   test.each(sizes)(
-    "with timestamps, only if their quorums overlap: R=$r, then R=$later, N=3",
+    "is reported only if the two read quorums overlap: R=$r, then R=$later, N=3",
     ({ r, later }) => {
       const verdict = verdictOf(
         put("a", 0, undefined, { stamp: 1 }),
@@ -88,14 +91,14 @@ describe("which pairs of gets must be monotonic", () => {
     },
   );
 
-  test("without timestamps, only gets with R > N/2", () => {
+  test("is reported without timestamps only if R > N/2", () => {
     const unread = (n: number, r: number): Verdict =>
       verdictOf(put("a", 0), get("a", 1, 2, { n, r }), get(undefined, 3, 4, { n, r }));
     expect([unread(3, 1), unread(3, 2), unread(3, 3)]).toEqual(["true", "false", "false"]);
     expect([unread(4, 2), unread(4, 3)]).toEqual(["true", "false"]);
   });
 
-  test("gets with R=1 and R=3, only if timestamps are known", () => {
+  test("is reported at R=1 followed by R=3 only if timestamps are known", () => {
     const newer = get("b", 3, 4, { r: 1 });
     const operations = [put("a", 0, 1), put("b", 2), newer, get("a", 5, 6, { r: 3 })];
     expect(verdictOf(...operations)).toBe("true");
@@ -104,7 +107,7 @@ describe("which pairs of gets must be monotonic", () => {
     ).toBe("false");
   });
 
-  test("without timestamps, only if the newer write's timestamp query must have seen the older write", () => {
+  test("is reported without timestamps only if the newer write's timestamp query must have seen the older write", () => {
     const verdict = (older: Partial<Operation>, newer: Partial<Operation> = {}): Verdict =>
       verdictOf(
         put("a", 0, 1, older),
@@ -119,7 +122,7 @@ describe("which pairs of gets must be monotonic", () => {
     expect(verdict({ durability: "async" })).toBe("true");
   });
 
-  test("a version that was written async may be lost and read again", () => {
+  test("is accepted if the version was written async, and so may have been lost", () => {
     const operations = [
       put("a", 0, undefined, { durability: "async", stamp: 5 }),
       get("a", 1, 2, { stamp: 5 }),

@@ -1,3 +1,6 @@
+// The no-resurrection checker: a deleted or overwritten value never reappears.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { History, Operation, Verdict } from "../../../../src/checker/history.ts";

@@ -1,3 +1,6 @@
+// The checker that all nodes agree on one sequence of cluster configurations. Its input is what nodes held over time
+// (`seen`), the changes that clients requested (`asked`), and each member's final configuration (`last`).
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll } from "../../../../src/checker/check-all.ts";
 import type {

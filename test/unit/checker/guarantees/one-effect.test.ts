@@ -1,3 +1,7 @@
+// The idempotency checker: a retried write takes effect once. Puts of the same version are attempts of one write. A
+// record keeps the ids of its last 16 writes, for 10 minutes.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import type { Operation, Verdict } from "../../../../src/checker/history.ts";
 import { oneEffect } from "../../../../src/checker/guarantees/one-effect.ts";
@@ -42,7 +46,7 @@ describe("a retry after the acknowledgement", () => {
   });
 });
 
-describe("which retries must be deduplicated", () => {
+describe("deduplication of retries", () => {
   test.each([
     { what: "concurrent with the first attempt", retry: { call: 1 }, judged: false },
     { what: "called after the first attempt ended", retry: { call: 2 }, judged: true },
@@ -53,7 +57,7 @@ describe("which retries must be deduplicated", () => {
     },
     { what: "of an async write", first: "async", judged: false },
     { what: "of a write that one replica acknowledged", w: 1, judged: false },
-  ] as const)("a retry $what: $judged", ({ retry, first, w = 2, judged }) => {
+  ] as const)("a retry $what must be deduplicated: $isRequired", ({ retry, first, w = 2, judged }) => {
     const acknowledged: Operation = { ...FIRST, durability: first ?? "sync", w };
     const again = put("a", 2, 3, { stamp: 101, ...retry });
     expect(verdictOf(acknowledged, again)).toBe(judged ? "false" : "true");
@@ -85,6 +89,7 @@ describe("which retries must be deduplicated", () => {
     expect(verdictOf(FIRST, ...others(16, { key: "elsewhere" }), RETRY)).toBe("false");
   });
 
+  // An HLC timestamp has 2,048 ticks per millisecond.
   test("a retry must be deduplicated until the key has a timestamp more than 10 minutes newer", () => {
     const minutes = (count: number): number => 100 + count * 60_000 * 2_048;
     const newest = (stamp: number): Operation => put("newest", 2, 3, { stamp });
@@ -93,7 +98,7 @@ describe("which retries must be deduplicated", () => {
   });
 });
 
-test("two attempts of unknown outcome explain two timestamps, but not three", () => {
+test("a write with two attempts of unknown outcome may be read with two timestamps, but not with three", () => {
   const attempts = [put("a", 0), put("a", 1)];
   const gets = [5, 6, 7].map((stamp, i) => get("a", 2 + 2 * i, 3 + 2 * i, { stamp }));
   expect(writeOrder(history([...attempts, ...gets.slice(0, 2)])).verdict).toBe("true");

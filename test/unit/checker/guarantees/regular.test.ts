@@ -1,3 +1,6 @@
+// The regular-register checker: a get returns the last acknowledged write or a concurrent one.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { History, Operation, Verdict } from "../../../../src/checker/history.ts";
@@ -19,7 +22,7 @@ const TINY = { operationsMax: 7, keys: 1 };
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   regular(history(operations)).verdict;
 
-test("without timestamps, regular, unwritten and outcome-honesty together agree with brute force", () => {
+test("without timestamps, the checkers for stale, unwritten and rejected values together agree with brute force", () => {
   const verdictCounts = new Map<boolean, number>();
   forAll([fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))], (seen) => {
     const unstamped = withoutStamps(seen);
@@ -102,7 +105,7 @@ test("checks a get by the timestamp that it returned, even if the write was ackn
   expect(verdictOf(written, get("a", 2, 3))).toBe("true");
 });
 
-test("a retried write starts at its first attempt", () => {
+test("a retried write may take effect as early as its first attempt", () => {
   const [first, again] = [put("a", 0), put("a", 3, 4)];
   const between = put("b", 1, 2);
   expect(verdictOf(again, first, between, get("b", 5, 6))).toBe("true");
@@ -132,7 +135,7 @@ test("a get with R=1 may miss a write with W=1, but not after a retry is acknowl
   expect(verdictOf(...written, retry, stale)).toBe("false");
 });
 
-test("unwritten ignores the records that store sets and counters", () => {
+test("the checker for unwritten values ignores the records that store sets and counters", () => {
   const replicas = [
     ...replicasHolding(["a", 1]),
     {

@@ -1,3 +1,6 @@
+// Checkers for buckets that keep concurrent writes as siblings. `context` is the causal context that a response
+// returned, and `sent` is the one that a write sent. A blind write sends none.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll, passed, SIBLINGS_CHECKERS } from "../../../../src/checker/check-all.ts";
 import { falseSiblings } from "../../../../src/checker/guarantees/false-siblings.ts";
@@ -102,7 +105,7 @@ describe("against a model store that tracks the full causal history", () => {
   });
 });
 
-describe("lost-siblings", () => {
+describe("the lost-siblings checker (a version vanishes although nothing superseded it)", () => {
   const verdict = (operations: readonly Operation[], siblings?: readonly string[]): string =>
     lostSiblings({
       operations,
@@ -229,7 +232,7 @@ test("if one attempt creates two versions, neither is attributed to a rejected r
   expect(summary(findings)).toMatch(/^passed$/m);
 });
 
-describe("false-siblings", () => {
+describe("the false-siblings checker (a superseded version is still returned)", () => {
   const verdict = (...operations: readonly Operation[]): string =>
     falseSiblings({ operations, replicas: [] }).verdict;
 
@@ -286,7 +289,7 @@ describe("false-siblings", () => {
   });
 });
 
-test("one-dot reports a dot that identifies two versions", () => {
+test("the one-dot checker reports two versions with the same dot (version id)", () => {
   const reused = [{ ...sibling("v2"), dot: sibling("v1").dot }];
   const ops = [put("v1", 0, 5), put("v2", 10, 15), get(["v1"], 20, 25)];
   expect(oneDot({ operations: ops, replicas: [] }).verdict).toBe("true");
@@ -294,7 +297,7 @@ test("one-dot reports a dot that identifies two versions", () => {
   expect(oneDot({ operations, replicas: [] }).verdict).toBe("false");
 });
 
-test("sibling-bound reports more than N × siblingsMax siblings", () => {
+test("the sibling limit checker reports more than N × siblingsMax siblings", () => {
   const shown = (count: number): Operation =>
     get(
       Array.from({ length: count }, (_, i) => `v${i}`),

@@ -1,3 +1,6 @@
+// The write-order checker: a write that begins after another was acknowledged gets a higher timestamp.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import type { History, Operation, Verdict } from "../../../../src/checker/history.ts";
 import { writeOrder } from "../../../../src/checker/guarantees/write-order.ts";
@@ -56,7 +59,7 @@ describe("write order, compared with a check of every pair of writes", () => {
   });
 });
 
-describe("which pairs of writes must have increasing timestamps", () => {
+describe("timestamps of sequential writes", () => {
   // Those with L + W > N, where L = max(R, N + 1 − R) is from the later write and W from the earlier one.
   test.each([
     { earlier: 1, r: 2, w: 2, judged: false },
@@ -67,7 +70,7 @@ describe("which pairs of writes must have increasing timestamps", () => {
     { earlier: 1, r: 3, w: 3, judged: true },
     { earlier: 3, r: 1, w: 1, judged: false },
     { earlier: 3, r: 2, w: 1, judged: false },
-  ])("N=3 W=$earlier, then R=$r W=$w: $judged", ({ earlier, r, w, judged }) => {
+  ])("must increase for W=$earlier followed by R=$r W=$w (N=3): $isRequired", ({ earlier, r, w, judged }) => {
     const verdict = verdictOf(
       put("a", 0, 1, { stamp: 9, w: earlier }),
       put("b", 2, 3, { stamp: 5, r, w }),

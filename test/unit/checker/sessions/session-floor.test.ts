@@ -1,3 +1,5 @@
+// The session token checker: a client never goes back behind a timestamp that it has read or written.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { describe, expect, test } from "vitest";
 import type { Operation } from "../../../../src/checker/history.ts";
 import { sessionFloor } from "../../../../src/checker/sessions/session-floor.ts";
@@ -16,7 +18,7 @@ function isViolation(...operations: readonly Operation[]): boolean {
 }
 
 describe("in one session", () => {
-  test("a get shows no version older than the client wrote or read, whatever R and W", () => {
+  test("a get must not return an older version than the client wrote or read, even with R=W=1", () => {
     const wrote = put("a", 0, 1, inSession(5));
     expect(isViolation(wrote, get("z", 2, 3, inSession(4)))).toBe(true);
     expect(isViolation(wrote, get(undefined, 2, 3, inSession(undefined)))).toBe(true);

@@ -1,3 +1,6 @@
+// Checkers of the four session guarantees. A process is one sequential client, as in Jepsen.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { asIfStrict } from "../../../../src/checker/collections/as-if-strict.ts";
@@ -219,7 +222,7 @@ describe("anomalies outside the session guarantees are not reported", () => {
   });
 });
 
-test("overlapping operations of one process are not ordered", () => {
+test("accepts any order among overlapping operations of one process", () => {
   const operations = [
     put("a", 0, 1),
     put("b", 4, 50),

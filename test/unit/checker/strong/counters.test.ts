@@ -1,3 +1,5 @@
+// Checkers for counters in strong buckets. The first argument of each helper is the call time. `value` is the counter's
+// value in the response, `token` a write's fencing token, and `found` the token of the version that a get returned.
 import { describe, expect, test } from "vitest";
 import type { CounterAttempt } from "../../../../src/checker/strong-attempt.ts";
 import { counterOrder } from "../../../../src/checker/strong/counter-order.ts";
@@ -30,7 +32,7 @@ function violated(attempts: readonly CounterAttempt[]): readonly string[] {
     .map(({ checker }) => checker);
 }
 
-describe("legal histories pass", () => {
+describe("the counter checkers", () => {
   test.for<[string, CounterAttempt[]]>([
     ["sequential increments", [absent(0), add(10, 1), add(20, 2), get(30, 20, 2)]],
     ["responses in another order", [add(10, 2, { token: 12, end: 20 }), add(11, 1, { end: 30 })]],
@@ -47,12 +49,12 @@ describe("legal histories pass", () => {
       "a decrement that leaves the value above max",
       [add(10, 5, { delta: 5 }), add(20, 4, { delta: -1, max: 1 })],
     ],
-  ])("%s", ([, attempts]) => {
+  ])("accept %s", ([, attempts]) => {
     expect(violated(attempts)).toEqual([]);
   });
 });
 
-describe("counter-order finds", () => {
+describe("the counter-order checker", () => {
   test.for<[string, CounterAttempt[]]>([
     ["a lost increment", [add(10, 1), add(20, 1)]],
     ["a doubled increment", [add(10, 1), add(20, 3)]],
@@ -78,7 +80,7 @@ describe("counter-order finds", () => {
       "an unknown delete that counts twice",
       [add(10, 1), remove(20, { outcome: "unknown" }), add(30, 1), add(40, 1)],
     ],
-  ])("%s", ([, attempts]) => {
+  ])("reports %s", ([, attempts]) => {
     expect(violated(attempts)).toEqual(["counter-order"]);
   });
 });
@@ -103,7 +105,7 @@ test.for<[string, string, CounterAttempt[]]>([
     [add(10, 2), add(20, 1, { token: 5 })],
   ],
   ["fencing-tokens", "a stale get", [add(10, 1), add(20, 2), get(30, 10, 1)]],
-])("%s finds %s", ([checker, , attempts]) => {
+])("the %s checker reports %s", ([checker, , attempts]) => {
   expect(violated(attempts)).toEqual([checker]);
 });
 

@@ -1,3 +1,5 @@
+// Checkers for locks. The first argument of each helper is the call time. `token` is a write's fencing token; `ifMatch`
+// and `found` are the tokens of the version that a request required or found.
 import { describe, expect, test } from "vitest";
 import type { LockAttempt } from "../../../../src/checker/strong-attempt.ts";
 import { checkLocks } from "../../../../src/checker/strong/locks.ts";
@@ -6,6 +8,7 @@ import type { LeaseMargins } from "../../../../src/checker/strong/locks.ts";
 type Facts = Partial<LockAttempt>;
 
 const ttlMs = 100;
+/** A lease may end 10 ms early or 50 ms late. `calm` lists the fault-free periods. */
 const MARGINS: LeaseMargins = { earlyMs: 10, lateMs: 50, calm: [{ from: 0, to: Infinity }] };
 
 /** An attempt in [at, at + 1]. A write's id and token default to its time. */
@@ -24,6 +27,7 @@ const release = (at: number, ifMatch: number, facts: Facts = {}): LockAttempt =>
   attempt("release", at, { lease: "a", ifMatch, ...facts });
 const get = (at: number, found: LockAttempt["found"]): LockAttempt => attempt("get", at, { found });
 
+/** Lease "a" has token 10 and expires at 110. */
 const A = acquire(10, "a");
 const UNKNOWN = { outcome: "unknown", end: undefined } as const;
 
@@ -33,7 +37,7 @@ function violated(attempts: readonly LockAttempt[], margins = MARGINS): readonly
     .map(({ checker }) => checker);
 }
 
-describe("legal histories pass", () => {
+describe("the lock checkers", () => {
   test.for<[string, LockAttempt[]]>([
     ["a hand-over by release", [A, renew(20, 10), release(30, 20), acquire(40, "b")]],
     [
@@ -49,12 +53,12 @@ describe("legal histories pass", () => {
       "a retry that is acknowledged after its lease has passed to another",
       [acquire(10, "a", UNKNOWN), acquire(120, "b"), acquire(130, "a", { token: 10 })],
     ],
-  ])("%s", ([, attempts]) => {
+  ])("accept %s", ([, attempts]) => {
     expect(violated(attempts)).toEqual([]);
   });
 });
 
-describe("violations are found", () => {
+describe("lock violations", () => {
   const released = [A, release(20, 10)];
 
   test.for<[string, string, LockAttempt[]]>([
@@ -106,7 +110,7 @@ describe("violations are found", () => {
       [A, acquire(162, "b", { outcome: "not-applied", found: 10 })],
     ],
     ["lease-length", "a renewal long after the expiry", [A, renew(162, 10)]],
-  ])("%s: %s", ([checker, , attempts]) => {
+  ])("the %s checker reports %s", ([checker, , attempts]) => {
     expect(violated(attempts)).toEqual([checker]);
   });
 });

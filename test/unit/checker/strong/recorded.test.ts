@@ -1,3 +1,5 @@
+// Checks counter and lock histories in the format that `kv test run` records. The first argument of each helper is the
+// call time. Leases have a TTL of 1,000, of which only the first half must be exclusive.
 import { expect, test } from "vitest";
 import { checkAll } from "../../../../src/checker/check-all.ts";
 import { checkersFor } from "../../../../src/checker/checkers-for.ts";
@@ -119,7 +121,7 @@ test.each<[string, string[], string[]]>([
     [line(0, { op: "add", value: 1, result: 1, ...UNKNOWN })],
     ["result needs type ok"],
   ],
-])("%s", (_, lines, expected) => {
+])("a history with $0 has the failures $2", (_, lines, expected) => {
   expect(failing(lines)).toEqual(expected);
 });
 

@@ -8,7 +8,7 @@ export function longHistory({ operations, keys }: { operations: number; keys: nu
   const rng = new SeededRng("long");
   const held = new Map<string, Operation>();
   const seen = Array.from({ length: operations }, (_, nth) => {
-    // It takes effect in the middle.
+    // The operation takes effect at `at`, between its call and its end.
     const [call, end] = [0, 0].map(() => rng.below(5 * clients));
     const at = 5 * clients + 10 * nth;
     const span = [at - (call ?? 0), at + (end ?? 0)] as const;

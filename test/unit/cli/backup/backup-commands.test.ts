@@ -1,3 +1,5 @@
+// `kv backup`. An incremental backup depends on the parent that --since names.
+// Exit codes: 2 usage error, 9 check failed.
 import { execFileSync } from "node:child_process";
 import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// The backup file format. A chain is a full backup and the incremental backups that build on it.
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import fc from "fast-check";

@@ -1,3 +1,5 @@
+// `kv top` and `kv debug`.
+// Exit codes: 2 usage error, 8 unreachable.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -11,6 +13,7 @@ import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { openApi } from "../../io/http/api.ts";
 
+/** A node's report, in which writes to n2 are slow. Reads and writes are histograms: ≤ 1 ms, ≤ 100 ms, and slower. */
 function activity(node: string, intervalMs: number): Activity {
   const fast = { reads: [100, 0, 0], writes: [20, 0, 0], failed: 0 };
   return {

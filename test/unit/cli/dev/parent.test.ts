@@ -1,3 +1,4 @@
+// The IPC channel between a node and the `kv dev` process that started it.
 import { EventEmitter } from "node:events";
 import { expect, test } from "vitest";
 import { DevParent } from "../../../../src/cli/dev/parent.ts";

@@ -1,3 +1,5 @@
+// `kv mirror`, which replicates a bucket from a source cluster to a target cluster.
+// Exit codes: 2 usage error, 4 conflict, 5 unavailable, 6 outcome unknown, 9 check failed.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
@@ -38,6 +40,7 @@ function status(changes: Partial<MirrorStatus> = {}): Behaviour {
   return json({ ...TARGET, ...changes });
 }
 
+/** A page of the comparison of both clusters. */
 function page(next: string | null, ...differences: Difference[]): Behaviour {
   return json({ compared: 10, next: next && Buffer.from(next).toString("base64url"), differences });
 }
@@ -49,6 +52,7 @@ function version(second: number): ComparedVersion {
   return { timestamp: ms * 2048, writtenAtMs: ms, writeId: `w${ms}`, ...content };
 }
 
+/** A key whose versions differ between the clusters. Each number is an argument of `version`. */
 function difference(key: string, local: readonly number[], peer: readonly number[]): Difference {
   return { keyBase64: btoa(key), local: local.map(version), peer: peer.map(version) };
 }
@@ -60,6 +64,7 @@ interface Result {
   readonly actions: readonly unknown[];
 }
 
+/** Runs `kv mirror` against a node that sends the scripted responses. SELF_URL stands for that node's URL. */
 async function mirror(
   line: string,
   script: [Behaviour, ...Behaviour[]],
@@ -177,7 +182,7 @@ describe("promote", () => {
 describe("verify", () => {
   const stable = difference("c", [1], []);
 
-  test("reports only the keys that are unchanged after catching up, although their page has split", async () => {
+  test("reports only the differences that persist after the mirror has caught up, even if page boundaries move", async () => {
     const now = vi.spyOn(performance, "now").mockReturnValue(0);
     onTestFinished(() => now.mockRestore());
     const later: Behaviour = (request) => {
@@ -232,7 +237,7 @@ describe("reseed", () => {
     ["two-way", [50], [], "unreplicated"],
     ["two-way", [20], [120], "superseded"],
   ] as const)(
-    "at a %s that is complete up to 100, labels %j against the peer's %j as %s",
+    "a %s that is in sync up to second 100 classifies local writes at %j and peer writes at %j as %s",
     ([role, local, peer, kind]) => {
       expect(
         savedKindOf(difference("k", local, peer), { ...TARGET, role, peerLagSeconds: 60 }),

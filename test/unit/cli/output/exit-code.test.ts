@@ -1,3 +1,5 @@
+// Exit codes: 2 usage error, 3 not found, 4 conflict, 5 unavailable, 6 outcome unknown, 7 forbidden, 8 unreachable, 9
+// check failed.
 import { expect, test } from "vitest";
 import {
   CliError,

@@ -27,7 +27,7 @@ describe("a terminal gets no control characters, a pipe gets the exact bytes", (
     ["an error text", ["get", "k"], () => problem("value-too-large", { detail: NASTY })],
     ["a node's name and state", ["status"], strange],
     ["a mistyped word", ["get", "k", "-o", NASTY], () => found("")],
-  ] as const)("%s", async ([, argv, behave]) => {
+  ] as const)("in %s", async ([, argv, behave]) => {
     await using node = await FakeNode.open(behave);
     const options = { env: { KV_ENDPOINTS: node.url }, stdin: '{"key":"k"}' };
     const exact = await kv(argv, options);

@@ -1,9 +1,12 @@
+// Commands that start a rebalance, which a "plan" describes.
+// Exit codes: 2 usage error, 4 conflict.
 import { describe, expect, test } from "vitest";
 import { problem, FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { openApiWithVoters } from "../../io/http/api.ts";
 import { eventually } from "../../../support/eventually.ts";
 
+/** Each member is ID@ZONE=HOST:PORT. */
 const FIVE = "n1@a=h1:1,n2@a=h2:2,n3@b=h3:3,n4@b=h4:4,n5@c=h5:5";
 
 function lines({ stdout }: { readonly stdout: Buffer }): readonly string[] {

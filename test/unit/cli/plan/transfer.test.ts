@@ -1,3 +1,4 @@
+// The rate limit and the progress of partition transfers. The `arriving` fields describe a node's inbound transfers.
 import { expect, test } from "vitest";
 import { FakeNode } from "../../../support/fakes/fake-node.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
@@ -22,13 +23,13 @@ test.each([
   ["1.5MB/s", 1_500_000],
   ["4096", 4_096],
   ["default", null],
-])("kv plan limit %s sends %s", async (rate, bytesPerSecond) => {
+])("kv plan limit %s sends bytesPerSecond: %s", async (rate, bytesPerSecond) => {
   await using node = await FakeNode.open(({ body }) => ({ status: 200, body }));
   const { stdout } = await kv(["plan", "limit", rate, "-o", "json", "-e", node.url]);
   expect(JSON.parse(stdout.toString())).toEqual({ bytesPerSecond });
 });
 
-test.each(["0", "50", "50Mb", "65GiB", "fast"])("kv plan limit %s is refused", async (rate) => {
+test.each(["0", "50", "50Mb", "65GiB", "fast"])("kv plan limit rejects the rate %s without sending a request", async (rate) => {
   await using node = await nodeWith({});
   const { exitCode, stderr } = await kv(["plan", "limit", rate, "-e", node.url]);
   expect([exitCode, node.requests.length]).toEqual([2, 0]);
@@ -59,7 +60,7 @@ test("kv status says when a resync runs at its limit", async () => {
   );
 });
 
-test("kv status names a very low limit while the copy waits for its next page", async () => {
+test("kv status shows the rate limit if it is so low that the current rate is 0", async () => {
   const progress = { ...PROGRESS, bytesPerSecond: 0, leftMs: null, limitBytesPerSecond: 1_024 };
   const resync = { cause: "lost", partitions: 9, awaited: [], progress };
   await using node = await nodeWith({ "/v1/cluster": statusOf("n1", { resync }) });

@@ -1,3 +1,4 @@
+// `kv test matrix`, which isolates one node and compares the behaviour of each (R, W) pair with quorum theory.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -16,6 +17,7 @@ import { FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
+// "12" stands for R=1 W=2.
 test("theory predicts the trade-offs of docs/reference/consistency.md (N=3)", () => {
   const where = (holds: (pair: Pair) => boolean): string =>
     PAIRS.filter(holds)
@@ -31,7 +33,7 @@ test("theory predicts the trade-offs of docs/reference/consistency.md (N=3)", ()
   expect(where(readsNeedAgreement)).toBe("23");
 });
 
-test("an allowed anomaly may be absent, but availability must be as predicted", () => {
+test("only unexpected availability contradicts the prediction, not the absence of an allowed anomaly", () => {
   const predicted = predict({ r: 1, w: 1 });
   const observed = { ...predicted, staleReads: false, minorityReads: false };
   expect(contradictionsOf(observed, predicted)).toEqual(["minorityReads"]);
@@ -44,7 +46,7 @@ interface Store {
   readonly heal: "merges" | "discards";
 }
 
-/** Runs the scenario against two maps, which are one except during the partition. */
+/** Runs the scenario against an in-memory store whose two sides diverge during the network partition. */
 async function observe({ heal, minorityError }: Store) {
   const shared = new Map<string, string>();
   let minorityWrites: Map<string, string> | undefined;
@@ -77,7 +79,7 @@ async function observe({ heal, minorityError }: Store) {
   return { ...(await probe.verify()), keys: [...shared.keys()] };
 }
 
-describe("the scenario", () => {
+describe("the network partition scenario", () => {
   test("uses only keys of which the isolated node is a replica", async () => {
     const { keys } = await observe({ heal: "merges" });
     expect(keys).toEqual(["untouched-2", "majority-2", "minority-2", "both-2"]);

@@ -1,3 +1,5 @@
+// `kv test quorum`, which reports whether R and W can be met and whether replicas agree. It exits with 0 if so, with 9
+// if the cluster is degraded, and with 5 if a quorum is unavailable.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { parseAddress } from "../../../../src/core/address.ts";
@@ -16,7 +18,7 @@ const { epoch } = new Layout({
 });
 
 type State = "up" | "down" | "hung" | "read-only" | "resyncing";
-/** What a replica holds; 2 and `deleted` are the newest. */
+/** What a replica stores: the stale version 1, the current version 2, a newer tombstone, or nothing. */
 type Held = 1 | 2 | "deleted" | "nothing";
 
 interface World {
@@ -108,7 +110,7 @@ async function quorum(world: World, ...words: readonly string[]) {
   return { exitCode, stdout: stdout.toString(), stderr, requests: node.requests };
 }
 
-describe.for([[], ["k"]])("the quorums, with the arguments %j (N=3)", (words) => {
+describe.for([[], ["k"]])("kv test quorum with the arguments %j (N=3)", (words) => {
   const STRONG = { mode: "strong" };
   test.for<[string, World["bucket"], string, boolean, boolean, number]>([
     ["up up up", {}, "", true, true, 0],
@@ -125,7 +127,7 @@ describe.for([[], ["k"]])("the quorums, with the arguments %j (N=3)", (words) =>
     ["up up down", { r: 3, w: 1 }, "", false, false, 5],
     // One replica would do, but the configuration lease needs a majority.
     ["up down down", { r: 1, w: 3 }, "", false, false, 5],
-  ])("%s %j %s: read %s, write %s, exit code %i", async (row) => {
+  ])("with nodes '%s', bucket %j and flags '%s', reports readable: %s, writable: %s, and exits with %i", async (row) => {
     const [states, bucket = {}, flags, read, write, exitCode] = row;
     const world = { states: states.split(" ") as State[], bucket };
     const ran = await quorum(world, ...words, "-o", "json", ...flags.split(" ").filter(Boolean));
@@ -140,19 +142,19 @@ test("a member that sends no report counts as unreachable before the failure det
   expect(exitCode).toBe(9);
 });
 
-describe("a key", () => {
+describe("kv test quorum KEY", () => {
   test("shows which replicas agree, are stale or lack the key", async () => {
     const { stdout, exitCode } = await quorum({ keys: { k: [2, 1, "nothing"] } }, "k");
     expect(stdout).toMatch(/^n1 .* agrees\nn2 .* stale\nn3 .* nothing +missing$/m);
     expect(exitCode).toBe(9);
   });
 
-  test("a replica that has collected a tombstone agrees with those that have not", async () => {
+  test("counts a replica that has garbage-collected a tombstone as agreeing with those that still store it", async () => {
     const ran = await quorum({ keys: { k: ["deleted", "deleted", "nothing"] } }, "k");
     expect(ran.exitCode).toBe(0);
   });
 
-  test("cannot be read if its blocking repair would fail", async () => {
+  test("reports that the read quorum cannot be met if blocking read repair would fail", async () => {
     const reads = [{ r: 2, results: [{ outcome: "read-unconfirmed" }] }];
     const { stdout, exitCode } = await quorum({ keys: { k: [2, 1, 1] }, reads }, "k");
     expect(stdout).toMatch(/^read quorum: +cannot be met: .*read repair$/m);
@@ -160,7 +162,7 @@ describe("a key", () => {
   });
 });
 
-describe("a prefix", () => {
+describe("kv test quorum --prefix", () => {
   const keys: World["keys"] = {
     a: [2, 2, 2],
     b: ["nothing", "nothing", 2],
@@ -169,7 +171,7 @@ describe("a prefix", () => {
     e: [2, 2, 2],
   };
 
-  test("finds a key on one replica and a missed delete, with requests that repair nothing", async () => {
+  test("reports missing keys, stale keys and missed deletes without triggering read repair", async () => {
     const { stdout, exitCode, requests } = await quorum({ keys }, "--prefix", "");
     expect(stdout.match(/^'.*/gm)).toEqual([
       "'b': n1 missing, n2 missing, n3 agrees",

@@ -1,3 +1,5 @@
+// `rows(n)` is n JSON lines with the keys k0, k1, … Keys in request paths are base64url: YQ is "a", YmFk is "bad".
+// Exit codes: 2 usage error, 5 unavailable, 8 unreachable.
 import { readFile, readdir, readlink, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";

@@ -1,3 +1,4 @@
+// How `kv import` limits the rows in flight, and how `Groups` collects rows into batches.
 import { setImmediate } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { ADAPTIVE } from "../../../../src/cli/rows/concurrency.ts";
@@ -45,7 +46,7 @@ test("at most 32 MiB of values are in flight", async () => {
   expect(await peakOf({ rows: 50, value: "x".repeat(1024 * 1024), writeMs: 10 })).toBe(32);
 });
 
-test("a group ends at its item or byte limit, and a partial one lingers while others run", async () => {
+test("a batch is sent at its item or byte limit, and a partial one waits for more items while others are in flight", async () => {
   const started: (readonly number[])[] = [];
   const groups = new Groups({ itemsMax: 3, bytesMax: 10 }, (items: readonly number[]) => {
     started.push(items);
@@ -58,7 +59,7 @@ test("a group ends at its item or byte limit, and a partial one lingers while ot
   expect(started).toEqual([[1, 1, 1], [6], [5, 2]]);
 });
 
-test("groups beyond the running limit wait in order, and the last one keeps growing", async () => {
+test("batches beyond runningMax are queued in order, and the last one keeps accepting items", async () => {
   const started: (readonly number[])[] = [];
   const limits = { itemsMax: 3, bytesMax: 10, runningMax: 1 };
   const groups = new Groups(limits, (items: readonly number[]) => {

@@ -1,3 +1,5 @@
+// `rows(n)` is n JSON lines with the keys k0, k1, … Keys in request paths are base64url: YQ is "a", YmFk is "bad".
+// Exit codes: 2 usage error, 5 unavailable, 8 unreachable.
 import { symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
@@ -98,7 +100,7 @@ describe("kv import", () => {
     expect(writes(node)).toHaveLength(0);
   });
 
-  test("an empty export of release 0.1.0 has 0 bytes, and is imported with a warning", async () => {
+  test("imports an empty file with a warning, because release 0.1.0 exported such files", async () => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const env = { KV_ENDPOINTS: node.url };
     await writeFile(file, "");

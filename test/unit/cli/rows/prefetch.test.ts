@@ -1,3 +1,4 @@
+// `kv export` reads values ahead in batches of 256.
 import { afterEach, expect, test, vi } from "vitest";
 import { ADAPTIVE } from "../../../../src/cli/rows/concurrency.ts";
 import { RowClient } from "../../../../src/cli/rows/row-client.ts";

@@ -1,3 +1,4 @@
+// How `kv import` detects and parses its input formats.
 import { PassThrough } from "node:stream";
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
@@ -252,7 +253,7 @@ describe("an unsupported file format is identified, with advice on converting it
     ["\x7fELF\x02\x01\x01\0\0\0\0", "a binary file", "kv put KEY @FILE"],
     ["SQLite format 3\0", "an SQLite database", "sqlite3 -csv"],
     [`rows.jsonl${"\0".repeat(247)}ustar\0`, "a tar archive", "tar -xOf"],
-  ] as const)("%j", async ([content, name, advice]) => {
+  ] as const)("recognises %j as %s", async ([content, name, advice]) => {
     const refused = await read(Buffer.from(content, "latin1"));
     expect(refused.ended).toContain(name);
     expect(refused.advice).toContain(advice);
@@ -276,14 +277,14 @@ describe("a Consul export", () => {
     });
   });
 
-  test("may come from the HTTP API and begin with a large value, but has one namespace", async () => {
+  test("is read in the format of Consul's HTTP API, even with a large first value, but a second namespace is rejected", async () => {
     const row = { LockIndex: 0, Key: "a", Flags: 0, Value: "eHh4".repeat(30_000) };
     const list = [row, { ...row, Value: null }, { ...row, Namespace: "other" }];
     const { rows } = await read(JSON.stringify(list), {}, 10_000);
     expect(rows).toEqual([`a=${"x".repeat(90_000)}`, "a=", expect.stringContaining("namespace")]);
   });
 
-  test("is a plain list if columns are chosen, with a note", async () => {
+  test("is not base64-decoded if a value column is chosen, and a note says so", async () => {
     const { rows, notes } = await read(exported, { valueColumn: "value" });
     expect([rows[1], notes[0]]).toEqual(["b=w7w=", expect.stringContaining("base64")]);
   });
@@ -293,7 +294,7 @@ test.for([
   ['key, value\na, voilà\nb, " x, y "\nc, \n', ["a=voilà", "b= x, y ", "c="], "trimmed"],
   ['key | value\r\nà   | 1 2 \r\nb   | "2"\r\n', ["à=1 2", "b=2"], "trimmed"],
   ["key,value\na, 1\nb, 2\n", ["a= 1", "b= 2"], "kept"],
-] as const)("spaces are padding only if the header has them: %j", async ([table, wanted, note]) => {
+] as const)("trims spaces around fields only if the header is padded too: %j", async ([table, wanted, note]) => {
   const { rows, notes, ended } = await read(table);
   expect([rows, ended, notes.slice(1)]).toEqual([
     wanted,
@@ -323,7 +324,7 @@ test("in TSV, a quote inside an unquoted field is data", async () => {
   expect(rows).toEqual(['a={"a":""}', 'b=5"']);
 });
 
-test("in TSV, a quoted field may hold anything", async () => {
+test("in TSV, a quoted field may contain quotes, tabs and line breaks", async () => {
   const values = fc.string({ unit: fc.constantFrom('"', "\t", "\r", "\n", "ü") });
   await fc.assert(
     fc.asyncProperty(values, async (value) => {

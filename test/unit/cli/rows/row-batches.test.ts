@@ -9,7 +9,7 @@ import { kv } from "../../../support/processes/shell.ts";
 
 const { file } = rowsFolder();
 
-describe("concurrent rows", () => {
+describe("concurrent rows of kv import and kv export", () => {
   const isBatch = ({ path }: SeenRequest) => path === "/v1/batch";
   const argv = (node: FakeNode) => ["-e", node.url, "--concurrency", "32"];
 

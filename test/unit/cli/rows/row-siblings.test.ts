@@ -4,7 +4,7 @@ import { withReadiness } from "../../../support/fakes/fake-rows.ts";
 import { storesSiblings } from "../../../support/fakes/fake-siblings.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
-describe("siblings", () => {
+describe("exported siblings", () => {
   const key = ["-b", "carts"];
   const valuesOf = (text: string) =>
     (JSON.parse(text) as { siblings: { value: string | null }[] }).siblings.map(

@@ -1,3 +1,4 @@
+// The JSON Lines format of `kv import` and `kv export`, with one row per key.
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -57,7 +58,7 @@ describe("lines", () => {
 describe("rows", () => {
   const untyped = { contentType: undefined, contentEncoding: undefined };
 
-  test("any bucket, key, content headers and values, one or siblings, survive export and import", () => {
+  test("round-trip with any key, value or siblings", () => {
     const bytes = fc.uint8Array({ minLength: 1, maxLength: 20 });
     const text = fc.string({ unit: "binary" }).map((value) => new TextEncoder().encode(value));
     const keys = fc.oneof(bytes, text).filter((key) => key.length > 0);
@@ -91,7 +92,7 @@ describe("rows", () => {
     );
   });
 
-  test("siblings are one row, a delete among them is null", () => {
+  test("hold all siblings of a key, with null for a tombstone", () => {
     const [typed, deleted] = [
       { ...untyped, value: Buffer.from([255]) },
       { ...untyped, value: null },
@@ -102,7 +103,7 @@ describe("rows", () => {
     );
   });
 
-  test("a byte order mark is a part of the key and of the value", () => {
+  test("keep a byte order mark at the start of a key or value", () => {
     const bytes = Buffer.from("\ufeffx");
     const row = { bucket: "b", key: bytes, contents: [{ ...untyped, value: bytes }] };
     const read = parseRow(fields(rowText(row)));
@@ -111,7 +112,7 @@ describe("rows", () => {
     );
   });
 
-  test("both base64 alphabets are read, padded or not", () => {
+  test("accept both base64 alphabets, padded or not", () => {
     for (const value64 of ["+/8=", "+/8", "-_8", "-_8="]) {
       const row = parseRow(fields(JSON.stringify({ key64: "AP8", value64 })));
       expect([...(row.contents[0]?.value ?? [])]).toEqual([251, 255]);
@@ -141,7 +142,7 @@ describe("rows", () => {
     ['{"key":"a","siblings":[{"value":"v"}],"value":"w"}', "no field 'value' beside 'siblings'"],
     ['{"key":"\\ud800","value":"v"}', "'key' is not valid Unicode"],
     ['{"key":"a","value":"\\ud800"}', "'value' is not valid Unicode"],
-  ] as const)("%s is refused", ([text, message]) => {
+  ] as const)("reject %s with: %s", ([text, message]) => {
     expect(() => parseRow(fields(text))).toThrow(message);
   });
 
@@ -152,7 +153,7 @@ describe("rows", () => {
   });
 });
 
-describe("ordered", () => {
+describe("ordered()", () => {
   test("yields results in input order, with at most 3 tasks in flight", async () => {
     let inFlight = 0;
     let peak = 0;

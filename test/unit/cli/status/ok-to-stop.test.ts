@@ -1,3 +1,5 @@
+// `kv member ok-to-stop` exits with 0 if stopping the nodes is safe, with 9 if it is not safe now, and with 4 if a
+// bucket would lose its quorum even in a healthy cluster.
 import { describe, expect, test } from "vitest";
 import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-detector.ts";
 import { FakeNode, problem } from "../../../support/fakes/fake-node.ts";
@@ -71,31 +73,31 @@ describe("kv member ok-to-stop", () => {
     ["n1 cannot reach n2", reports({}, { n1: suspectsN2(SILENT_PEER) })],
     ["n2 has a newer cluster configuration", reports({}, { n2: { documentVersion: 2 } })],
     ["n9 sends no status", reports({ down: ["n9"] }, {}, 9)],
-  ])("refuses n3 if %s", async (cause, response) => {
+  ])("does not allow n3 to stop if %s", async (cause, response) => {
     expect(await check("n3", response)).toEqual([9, expect.stringContaining(cause)]);
   });
 
-  test("does not believe a minority that the node is down", async () => {
+  test("does not allow n3 to stop if only a minority reports it as down", async () => {
     expect((await check("n3", reports({ down: ["n2", "n3"] })))[0]).toBe(9);
   });
 
-  test("judges several nodes together", async () => {
+  test("allows two of five nodes to stop together with N=5, but not with N=3", async () => {
     expect((await check("n2 n3", reports(FIVE_REPLICAS, {}, 5)))[0]).toBe(0);
     expect((await check("n2,n3", reports({}, {}, 5)))[0]).toBe(4);
   });
 
-  test("does not wait for a bucket that can never spare the node", async () => {
+  test("--wait fails immediately if the node has a bucket's only replica", async () => {
     const [exitCode, output] = await check("n3 --wait", reports(ONE_REPLICA));
     expect([exitCode, output]).toEqual([4, expect.stringMatching(/'cache'.*--accept-downtime/s)]);
   });
 
-  test("accepts downtime only while the other members are healthy", async () => {
+  test("--accept-downtime allows the stop only while the other members are healthy", async () => {
     const args = "n3 --accept-downtime";
     expect((await check(args, reports(ONE_REPLICA)))[0]).toBe(0);
     expect((await check(args, reports({ ...ONE_REPLICA, down: ["n2"] })))[0]).toBe(9);
   });
 
-  test("waits through a failed request and a missing member, up to its timeout", async () => {
+  test("--wait keeps polling after a failed request or while a member is down, until --timeout", async () => {
     const degraded = reports({ down: ["n2"] });
     const [exitCode, output] = await check("n3 --wait", () => "reset", degraded, reports());
     expect([exitCode, output]).toEqual([0, expect.stringContaining("waiting: n2 sends no status")]);
@@ -115,7 +117,7 @@ describe("kv member ok-to-stop", () => {
     ["some buckets are hidden", "n3", 7, reports({ bucketsShown: "own" })],
     ["cannot compute the replica placement", "n3", 1, reports({ epochHash: "0" })],
     ["n1 has left the cluster", "n3", 8, reports({}, { n1: { state: "left" } })],
-  ])("gives no verdict, but the error '%s'", async (message, id, exitCode, response) => {
+  ])("fails with the error '%s' instead of a verdict", async (message, id, exitCode, response) => {
     expect(await check(id, response)).toEqual([exitCode, expect.stringContaining(message)]);
   });
 });

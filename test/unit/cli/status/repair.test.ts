@@ -1,3 +1,5 @@
+// `kv repair`, which starts anti-entropy on all members. A member is "verified" once it matches the other replicas.
+// Exit codes: 6 outcome unknown, 9 check failed.
 import { expect, onTestFinished, test } from "vitest";
 import type { MemberConvergence } from "../../../../src/core/convergence.ts";
 import { startStubNode } from "../../../support/fakes/stub-node.ts";
@@ -46,7 +48,7 @@ async function repair(reports: Reports, ...flags: string[]): ReturnType<typeof k
   return kv(["repair", "-e", await endpoint(reports), ...flags]);
 }
 
-test("--wait prints the progress, outlasts a missed poll, and exits with 0", async () => {
+test("--wait prints the progress, tolerates a briefly unreachable member, and exits with 0", async () => {
   const { exitCode, stderr } = await repair([[RUNNING], [DOWN], [DONE]], "--wait");
   expect(stderr).toContain("repairing: n1 25% (3 keys repaired)");
   expect(stderr).toContain("all members are verified");

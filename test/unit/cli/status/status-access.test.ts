@@ -1,3 +1,4 @@
+// `kv status` reports nodes whose authentication settings differ. `users` is a fingerprint of the users file.
 import { expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";

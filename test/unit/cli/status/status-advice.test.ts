@@ -1,3 +1,4 @@
+// Breaks a simulated cluster in various ways, and runs each command that `kv status` then suggests.
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { Config } from "../../../../src/core/config/config.ts";

@@ -1,3 +1,4 @@
+// The health assessment when one node relays the status of all others, as it does for the console.
 import { expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";

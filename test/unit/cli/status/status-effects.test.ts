@@ -1,3 +1,5 @@
+// How `kv status` derives each bucket's availability from node failures. An "effect" counts the partitions that are
+// unreadable, unwritable or without any live replica (`lost`).
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { absentOf, effectsOf } from "../../../../src/health/effects.ts";
@@ -12,6 +14,7 @@ import { kv } from "../../../support/processes/shell.ts";
 import { bucket, clusterOf, layoutOf } from "./support.ts";
 
 const PARTITIONS = 256;
+/** The members that are unreachable (`down`), serve no reads (`unread`) or accept no writes (`full`). */
 const NONE_ABSENT = { down: new Set(), unread: new Set(), full: new Set() } as unknown as Absent;
 
 function idsOf({ members }: ClusterStatus): readonly string[] {
@@ -270,7 +273,7 @@ describe("the impact of failures on clients", () => {
     });
   });
 
-  test("a suspicion without a duration, from an older node, is ignored if the suspect responds to kv", () => {
+  test("ignores an older node's report of a slow peer, which has no duration, if that peer responds to kv", () => {
     const old = report(suspecting(["n3"], { reason: LATE_PEER }));
     expect(assessHealth([old]).verdict).toBe("unhealthy");
     expect(assessHealth([old, report(clusterOf(3, { node: "n3" }))]).verdict).toBe("healthy");

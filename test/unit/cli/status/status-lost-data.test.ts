@@ -1,8 +1,11 @@
+// The advice of `kv status` for nodes that are new or have lost their data. `awaited` lists the peers that a resync
+// waits for.
 import { describe, expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 
+/** What a node with an empty data directory reports while it asks a peer whether it has had data before. */
 const AWAITED_CONFIRMATION = "its word on whether this node had an earlier directory";
 
 function report(node: string, fields: Partial<ClusterStatus> = {}, state = "ready") {

@@ -1,3 +1,5 @@
+// What `kv status` reports about mirrors (replication to another cluster). A problem makes the cluster unhealthy, and a
+// note does not.
 import { expect, onTestFinished, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";

@@ -1,3 +1,5 @@
+// What `kv status` reports when peers reject a node's handshake. Nodes give the cause as a code in `refusal`; those of
+// 0.5.0 give only the text in `reason`.
 import { expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { assessHealth } from "../../../../src/health/assess.ts";
@@ -36,7 +38,7 @@ test.each([
   ["a stale --peers (0.5.0)", "starting", { reason: PEER_LIST }, "--peers list of c1 differs"],
   ["wrong ids in --peers", "starting", { refusal: "other-node" }, "wrong ids or addresses"],
 ])(
-  "a coordinator-only node with %s is one problem that names the cause",
+  "reports one problem, with its cause, for a coordinator-only node with %s",
   (_name, state, seen, cause) => {
     const members = unreachable("c1", seen);
     const c1 = report("c1", {
@@ -77,7 +79,7 @@ test("the advice for a member with the old secret is to update it, not to replac
   expect(advice.join()).not.toMatch(/network|empty data directory/);
 });
 
-test("the refusal field decides whether a new node is refused, whatever the reason says", () => {
+test("reports a new node as a non-member based on the refusal code, not on the reason text", () => {
   const verdictOn = (seen: Partial<Member>) =>
     assessHealth([report("n3", { state: "starting", members: unreachable("n3", seen) })])
       .problems[0]?.what;

@@ -1,3 +1,6 @@
+// `kv status`. `statusOf` is a healthy member of a three-node cluster, `transfer` is a rebalance, and `arriving` counts
+// the partitions that a node has yet to copy.
+// Exit codes: 8 unreachable, 9 check failed.
 import { describe, expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";
@@ -15,7 +18,7 @@ function report(node: string, fields: Partial<ClusterStatus> = {}): EndpointRepo
   return { endpoint: `http://${node}`, state: "ready", status, reason: null };
 }
 
-describe("the verdict", () => {
+describe("the health assessment", () => {
   test("is healthy if all nodes are ready, connected and in agreement", () => {
     expect(assessHealth([report("n1"), report("n2"), report("n3")])).toEqual({
       verdict: "healthy",
@@ -174,7 +177,7 @@ describe("the verdict", () => {
     ]);
   });
 
-  test("a rebalance that waits for earlier requests names the nodes, as its gaining member sees them", () => {
+  test("names the nodes whose in-flight requests delay a rebalance, as reported by the member that gains partitions", () => {
     const awaited = [{ node: "n2", why: "copying" }];
     const transfer = { stage: "moving", from: ["n1", "n2", "n3"], to: ["n1", "n2"], awaited };
     const drain = { awaited: [{ node: "n3", why: "older-release" }], leftMs: 21_000 };
@@ -275,7 +278,7 @@ describe("the verdict", () => {
     expect(assessHealth([proxy]).verdict).toBe("unreachable");
   });
 
-  test("a node whose disk is nearly full is a problem, though it is ready", () => {
+  test("reports a nearly full disk even if the node is ready", () => {
     const { verdict, problems } = assessHealth([
       report("n1", { state: "read-only" }),
       report("n2"),
@@ -431,7 +434,7 @@ describe("the verdict", () => {
       { documentVersion: 2 },
       "different cluster configurations: version 1 on n1, n3; version 2 on n2",
     ],
-  ] as const)("a disagreement about %j is a problem", ([fields, what]) => {
+  ] as const)("reports a problem if one node differs by %j", ([fields, what]) => {
     const { verdict, problems } = assessHealth([report("n1"), report("n2", fields), report("n3")]);
     expect(verdict).toBe("unhealthy");
     expect(problems.map((problem_) => problem_.what)).toEqual([`the nodes have ${what}`]);

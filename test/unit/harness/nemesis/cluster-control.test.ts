@@ -1,3 +1,4 @@
+// A nemesis file gives `kv test run` the shell commands that inject and undo each fault.
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";

@@ -1,3 +1,6 @@
+// The verdict on the folder that `kv test run` leaves. A run that was killed may not have recorded its last operations.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

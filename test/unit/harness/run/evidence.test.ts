@@ -1,3 +1,6 @@
+// A fault test passes only with evidence that it exercised the store and that clients noticed the faults. `neverSeen`
+// lists the missing evidence. A fault's witness is the endpoint whose clients must notice it.
+// Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Runs the workloads of `kv test run` against an in-memory store, with and without deliberate bugs.
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, test, vi } from "vitest";
 import { checkAll } from "../../../../src/checker/check-all.ts";

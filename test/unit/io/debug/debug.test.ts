@@ -1,3 +1,4 @@
+// A node's diagnostics: approximate counts of hot keys (256 counters), and the buffer of recent log events.
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
@@ -34,14 +35,14 @@ test("a hot key's count is never too high, and too low by at most 1/257 of the r
   await fc.assert(property, { numRuns: 5 });
 });
 
-test("keys that were requested before a measurement are not in it", async () => {
+test("a hot-key measurement excludes requests made before it began", async () => {
   const hotKeys = new HotKeys();
   await hotKeys.measure(async () => hotKeys.count(BUCKET, parseKey(utf8("a")), "writes"));
   hotKeys.count(BUCKET, parseKey(utf8("b")), "writes");
   expect(await hotKeys.measure(async () => {})).toEqual({ keys: [], partitionKeys: [] });
 });
 
-test(`a node rejects a measurement beyond ${MEASUREMENTS_MAX}, and one longer than 600 s`, async () => {
+test("a node rejects an invalid measurement duration with 400, and too many concurrent measurements with 429", async () => {
   const diagnostics = new Diagnostics({});
   const api = await openApi({ diagnostics });
   const statusOf = async (seconds: string): Promise<number> =>
@@ -62,7 +63,7 @@ test("a flood of one message evicts only its own older lines", () => {
   expect([events.all[0], events.all.at(-1)]).toEqual([{ msg: "rare" }, { i: 5_000, msg: "slow" }]);
 });
 
-test("the events are limited in number and in size", () => {
+test("the event buffer drops the oldest event when it is full, and truncates a huge one", () => {
   const events = new RecentEvents();
   for (let i = 0; i < EVENTS_MAX; i += 1) events.add(line(`message ${i}`));
   events.add(line("huge", { level: "error", detail: "x".repeat(100_000) }));

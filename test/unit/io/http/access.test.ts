@@ -1,3 +1,4 @@
+// Access that is revoked while a request is in flight, and the audit log.
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -29,6 +30,7 @@ let file: string;
 let telemetry: RecordingTelemetry;
 let users: KnownUsers;
 let api: HttpApi;
+/** Runs in the middle of each stubbed operation. */
 let duringWait: () => Promise<void>;
 
 const operations: Partial<Operations> = {
@@ -135,13 +137,13 @@ test.each([
   ["reader", [], SIZES],
   ["reader", ["other"], ""],
   ["writer", [], ""],
-])("a %s of the buckets %j gets the size metrics %j, and no key", async (role, buckets, sizes) => {
+])("a %s with access to the buckets %j sees the metrics %j, and cannot read bucket 'app'", async (role, buckets, sizes) => {
   await setUsers({ ada: { ...ADA, role, buckets } });
   expect(await (await send("GET /metrics")).text()).toBe(sizes);
   expect((await send("GET /v1/kv/app/k")).status).toBe(403);
 });
 
-test("GET /v1/nodes names the user and the role, and nothing else of the user", async () => {
+test("GET /v1/nodes returns only the caller's name and role", async () => {
   expect(await (await send("GET /v1/nodes")).json()).toHaveProperty("user", {
     name: "ada",
     role: "operator",
@@ -149,7 +151,7 @@ test("GET /v1/nodes names the user and the role, and nothing else of the user", 
 });
 
 describe("the audit log", () => {
-  test("has an operator's requests without key or token, and no status polls", async () => {
+  test("records an operator's requests without keys or tokens, and omits status polls", async () => {
     for (const line of [
       "GET /v1/nodes",
       "GET /v1/debug/state",
@@ -175,7 +177,7 @@ describe("the audit log", () => {
     expect(JSON.stringify(telemetry.lines)).not.toContain(ADA.tokenSha256);
   });
 
-  test("counts the omitted requests by the time the node has stopped", async () => {
+  test("accounts for every suppressed line by the time the node has drained", async () => {
     for (let count = 0; count < 30; count += 1) await send("DELETE /v1/kv/app/k");
     await api.drain();
     expect(audited("allowed").reduce((sum, line) => sum + 1 + Number(line["suppressed"]), 0)).toBe(
@@ -183,7 +185,7 @@ describe("the audit log", () => {
     );
   });
 
-  test("omits repeated denials, but no change of the cluster and no denial of another user", async () => {
+  test("suppresses repeated denials, but never a cluster change or another user's denial", async () => {
     for (let count = 0; count < 30; count += 1) {
       await send(`PUT /v1/buckets/b${count}`, { headers: {} });
       await send(`PUT /v1/buckets/b${count}`);

@@ -1,3 +1,5 @@
+// Connection handling of the HTTP API, over raw sockets. The byte budget (clientBytesMax) limits the memory that large
+// requests and responses hold.
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { Socket } from "node:net";

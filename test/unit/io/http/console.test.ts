@@ -1,3 +1,4 @@
+// How a node serves the static pages of the web console.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Console } from "../../../../src/node/io/http/console/console.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";

@@ -1,3 +1,4 @@
+// Nodes in the various states that the OpenAPI tests need.
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

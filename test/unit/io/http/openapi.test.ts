@@ -1,3 +1,4 @@
+// Checks docs/openapi.yaml against the server: every response must match it, and every response in it must occur.
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { Validator } from "@seriousme/openapi-schema-validator";

@@ -1,3 +1,4 @@
+// The API checks the path first, then the method, and then the body.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";

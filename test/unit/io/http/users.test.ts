@@ -1,3 +1,4 @@
+// Authentication, roles and per-user rate limits of the HTTP API.
 import { chmod, mkdtemp, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -313,13 +314,14 @@ test("a request for another cluster gets a 503 instead of a 401", async () => {
   expect(await response.json()).toMatchObject({ status: 503, reason: "other-cluster" });
 });
 
+// Renewing and releasing a lease are exempt from the rate limit.
 test.for([
   ["PUT", "?ttl=10", false],
   ["PATCH", "?ttl=10", false],
   ["DELETE", "", false],
   ["PUT", "", true],
 ] as const)(
-  "after a burst, %s k%s with If-Match is rate-limited: %s",
+  "once a user's rate limit is used up, %s k%s with If-Match gets a 429: %s",
   async ([method, query, isLimited]) => {
     const token = await add("holder", "--role", "writer", "--requests-per-second", "1");
     const authorization = `Bearer ${token}`;

@@ -1,3 +1,4 @@
+// Long polling of a single key.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { send } from "../../../support/http/raw-http.ts";
 import type { RawResponse } from "../../../support/http/raw-http.ts";
@@ -58,7 +59,7 @@ describe("GET …?wait", () => {
     expect((await waitFor("nowhere", "wait&timeout=300")).status).toBe(404);
   });
 
-  test.each(["wait=5", "wait&version=0123456789abcdef01234567-1"])("refuses %s", async (query) => {
+  test.each(["wait=5", "wait&version=0123456789abcdef01234567-1"])("rejects ?%s with 400", async (query) => {
     expect(await waitFor("k", query)).toMatchObject({
       status: 400,
       body: expect.stringContaining("parameter-invalid"),

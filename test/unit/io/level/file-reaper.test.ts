@@ -1,3 +1,5 @@
+// FileReaper keeps LevelDB's files open, so that deleting one is instant, and later frees their space in the background
+// by closing them.
 import { randomBytes } from "node:crypto";
 import { readdir, readlink, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -37,7 +39,7 @@ describe.runIf(process.platform === "linux")("FileReaper", () => {
     expect(await openFiles(path)).toEqual([]);
   });
 
-  test("only the newest data files are held, and none once writes have ended", async () => {
+  test("keeps only the newest data files open, and closes them once writes have stopped", async () => {
     const path = temporaryFolder();
     const time = new VirtualTime({ drain });
     const tables = Array.from({ length: HELD_FILES_MAX + 9 }, (_, at) => `${999_990 + at}.ldb`);

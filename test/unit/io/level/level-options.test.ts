@@ -18,7 +18,7 @@ test.each([
 });
 
 test.each([300, 1_000, 4_000])(
-  "a large node that starts with %i MiB free stays above its default watermark",
+  "a large database with only %i MiB free gets write buffers that fit in the free space",
   (free) => {
     const disk = { totalBytes: 100 * GiB, freeBytes: free * MiB, databaseBytes: 90 * GiB };
     expect(HEADROOM_BUFFERS * levelOptions({}, disk).writeBufferSize).toBeLessThan(disk.freeBytes);

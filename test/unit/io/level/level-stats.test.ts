@@ -1,3 +1,4 @@
+// The compaction backlog, from `leveldb.stats`. Level 0 counts once it has 4 tables, and level n above 10ⁿ MiB.
 import { expect, test } from "vitest";
 import { parseLevelStats } from "../../../../src/node/io/level/level-stats.ts";
 

@@ -1,3 +1,5 @@
+// RangeCompactor compacts partitions after deletes and bulk loads. Here each partition has 100 MiB, and one compaction
+// covers at most 256 MiB.
 import { beforeEach, expect, test } from "vitest";
 import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { recordKeyPrefix } from "../../../../src/core/record-key.ts";
@@ -14,6 +16,7 @@ const VALUE = new Uint8Array(MiB);
 
 let time: VirtualTime;
 let compactor: RangeCompactor;
+/** The compacted ranges of partitions, as "first-last". */
 let compacted: string[];
 let hasSpace: boolean;
 let saved: GarbageCounts;
@@ -38,6 +41,7 @@ beforeEach(() => {
   });
 });
 
+/** Overwrites this many MiB in each partition with `value`, or deletes them if there is none. */
 function change(partitions: readonly number[], mebibytes: number, value?: Uint8Array): void {
   for (const partition of partitions) {
     const write = { key: recordKeyPrefix(partition), value, replacedBytes: MiB };
@@ -45,7 +49,7 @@ function change(partitions: readonly number[], mebibytes: number, value?: Uint8A
   }
 }
 
-test("partitions that are a quarter deleted are compacted once, neighbours together", async () => {
+test("compacts a partition once a quarter of it is garbage, and adjacent partitions together", async () => {
   change([255, 1, 2, 3], 26);
   change([9], 26, new Uint8Array(40));
   change([20], 24);
@@ -83,7 +87,7 @@ test("a bulk load is compacted only while writes pause", async () => {
   expect(compacted).toEqual(["1-2", "3-4", "5-5"]);
 });
 
-test("stopping waits for one step and starts no other", async () => {
+test("stop() waits for the running compaction and starts no other", async () => {
   change([1, 10], 50);
   await time.runUntil(() => compacted.length > 0);
   await time.settled(compactor.stop());
@@ -91,7 +95,7 @@ test("stopping waits for one step and starts no other", async () => {
   expect(compacted).toEqual(["1-1"]);
 });
 
-test("a crash keeps the counts of the last check, except those of the step in progress", async () => {
+test("persists the garbage counts, except that of the partition being compacted", async () => {
   hasSpace = false;
   change([1, 10], 50);
   await time.advance(6_000);
@@ -101,7 +105,7 @@ test("a crash keeps the counts of the last check, except those of the step in pr
   expect(saved.map(([range]) => range)).toEqual([10]);
 });
 
-test("restored counts start no compaction in a database that is only read", async () => {
+test("garbage counts restored after a restart start no compaction without a write", async () => {
   compactor.restore([[1, 50 * MiB]]);
   await time.advance(60_000);
   expect(compacted).toEqual([]);

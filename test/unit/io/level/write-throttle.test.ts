@@ -1,3 +1,5 @@
+// Writes slow down as compaction falls behind: to 32 KiB/ms at 8 tables in level 0, and by half for each further table,
+// up to 200 ms per write. At 12 tables LevelDB itself stalls.
 import { expect, test } from "vitest";
 import { WriteThrottle } from "../../../../src/node/io/level/write-throttle.ts";
 import { sleep } from "../../../../src/ports/clock.ts";

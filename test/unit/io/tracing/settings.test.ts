@@ -1,3 +1,4 @@
+// Parsing of the standard OTEL_ environment variables.
 import { expect, test } from "vitest";
 import { tracingSettings } from "../../../../src/node/io/tracing/settings.ts";
 import { OtelVariables } from "../../../../src/node/io/tracing/variables.ts";

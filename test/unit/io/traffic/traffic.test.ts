@@ -1,3 +1,4 @@
+// TrafficLog keeps a node's recent request counts and latencies for the console, in intervals of 10 s.
 import { expect, test } from "vitest";
 import { systemTelemetry } from "../../../../src/node/io/telemetry.ts";
 import type { SystemTelemetry } from "../../../../src/node/io/telemetry.ts";

@@ -1,3 +1,4 @@
+// The console's bucket page: the form that turns text fields into a request, its warnings, and the search.
 import { describe, expect, test } from "vitest";
 import type { Bucket } from "../../../../src/client/calls/bucket-calls.ts";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";

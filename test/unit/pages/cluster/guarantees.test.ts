@@ -1,3 +1,5 @@
+// The sentences with which the console describes a bucket's guarantees. `main` has the two headlines, on durability and
+// on reads, and `more` has the details.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/calls/cluster-status.ts";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
@@ -17,6 +19,7 @@ function guaranteesFor(overrides: Partial<BucketProperties>) {
   return guaranteesOf({ ...bucket, ttlSeconds: bucket.ttlSeconds ?? null });
 }
 
+/** All subsets of this size, as bit masks. */
 function subsets(size: number, of: number): readonly number[] {
   return Array.from({ length: 2 ** of }, (_, set) => set).filter(
     (set) => set.toString(2).replaceAll("0", "").length === size,

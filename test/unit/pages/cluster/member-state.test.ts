@@ -1,3 +1,4 @@
+// The state label that the console shows for a member.
 import { expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/calls/cluster-status.ts";
 import { memberStateOf } from "../../../../src/pages/console/cluster/members/member-state.ts";

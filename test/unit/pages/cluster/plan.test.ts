@@ -1,3 +1,5 @@
+// The console's rebalance form. A "place" step sets a member's zone and weight, and a "copies" step sets a bucket's N.
+// Percentages are shares of the 256 partitions.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/calls/cluster-status.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";

@@ -1,3 +1,5 @@
+// The console's ring diagram. `owners` are the members' inner arcs, and `slots` are the 256 partitions around them.
+// Angles are fractions of a turn, and `pointAt` takes (radius, angle).
 import { describe, expect, test } from "vitest";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
@@ -116,7 +118,7 @@ test("partitionOfKey agrees with the nodes, and rejects an oversized key", () =>
   expect(() => partitionOfKey("default", "x".repeat(1_025))).toThrow("1025 bytes");
 });
 
-test("a member that joins leaves the colours of the others as they are", () => {
+test("existing members keep their colours when others join", () => {
   const before = tintsOf(membersOf(9, 3));
   const after = tintsOf(membersOf(12, 3));
   expect([...before].map(([id]) => after.get(id))).toEqual([...before.values()]);

@@ -1,3 +1,4 @@
+// Latency histograms in the console. The last count is for latencies above the highest bound.
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { onBounds, quantile, total } from "../../../../src/health/traffic/histogram.ts";

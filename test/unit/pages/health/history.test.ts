@@ -1,3 +1,4 @@
+// The console accumulates each node's traffic reports for its charts. `trafficOf` takes the reads per 10 s interval.
 import { expect, test } from "vitest";
 import { remember } from "../../../../src/pages/console/health/traffic/history.ts";
 import type { History } from "../../../../src/pages/console/health/traffic/history.ts";

@@ -1,3 +1,5 @@
+// The console adds up the nodes' traffic in common time slots. `trafficOf` takes the reads per 10 s interval, and the
+// time at which the last interval ended.
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { total } from "../../../../src/health/traffic/histogram.ts";

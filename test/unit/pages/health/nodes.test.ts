@@ -1,3 +1,4 @@
+// The node cards on the console's health page.
 import { expect, test } from "vitest";
 import { withProcesses } from "../../../../src/pages/console/health/nodes/with-processes.ts";
 import { columnsFor } from "../../../../src/pages/console/health/nodes/columns.ts";
@@ -16,7 +17,7 @@ test("a node's state label shows its most severe condition", () => {
   expect(nodeStateOf(DOWN, dev).word).toBe("Paused");
 });
 
-test("a node that reaches no majority is not shown as ready, although /readyz is green", () => {
+test("a node that reaches no majority is labelled 'No majority', even if it reports ready", () => {
   const members = ready("n1").status?.members ?? [];
   const stateWith = (state: string, ids: readonly string[], from?: readonly string[]) =>
     nodeStateOf(

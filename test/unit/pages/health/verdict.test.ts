@@ -1,3 +1,5 @@
+// The headline of the console's health page. The second argument of `abilitiesOf` says whether any node accepts
+// requests.
 import { expect, test } from "vitest";
 import type { BucketEffect } from "../../../../src/health/report.ts";
 import {
@@ -8,6 +10,7 @@ import { healthOf } from "../../../../src/pages/console/health/verdict/reports.t
 import { verdictOf } from "../../../../src/pages/console/health/verdict/verdict.ts";
 import { DOWN, ready } from "./reports.ts";
 
+/** A bucket with this many of its 256 partitions unreadable and unwritable. */
 function effect(bucket: string, unreadable: number, unwritable: number): BucketEffect {
   return { bucket, n: 3, r: 2, w: 2, partitions: 256, unreadable, unwritable, lost: 0 };
 }

@@ -1,3 +1,4 @@
+// The console's key browser, which shows key prefixes as folders.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { folderFor } from "../../../../src/pages/console/keys/browse/folder-for.ts";

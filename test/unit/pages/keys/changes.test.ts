@@ -46,7 +46,7 @@ describe("the console's change feed subscriber", () => {
     ]);
   });
 
-  test("reports a gap once it has skipped past a refused cursor", async () => {
+  test("reports a gap in the feed after skip()", async () => {
     const { subscriber } = await pollThrough({ changes: [], cursor: "c1", current: true });
     expect(subscriber.hasGap.value).toBe(false);
     subscriber.skip();

@@ -1,3 +1,4 @@
+// The console holds a key as "byte text": a string with one character per byte.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
@@ -40,7 +41,7 @@ describe("the bytes of a key", () => {
     ]);
   });
 
-  test("have a plus sign escaped, which a query would turn into a space", () => {
+  test("are percent-encoded with '+' escaped, because a query would read it as a space", () => {
     expect(percentOf("c++ /")).toBe("c%2B%2B%20/");
   });
 

@@ -1,3 +1,5 @@
+// The console's diagram of what each read quorum would return. A bracket joins the replicas of one quorum, `places` are
+// their column indexes, and a lane is a row of brackets.
 import { describe, expect, test } from "vitest";
 import type {
   ExplainedRead,
@@ -9,6 +11,7 @@ function explained(nodes: readonly string[], reads: KeyExplanation["reads"]) {
   return { replicas: nodes.map((node) => ({ node })), reads };
 }
 
+/** The quorums in `from` return this version, with or without read repair. */
 const read = (version: string, repairs: boolean, ...from: string[][]): ExplainedRead => ({
   outcome: "found",
   versions: [version],

@@ -1,3 +1,4 @@
+// The merge that the console suggests for concurrent versions of a value. Siblings are listed newest first.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compared, merged } from "../../../../src/pages/console/keys/siblings/merge.ts";

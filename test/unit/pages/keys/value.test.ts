@@ -1,3 +1,4 @@
+// How the console displays a value.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";

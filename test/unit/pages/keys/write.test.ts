@@ -1,3 +1,4 @@
+// Editing a value in the console.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Reading } from "../../../../src/client/responses/reading.ts";
@@ -53,7 +54,7 @@ test("a write never inherits a past expiry, and a merge gets the latest expiry o
   expect(latestExpiry([{ expiresAt: early }, { expiresAt: undefined }])).toBeUndefined();
 });
 
-describe("typed text", () => {
+describe("text entered in the editor", () => {
   test.each([
     ["text/plain", "ü", [0xc3, 0xbc]],
     ['text/plain; charset="UTF-8"', "ü", [0xc3, 0xbc]],

@@ -1,3 +1,5 @@
+// The playground simulates a cluster in the browser. `write(1)` and `read(1)` go through node 1, a "cut" step breaks
+// the link between two nodes, and "crowd" starts background clients. A verdict classifies an operation's result.
 import { expect, test } from "vitest";
 import type { Run } from "../../../../src/pages/playground/model/run/run.ts";
 import { Script } from "../../../../src/pages/playground/model/run/script.ts";
@@ -32,7 +34,7 @@ test("recorded steps can be replayed, with exact timing or with other settings",
   expect(lastVerdict(strict)?.kind).toBe("fresh");
 });
 
-test("R and W can be changed during a run", async () => {
+test("a read is fresh after R is raised from 1 to 3 during a run", async () => {
   const run = await open({ r: 1, w: 1 });
   await play(run, write(1), { kind: "cut", nodes: [1, 3] }, write(1));
   await play(run, { kind: "sizes", r: 3, w: 1 }, read(2));

@@ -1,3 +1,4 @@
+// A story is a guided scenario of the playground. Its contrast is the same scenario with one setting changed.
 import { expect, test } from "vitest";
 import type { Settings } from "../../../../src/pages/playground/model/cluster/settings.ts";
 import type { Run } from "../../../../src/pages/playground/model/run/run.ts";
@@ -19,12 +20,12 @@ async function playStory(
   return run;
 }
 
-test.each(STORIES)("$title ends with the verdict $ends", async (story) => {
+test.each(STORIES)("the scenario $title ends with the verdict $ends", async (story) => {
   expect(lastVerdict(await playStory(story))?.kind).toBe(story.ends);
 });
 
 test.each(STORIES)(
-  "$title ends with the verdict $contrast.ends once one choice is changed: $contrast.label",
+  "the scenario $title ends with the verdict $contrast.ends in its variant $contrast.label",
   async (story) => {
     const { ends, settings } = story.contrast;
     expect(lastVerdict(await playStory(story, settings))?.kind).toBe(ends);

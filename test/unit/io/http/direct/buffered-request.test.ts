@@ -1,3 +1,5 @@
+// The parser of the HTTP fast path. It takes only simple requests, and returns undefined to leave the rest to
+// node:http. "begun" means that the body has not arrived yet.
 import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { latin1, latin1Text } from "../../../../../src/core/encoding/bytes.ts";
@@ -25,7 +27,7 @@ test("parses complete, simple key requests", () => {
   expect(read(`DELETE /v1/kv64/b/YQ?w=1 HTTP/1.1\r\n${HOST}\r\n`)?.url).toBe("/v1/kv64/b/YQ?w=1");
 });
 
-test("a short batch is read, so that it does not move its connection to node:http", () => {
+test("parses a small POST /v1/batch, but not similar methods and paths", () => {
   const rest = ` HTTP/1.1\r\n${HOST}Content-Length: 2\r\n\r\n{}`;
   expect(read(`POST /v1/batch?timeout=9${rest}`)?.takeBody()).toHaveLength(2);
   for (const line of ["POST /v1/batches", "GET /v1/batch", "POST /v1/kv/b/k"]) {
@@ -33,7 +35,7 @@ test("a short batch is read, so that it does not move its connection to node:htt
   }
 });
 
-test("a request of Java's HttpClient is read, and its offer of HTTP/2 is ignored", () => {
+test("parses a request from Java's HttpClient, and ignores its HTTP/2 upgrade offer", () => {
   const offer =
     "Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AAEAAEAA\r\nUpgrade: h2c\r\n";
   expect(read(`${GET}${HOST}Content-Length: 0\r\n${offer}\r\n`)?.method).toBe("GET");

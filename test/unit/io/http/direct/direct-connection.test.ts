@@ -1,3 +1,4 @@
+// Connections on the HTTP fast path (the "direct" path), which serves simple requests without node:http.
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { connect } from "node:net";

@@ -1,3 +1,4 @@
+// A differential test of the HTTP fast path (the "direct" path) against node:http.
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { Socket } from "node:net";
@@ -247,7 +248,7 @@ test("the direct path responds to random requests with the same bytes as node:ht
       // Every request is sent in full, so a 408 means that the node ignored one.
       expect(responses[0]).not.toContain("HTTP/1.1 408");
     }),
-    // An input that hangs is printed before the test times out, which shrinking it would prevent.
+    // Shrinking is off, so that an input that hangs is printed before the test times out.
     { numRuns: 150, examples: [[AFTER_UPGRADE]], timeout: 15_000, endOnFailure: true },
   );
 });

@@ -1,3 +1,4 @@
+// The origin guard protects a node from cross-site requests and DNS rebinding by web pages.
 import type { OutgoingHttpHeaders } from "node:http";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";

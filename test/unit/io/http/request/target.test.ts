@@ -1,3 +1,4 @@
+// Parsing of request paths. /v1/kv takes a percent-encoded key, and /v1/kv64 a base64url key.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { base64url, latin1Text, utf8 } from "../../../../../src/core/encoding/bytes.ts";
@@ -118,7 +119,7 @@ describe("/v1/kv/{bucket}/{key}", () => {
     ["a/.../b", "a/.../b"],
     ["a..b/c", "a..b/c"],
     ["..a/..b", "..a/..b"],
-  ])("'%s' is the key '%s'", (path, key) => {
+  ])("decodes '%s' as the key '%s'", (path, key) => {
     expect(String.fromCharCode(...keyOf(path))).toBe(key);
   });
 
@@ -146,13 +147,13 @@ describe("/v1/kv/{bucket}/{key}", () => {
     "a%2f..%2fb",
     "a%2F%2E%2E%2Fb",
     "%2e/b",
-  ])("'%s' has a segment '.' or '..' and is refused with a pointer to kv64", (path) => {
+  ])("rejects the dot segment in '%s', and suggests /v1/kv64", (path) => {
     const error = thrownBy(() => parseKeyTarget(`/v1/kv/default/${path}`));
     expect(error).toMatchObject({ name: "KvError", code: "key-invalid" });
     expect(String(error)).toContain("/v1/kv64/");
   });
 
-  test("NUL is refused with a pointer to kv64", () => {
+  test("rejects a NUL byte, and suggests /v1/kv64", () => {
     for (const path of ["%00", "a%00b", "\0"]) {
       const error = thrownBy(() => parseKeyTarget(`/v1/kv/default/${path}`));
       expect(error).toMatchObject({ code: "key-invalid" });

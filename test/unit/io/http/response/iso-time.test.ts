@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { isoTime } from "../../../../../src/node/io/http/response/iso-time.ts";
 
-test("equals toISOString on every day until 2500, and beyond the years of four digits", () => {
+test("isoTime equals Date.toISOString for every day until 2500, and for five-digit years", () => {
   const times = [-1, 0.5, Date.UTC(10_000, 0) - 1, Date.UTC(10_000, 0)];
   for (let ms = 0; ms < Date.UTC(2_500, 0); ms += 86_400_000 - 1_001) times.push(ms);
   expect(times.filter((ms) => isoTime(ms) !== new Date(ms).toISOString())).toEqual([]);

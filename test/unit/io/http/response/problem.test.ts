@@ -1,3 +1,4 @@
+// Error responses, which are problem documents (RFC 9457).
 import { describe, expect, test } from "vitest";
 import { ERROR_DOCS } from "../../../../../src/core/error-docs.ts";
 import { ERROR_REASONS, ERRORS, isErrorCode, KvError } from "../../../../../src/core/errors.ts";

@@ -1,3 +1,4 @@
+// HTTP responses for a key with siblings: concurrent versions, as in Dynamo.
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
 import { DEFAULT_BUCKET } from "../../../../../src/core/buckets/bucket.ts";

@@ -1,3 +1,5 @@
+// The batch route with a stubbed coordinator, which records its `requests` and returns the `results` that a test
+// supplies.
 import { createHash } from "node:crypto";
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
@@ -335,11 +337,12 @@ describe("POST /v1/batch with KV-Write-Id", () => {
   const paused = failed("starting-or-draining", "paused", { outcome: "unknown" });
   const late = failed("read-timeout", "late");
 
+  // A write id has at most 64 characters, so a batch id of more than 60 is hashed.
   test.each([
     ["b", "b"],
     ["x".repeat(60), "x".repeat(60)],
     ["x".repeat(61), createHash("sha256").update("x".repeat(61)).digest("hex").slice(0, 16)],
-  ])("derives the missing ids from %s and the position", async (id, prefix) => {
+  ])("derives missing write ids from the batch id %s and each operation's index", async (id, prefix) => {
     const operations = [null, put, { ...put, writeId: "own" }, put];
     const results = [WRITTEN, WRITTEN, WRITTEN];
     await post({ operations }, { headers: { "KV-Write-Id": id }, results });
@@ -348,10 +351,11 @@ describe("POST /v1/batch with KV-Write-Id", () => {
     );
   });
 
+  // "unmarked": the client chose the write id, but did not say whether this is a retry.
   test.each([
     ["1", ["first", "unmarked", "first"]],
     ["2", ["retry", "retry", "retry"]],
-  ])("KV-Attempt: %s makes increments %j", async (attempt, kinds) => {
+  ])("with KV-Attempt: %s, classifies the increments' attempts as %j", async (attempt, kinds) => {
     const own = { ...increment, writeId: "own" };
     const operations = [increment, own, { ...own, attempt: 1 }, { ...increment, attempt: 2 }];
     const response = await post(

@@ -42,7 +42,7 @@ describe("GET /v1/changes/{bucket}", () => {
     return fetchFrom(api, `/v1/changes/b${query}`);
   }
 
-  test("accepts the longest prefix with the longest cursor, and passes a start cursor on", async () => {
+  test("accepts the longest prefix with the longest cursor, and returns the feed's startCursor", async () => {
     const { target, cursor } = longestChangesRequest();
     const response = await sendRequest(target.slice(target.indexOf("?")), {
       ...PAGE,
@@ -108,6 +108,7 @@ describe("GET /v1/changes/{bucket}", () => {
     ]);
   });
 
+  // The wait ends 250 ms before the timeout, which is 2 s by default and at most 30 s.
   test.each([
     ["?wait", 1_750, 2_000],
     ["?wait&timeout=20000", 19_750, 2_000],

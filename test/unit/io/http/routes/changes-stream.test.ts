@@ -1,3 +1,4 @@
+// The change feed as server-sent events. `isCurrent` means that the subscriber has caught up.
 import { request } from "node:http";
 import type { IncomingMessage } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -92,7 +93,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     ]);
   });
 
-  test("gives the first event of a stream without a cursor the start cursor as its id", async () => {
+  test("uses the start cursor as the first event's id if the client sent no cursor", async () => {
     const { operations } = stubFeed({ ...page("c1", change("a"), change("b")), startCursor: "c0" });
     api = await openApi({ operations });
     const subscriber = await subscribe();
@@ -155,7 +156,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     },
   );
 
-  test("ends if the node began to drain while it made the first page", async () => {
+  test("ends the stream if the node begins to drain while it reads the first page", async () => {
     let drained: Promise<void> | undefined;
     const changes = ({ since }: ChangesRequest): Promise<ChangesResult> => {
       drained ??= api?.drain();
@@ -223,7 +224,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     api = await openApi({ operations: { changes } });
     const subscriber = await subscribe("/v1/changes/b?values");
     subscriber.answer.pause();
-    // It fills the buffers of both sockets first.
+    // Wait until the socket buffers are full and the page count stops growing.
     let before = -1;
     await eventually(async () => {
       before = count;

@@ -1,3 +1,4 @@
+// `?explain` reports where a key is placed, what each replica stores, and what a read would return.
 import { afterEach, describe, expect, test } from "vitest";
 import { defaultBucketProperties } from "../../../../../src/core/buckets/bucket-properties.ts";
 import { utf8Text } from "../../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,4 @@
+// The routes that manage mirrors (replication of a bucket to another cluster), and their access control.
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -83,7 +84,7 @@ test("a user who is removed during a replication request gets no records", async
   expect((await call("reader", "POST", "/carts/replication")).status).toBe(401);
 });
 
-test("an action is applied and audited, also on a bucket named like a route", async () => {
+test("applies and audits an action, even on a bucket named 'replication' like the sub-route", async () => {
   const apply = vi.fn<Mirrors["apply"]>(async (bucket) => statusOf(bucket));
   const { call, lines } = await open({ apply });
   const change = { action: "promote", force: true };
@@ -112,6 +113,7 @@ test("a malformed action is rejected with the name of the field", async () => {
   }
 });
 
+// An HLC timestamp has 2,048 ticks per millisecond.
 test("differences list every version, and distinguish an empty value from a tombstone", async () => {
   const content = { value: utf8(""), contentType: "a/b", contentEncoding: "gzip" };
   const versions = [

@@ -1,3 +1,4 @@
+// A plan describes a rebalance. Its `holdings` say how many of the 256 partitions each member owns now and afterwards.
 import { afterEach, describe, expect, test } from "vitest";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import type { ConfigChange } from "../../../../../src/core/layout/config-change.ts";
@@ -103,7 +104,7 @@ test("rejects plans until the upgrade is finalised", async () => {
   expect(refused).toMatchObject({ status: 409, code: "upgrade-incomplete", detail });
 });
 
-describe("POST /v1/plan explains why it rejects", () => {
+describe("POST /v1/plan with an invalid body", () => {
   test.each([
     [[], /the plan takes the fields join, .*: \[\] is not an object/],
     [{}, /contains no change/],
@@ -132,7 +133,7 @@ describe("POST /v1/plan explains why it rejects", () => {
     [{ leave: ["n1"], dead: ["n1"] }, /n1 is named twice/],
     [{ leave: ["n1"], acceptDataLoss: true }, /requires at least one member in dead/],
     [{ leave: ["n1"], dryRun: "yes" }, /dryRun must be true or false, not "yes"/],
-  ])("%j", async (body, detail) => {
+  ])("rejects %j with 400 and says why", async (body, detail) => {
     const { ask, asked } = await open();
     const response = await statusOf(await ask("POST", body));
     expect(response).toMatchObject({ status: 400, code: "request-invalid" });

@@ -1,3 +1,4 @@
+// Parsing of increments (POST) and TTL updates (PATCH).
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
@@ -40,13 +41,14 @@ async function request(query: string, given: Partial<RawRequest> = {}, error?: K
 }
 
 describe("an increment", () => {
+  // "unmarked": the client chose the write id, but did not say whether this is a retry.
   test.each([
     [undefined, undefined, "first"],
     ["w", 1, "first"],
     ["w", 2, "retry"],
     ["w", undefined, "unmarked"],
   ])(
-    "with write id %s and attempt %s is %s, alone and in a batch",
+    "with write id %s and attempt %s is classified as '%s', alone and in a batch",
     async (writeId, attempt, kind) => {
       const after = etagOf(version);
       const headers = {
@@ -83,7 +85,7 @@ test.each([
   ["DELETE", "", "unknown", 504],
   ["PATCH", "?ttl=1", "unknown", 504],
 ] as const)(
-  "a %s%s that a paused node reports as %s has status %i",
+  "a %s%s that fails on a paused node with outcome '%s' returns %i",
   async (method, query, outcome, status) => {
     const error = new KvError("starting-or-draining", "paused", { outcome });
     expect(await request(query, { method }, error)).toMatchObject({ status });
@@ -102,7 +104,7 @@ test.each<[string, Partial<RawRequest>, string]>([
   ["", { method: "PATCH" }, "needs ttl"],
   ["?ttl=1", { method: "PATCH", body: "v" }, "must not have a body"],
   ["?ttl=none", { method: "PUT", body: "v" }, "ttl must be"],
-])("%j with %j is rejected: %s", async (query, given, detail) => {
+])("rejects the query %j with %j: %s", async (query, given, detail) => {
   const { status, body, written } = await request(query, given);
   expect([status, written]).toEqual([400, undefined]);
   expect(body).toContain(detail);
