@@ -1,3 +1,5 @@
+// The hybrid logical clock. A timestamp is milliseconds × 2,048 plus a counter.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../src/core/assert.ts";

@@ -1,3 +1,5 @@
+// A causal context is a version vector (actor id to timestamp). Clients carry it as a signed token.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { base64url, fromBase64url, utf8 } from "../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,6 @@
+// A change feed cursor holds a position in each member's change log. Its format depends on the release
+// at which the cluster's last upgrade was finalised.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { cursorText, parseCursor } from "../../../../src/core/changes/change-cursor.ts";

@@ -1,3 +1,6 @@
+// `LogMarks` is a sparse index of a change log: each mark pairs an entry number with the highest
+// timestamp up to it. It finds where to resume reading for a given timestamp (the fence).
+
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { LogMarks } from "../../../../src/core/changes/log-marks.ts";
@@ -15,7 +18,7 @@ function randomTimestamps(seed: number, entries: number): readonly HlcTimestamp[
   );
 }
 
-test("resuming from the log position before a fence skips no entry with a higher timestamp", () => {
+test("resuming at the position returned for a timestamp skips no entry with a higher timestamp", () => {
   forAll(
     [fc.nat(), fc.integer({ min: 1, max: 5_000 }), fc.nat({ max: 60_000 })],
     (seed, entries, randomFence) => {

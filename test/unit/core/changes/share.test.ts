@@ -1,3 +1,6 @@
+// A change feed page combines the change logs of several members. A member's share is the prefix of
+// its log that fits in the page; `through` is the entry number after which the next page resumes.
+
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { sharesOf, without } from "../../../../src/core/changes/share.ts";
@@ -31,7 +34,7 @@ const responses = fc
   .array(response, { minLength: 1, maxLength: 5 })
   .map((all) => new Map(all.map((one, at) => [parseNodeId(`n${at}`), one])));
 
-test("sharesOf respects the key limit and never advances a log position past an omitted entry", () => {
+test("a page respects its key limit, and never advances a log position past an omitted entry", () => {
   forAll([responses, fc.integer({ min: 1, max: 30 })], (all, limit) => {
     const shares = sharesOf(all, limit);
     const names = [...shares.values()].flatMap(({ entries }) =>

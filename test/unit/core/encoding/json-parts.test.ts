@@ -1,3 +1,6 @@
+// `hasMoreJsonParts(bytes, limit)` limits the complexity of a JSON body before it is parsed, by
+// counting the characters { [ , and : outside strings.
+
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { hasMoreJsonParts } from "../../../../src/core/encoding/json-parts.ts";

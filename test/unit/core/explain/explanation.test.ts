@@ -1,3 +1,6 @@
+// `explain` compares the responses of a key's replicas, and forecasts what a read would return for
+// each R.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";

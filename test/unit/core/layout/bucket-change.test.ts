@@ -69,7 +69,7 @@ test("removing a bucket is idempotent and reserves its name", () => {
   }
 });
 
-test("the name of a removed bucket can be reused after forget-names", () => {
+test("the name of a removed bucket can be reused once its reservation is released", () => {
   const removed = changedConfig(CREATED, { kind: "remove", name: NAME });
   const forget = { kind: "forget-names", names: [NAME] } as const;
   const free = changedConfig(removed, forget);

@@ -1,3 +1,6 @@
+// A plan describes a rebalance. Replacing the plan in progress is rejected if that could lose the only
+// copy of a partition.
+
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";

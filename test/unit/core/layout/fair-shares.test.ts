@@ -1,3 +1,6 @@
+// A member's fair share is the number of the 256 partitions that it should replicate, given its
+// weight, the zones and the replication factor n.
+
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseZone } from "../../../../src/core/ids.ts";

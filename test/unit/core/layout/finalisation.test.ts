@@ -1,3 +1,6 @@
+// Finalisation ends an upgrade, like etcd's cluster version update. The configuration's `finality`
+// then holds the release and the cluster's random identity.
+
 import { describe, expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";

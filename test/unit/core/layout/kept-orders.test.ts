@@ -1,3 +1,6 @@
+// A join normally also moves a few partitions between existing members. If one of them is down, the
+// plan avoids moving any to it, so that the rebalance need not wait for it.
+
 import { expect, test } from "vitest";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";

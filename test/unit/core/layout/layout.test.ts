@@ -1,3 +1,6 @@
+// A layout (the ring) gives each of the 256 partitions a preference list of members. Its epoch is a
+// version number plus a hash of the placement.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../../src/core/assert.ts";

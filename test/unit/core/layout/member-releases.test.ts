@@ -1,3 +1,6 @@
+// Finalisation ends a rolling upgrade. `finalisationBlocker` returns the reason why it cannot happen
+// yet.
+
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";

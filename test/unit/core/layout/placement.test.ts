@@ -159,9 +159,8 @@ describe("placement", () => {
 });
 
 /**
- * Measured over 26,400 random name sets: at n=1 at most 8, which the shares prove (12 members of 22
- * partitions at most); at n=2 median 0 to 5, 1% above 19, largest 30 (3 members); at n=3 median 0 to
- * 6, 1% above 19, largest 26 (4 members). From 6 members on 18 and 19 were the largest.
+ * The limits leave a margin over the worst of 26,400 random sets of member names: 30 at n=2 and 26 at
+ * n=3. The limit of 8 at n=1 is exact, because each of 12 members gets at most 22 partitions.
  */
 describe("imbalance (max − min partitions per member) with 3 to 12 members", () => {
   test("is at most 8 at n=1, and 48 at n=2 and n=3, whatever the names", () => {
@@ -195,8 +194,8 @@ describe("imbalance (max − min partitions per member) with 3 to 12 members", (
 });
 
 /**
- * The ideal is that only the newcomer gains copies: 256·n/(m+1). Measured over 400 random name sets
- * for each m, as multiples of it: n=1 up to 1.80, n=2 up to 1.69, n=3 1.03 (m=3) to 1.59 (m=10).
+ * Ideally only the new member gains replicas: 256·n/(m+1) when it joins m others. The worst of 400
+ * random name sets per m was 1.80 times that at n=1, 1.69 at n=2 and 1.59 at n=3.
  */
 describe("data movement when one member joins or leaves a cluster of 3 to 11 others", () => {
   const joined = fc.integer({ min: 3, max: 11 }).chain((m) =>

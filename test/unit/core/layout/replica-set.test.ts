@@ -1,3 +1,6 @@
+// While a partition moves, its replica set is the union of the old and the new replicas, and every
+// quorum grows by `extra`, like Cassandra's pending ranges.
+
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";

@@ -1,3 +1,5 @@
+// The cluster-wide rate limit for copying partitions. Release 0.7.0 added it to the configuration.
+
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
@@ -19,11 +21,11 @@ function finalAt(release: string): ClusterConfig {
   return { ...first, voters, finality: { release, identity: "0".repeat(16) } };
 }
 
-test("the limit is refused while a member may roll back to 0.6.0", () => {
+test("setting a transfer limit is rejected until the upgrade to 0.7.0 is finalised", () => {
   expect(() => changedConfig(finalAt("0.6.0"), LIMIT)).toThrow(/upgrade to 0\.7\.0/);
 });
 
-test("the limit survives a plan and serialisation, and changing it does not restart the plan", () => {
+test("the transfer limit survives a rebalance plan and serialisation, and changing it does not restart the rebalance", () => {
   const limited = changedConfig(finalAt("0.7.0"), LIMIT);
   expect(changedConfig(limited, LIMIT)).toBe(limited);
   const planned = changedConfig(limited, { kind: "remove-member", id: parseNodeId("n4") });

@@ -1,3 +1,6 @@
+// Voters are the members that vote on configuration changes, each identified by its data directory id.
+// The change "introduce" adds or replaces a voter, and "retire" removes one.
+
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
@@ -84,7 +87,7 @@ test("removing 2 of 3 members as dead is rejected with recovery instructions", (
   );
 });
 
-test("an introduce change round-trips through JSON with its address", () => {
+test("a change that adds a voter round-trips through JSON with its address", () => {
   const address = { host: "n1.example", port: 7_000 };
   const change = {
     kind: "introduce",

@@ -1,3 +1,5 @@
+// A semaphore counted in bytes: `enter` tries to acquire, `wait` queues, and `leave` releases.
+
 import { describe, expect, test } from "vitest";
 import { ByteBudget } from "../../../../src/core/limits/byte-budget.ts";
 
@@ -44,7 +46,7 @@ describe("ByteBudget", () => {
   });
 });
 
-describe("a budget of 100 that tenants share", () => {
+describe("a budget of 100 bytes shared by several tenants", () => {
   function shared() {
     const admitted: string[] = [];
     const budget = new ByteBudget(100);
@@ -55,21 +57,21 @@ describe("a budget of 100 that tenants share", () => {
     return { admitted, budget, request };
   }
 
-  test("one tenant may fill it, and all others together get 25 more without waiting", () => {
+  test("lets other tenants use 25 extra bytes without waiting when one tenant has filled it", () => {
     const { admitted, request } = shared();
     for (const bytes of [50, 50, 1]) request("noisy", bytes);
     for (const tenant of "abcdef") request(tenant, 5);
     expect(admitted.join(" ")).toBe("noisy noisy a b c d e");
   });
 
-  test("freed capacity goes to the tenant that holds the least", () => {
+  test("gives freed capacity to the tenant that holds the least", () => {
     const { admitted, budget, request } = shared();
     for (const tenant of "aaaab") request(tenant, tenant === "a" ? 50 : 80);
     budget.leave(50, "a");
     expect(admitted.join("")).toBe("aab");
   });
 
-  test("small reservations do not starve one that exceeds the budget", () => {
+  test("admits an oversized request although another tenant holds a small reservation", () => {
     const { admitted, request } = shared();
     request("small", 1);
     request("large", 500);

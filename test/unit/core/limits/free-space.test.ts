@@ -1,3 +1,5 @@
+// A node becomes read-only when its free disk space falls below a watermark.
+
 import { describe, expect, test } from "vitest";
 import { FreeSpace } from "../../../../src/core/limits/free-space.ts";
 

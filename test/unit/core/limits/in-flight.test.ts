@@ -1,3 +1,6 @@
+// `InFlight` is a table of pending requests: `add` returns a number, and `take` removes the entry with
+// that number.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { InFlight } from "../../../../src/core/limits/in-flight.ts";

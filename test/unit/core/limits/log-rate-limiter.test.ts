@@ -1,3 +1,6 @@
+// `take(nowMs)` returns undefined if the line must be suppressed, and otherwise the number of lines
+// suppressed since the last one.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { LogRateLimiter } from "../../../../src/core/limits/log-rate-limiter.ts";

@@ -1,3 +1,6 @@
+// Deduplicates change feed events. `add(key, state)` returns false if that state was the last one
+// delivered for the key.
+
 import { expect, test } from "vitest";
 import { RecentlyDelivered } from "../../../../src/core/limits/recently-delivered.ts";
 

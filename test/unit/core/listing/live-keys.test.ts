@@ -1,3 +1,6 @@
+// `LiveKeys` builds one sorted page of a listing from partitions that are read one after another.
+// `through` is the last key that the page covers; later partitions are read only up to it.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parseKey } from "../../../../src/core/ids.ts";

@@ -1,3 +1,6 @@
+// In a listing, each replica reports only its live keys. A key that some replicas omit is disputed
+// (`doubtful`): they may hold a newer tombstone, so a second request looks it up.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, hex } from "../../../../src/core/encoding/bytes.ts";

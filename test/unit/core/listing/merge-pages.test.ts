@@ -1,3 +1,6 @@
+// A k-way merge of sorted pages. `ended` marks a sequence's last page; `through` is the last key up to
+// which the merge is complete.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, hex } from "../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,6 @@
+// `PeerClock` estimates a peer's clock offset from heartbeat round trips, as NTP does. `clocksAgainst`
+// decides whether a majority disagrees with the local clock.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";

@@ -1,3 +1,6 @@
+// The failure detector rates a peer as "prompt" (healthy), "late" (responding, but slowly) or "silent"
+// (no response within a timeout that adapts to its latency).
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { FailureDetector } from "../../../../src/core/membership/failure-detector.ts";

@@ -1,3 +1,6 @@
+// A peer's liveness is an ordered scale: away (no connection), connected, answered (it responded to a
+// heartbeat), met (heartbeats in both directions), late (responding slowly), prompt (healthy).
+
 import { expect, test } from "vitest";
 import { isAtLeast, livenessOf } from "../../../../src/core/membership/liveness.ts";
 import type { Liveness, LivenessSignals } from "../../../../src/core/membership/liveness.ts";

@@ -1,9 +1,12 @@
+// A node is in a minority if most members are unreachable and might still be running without it.
+
 import { expect, test } from "vitest";
 import { isInMinority } from "../../../../src/core/membership/minority.ts";
 import type { Reachability } from "../../../../src/core/membership/minority.ts";
 
 const MAJORITY_QUORUMS = { n: 3, r: 2, w: 2 };
 
+/** One letter per peer: r is reachable, e has ended (its process stopped), l is lost (unreachable). */
 function reachabilityOf(text: string): readonly Reachability[] {
   const states = { r: "reached", e: "ended", l: "lost" } as const;
   return Array.from(text, (letter) => states[letter as keyof typeof states]);

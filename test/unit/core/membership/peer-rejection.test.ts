@@ -1,3 +1,6 @@
+// The peer handshake. Once a cluster has finalised an upgrade, it has an identity and a minimum
+// release, and rejects peers that do not match. Release 0.1.0 announces no release (undefined).
+
 import { describe, expect, test } from "vitest";
 import type { Introduction } from "../../../../src/core/releases/features.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";

@@ -44,7 +44,7 @@ describe("requests", () => {
   test.each([
     ["read", '{"ifMatch":[]}'],
     ["repair", '{"ifMatch":["\\"none\\""]}'],
-  ] as const)("encode a %s as the condition %s, as earlier releases do", (intent, expected) => {
+  ] as const)("for a strong %s are encoded with the placeholder condition %s, as in earlier releases", (intent, expected) => {
     const about = { content: undefined, ttlSeconds: undefined };
     const identity = writeIdentity({ ...about, writeId: parseWriteId("w") });
     const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
@@ -200,7 +200,7 @@ describe("payloadBytesMax", () => {
     expect(payload.byteLength).toBeLessThanOrEqual(payloadBytesMax(VALUE_BYTES));
   });
 
-  test("exceeds the largest request by a counter's window and less than 1 KiB, and grows with the value", () => {
+  test("exceeds the largest write by less than a counter's write-id window plus 1 KiB, and grows with the value limit", () => {
     const request: PeerRequest = { kind: "write", key, record, durability: "sync" };
     const { byteLength } = requestBytes({ envelope: largest, request });
     expect(payloadBytesMax(VALUE_BYTES) - byteLength).toBeLessThan(

@@ -1,3 +1,6 @@
+// A rebalance preview: for each group of buckets with the same N, how many partitions each member owns
+// `now`, will own `next`, and has `toCopy`.
+
 import { expect, test } from "vitest";
 import {
   defaultBucketProperties,

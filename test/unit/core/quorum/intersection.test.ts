@@ -1,3 +1,6 @@
+// Quorum sizes, as in ABD: a write first queries the newest timestamp, and a read writes back what it
+// returns. R' and W' are the quorum sizes of another request.
+
 import { describe, expect, test } from "vitest";
 import { queryQuorumMin, queryQuorumSize } from "../../../../src/core/buckets/query-quorum-size.ts";
 import { writeBackQuorumSize } from "../../../../src/core/quorum/read-quorum.ts";
@@ -34,7 +37,7 @@ function alwaysIntersect(n: number, a: number, b: number): boolean {
 }
 
 describe("quorum intersection for all R and W at N = 1..7", () => {
-  test("140 combinations are tried", () => {
+  test("the tests enumerate all 140 combinations of N, R and W", () => {
     expect(ALL).toHaveLength(140);
   });
 

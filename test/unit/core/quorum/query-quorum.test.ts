@@ -1,3 +1,7 @@
+// Before an lww write, the coordinator queries replicas for the key's newest timestamp. It wants
+// `needed` responses, but settles for the minimum (`least`) once `hurry()` signals that replicas are
+// slow.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../../src/core/assert.ts";
@@ -59,7 +63,7 @@ function play(
 }
 
 describe("QueryQuorum", () => {
-  test("matches the reference count, whenever hurry() is called", () => {
+  test("agrees with the reference verdict and newest timestamp after each response, whenever hurry() is called", () => {
     forAll(
       [script],
       (round) => {

@@ -1,3 +1,6 @@
+// `ReadQuorum` collects the responses to a read. Its verdict is "pending", "met" or "unreachable";
+// once met, `finalAction` says whether to respond, fetch a full record or repair.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -71,7 +74,7 @@ function naiveMerge(records: readonly StoredRecord[]): StoredRecord {
 }
 
 describe("ReadQuorum", () => {
-  test("matches the reference count, and never changes a verdict once it is reached", () => {
+  test("agrees with the reference verdict after each response, and never changes a final verdict", () => {
     forAll(
       [script],
       (round) => {

@@ -1,3 +1,6 @@
+// A read of a strong (Paxos) key returns directly if a majority has the same state ("met"). Otherwise
+// the verdict is "unreachable", and the read needs a Paxos round.
+
 import { describe, expect, test } from "vitest";
 import { majority } from "../../../../src/core/buckets/bucket.ts";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";

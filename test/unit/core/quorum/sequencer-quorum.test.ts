@@ -1,3 +1,6 @@
+// Siblings and strong writes are forwarded to one replica, the sequencer. The verdict is "met" when
+// its response is final, and "unreachable" when this sequencer cannot provide one.
+
 import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";

@@ -1,3 +1,5 @@
+// `Tally` counts replica responses towards a quorum. Its verdict is "pending", "met" or "unreachable".
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../../src/core/assert.ts";
@@ -9,7 +11,7 @@ import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../supp
 const script = roundOf(responseOf(fc.constant("applied")));
 
 describe("Tally", () => {
-  test("matches the reference count after each response", () => {
+  test("agrees with a recount of all responses after each new one", () => {
     forAll(
       [script],
       (round) => {

@@ -1,3 +1,6 @@
+// `WriteQuorum` counts acknowledgements. A failed write is "not-applied" only if no replica can have
+// stored it, and otherwise "unknown".
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
@@ -8,7 +11,7 @@ import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../supp
 const script = roundOf(responseOf(fc.constant("applied" as const)));
 
 describe("WriteQuorum", () => {
-  test("matches the reference count, and never changes a verdict once it is reached", () => {
+  test("agrees with the reference verdict after each response, and never changes a final verdict", () => {
     forAll(
       [script],
       (round) => {
@@ -33,7 +36,7 @@ describe("WriteQuorum", () => {
     ),
   );
 
-  test("'not-applied' only when every replica that was sent the write refused it", () => {
+  test("reports not-applied only when every replica that was sent the write rejected it", () => {
     let proven = 0;
     forAll(
       [mostlyRefused, fc.nat({ max: 5 })],

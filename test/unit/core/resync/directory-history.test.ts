@@ -1,3 +1,6 @@
+// Peers remember each member's data directory: its id, its `startEpoch` (which identifies a run of the
+// process) and its commit `position`. A member that is behind that state has lost data.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { EndedRun } from "../../../../src/core/resync/directory-history.ts";
@@ -49,6 +52,7 @@ describe("detecting a lost or rolled-back data directory", () => {
   ];
   const own = { directoryId: "aaaaaaaaaaaaaaaa", startEpoch: 40, position: 200, runs };
 
+  // The last column says whether data loss is detected.
   test.each([
     ["the current state", own, false],
     ["an earlier position", { ...own, position: 199 }, false],

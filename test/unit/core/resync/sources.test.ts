@@ -1,3 +1,6 @@
+// Which replicas (sources) a node must copy a partition from, after losing its disk or when it gains
+// the partition in a rebalance.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";

@@ -1,3 +1,6 @@
+// A session token is the signed state of a read-your-writes session: the versions that it has `seen`,
+// each with the number of replicas that may be `lacking` it.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { base64url, fromBase64url } from "../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,7 @@
+// A session provides read-your-writes and monotonic reads. For up to `SEEN_MAX` keys, it tracks the
+// version seen and how many replicas may lack it (the last argument of `afterRead` and `afterWrite`).
+// A key's reach is the number of replicas that a read must query to find that version.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -137,7 +141,7 @@ describe("a session", () => {
     expect([session.reachOf(hashOf(0)), session.reachOf(unseen)]).toEqual([3, 2]);
   });
 
-  test("keeps the most recent keys once evicting older ones no longer enlarges reads", () => {
+  test("evicts its oldest keys when that does not increase the number of replicas that reads must query", () => {
     let session = FRESH_SESSION;
     for (let key = 0; key <= SEEN_MAX; key++) {
       session = session.afterRead(hashOf(key), recordOf(key, 1), 2);

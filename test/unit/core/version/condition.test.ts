@@ -1,3 +1,6 @@
+// If-Match and If-None-Match. A condition that can never hold (`REPAIR`) asks the proposer to
+// replicate the current value again.
+
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";

@@ -1,3 +1,7 @@
+// A counter deduplicates retries with a write-id window: its recent increments and their results. A
+// retry may name a version that the client saw before its first attempt (`after`, the KV-After
+// header).
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES, hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -127,7 +131,7 @@ describe("the write-id window", () => {
     [2 ** 20, 1, 700],
     [2 ** 41, -MAX, 80],
   ])(
-    "keeps a reserve for retries with KV-After within its size limit (gap %i, from %i)",
+    "still accepts retries with KV-After when it is full, within its size limit (timestamp gap %i, first value %i)",
     (gap, from, reserveMin) => {
       const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
       let id = 0;

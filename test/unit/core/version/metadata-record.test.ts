@@ -1,3 +1,6 @@
+// A large record is stored as two entries, its metadata and its value, so that digests and listings
+// need not read the value.
+
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";

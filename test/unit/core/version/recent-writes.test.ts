@@ -1,3 +1,6 @@
+// To recognise retries, each record lists its recent writes. An entry has 20 bytes (40 hex digits):
+// the timestamp, a hash of the write id and a hash of the content.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concatBytes, hex } from "../../../../src/core/encoding/bytes.ts";

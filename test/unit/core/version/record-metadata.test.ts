@@ -1,3 +1,6 @@
+// Record metadata is a record without its values. Listings and anti-entropy use it in place of the
+// record.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,6 @@
+// A retried conditional write may fail its condition because its own first attempt succeeded.
+// `isRuledOut` is true if the record's list of recent writes proves that this did not happen.
+
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
@@ -32,8 +35,8 @@ function after(count: number): RecentWrites {
   );
 }
 
-describe("a conditional write that fails its condition and is not among the recent writes", () => {
-  test("is known not to have been applied while its If-Match version is still among them", () => {
+describe("a retried write whose condition fails and whose write id is not in the record", () => {
+  test("is known not to have been applied if the record still lists every write since its If-Match version", () => {
     const condition = { ifMatch: [write(0).etag] };
     expect(isRuledOut(condition, after(2))).toBe(true);
     expect(isRuledOut(condition, after(RECENT_MAX))).toBe(true);

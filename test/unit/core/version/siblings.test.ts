@@ -1,3 +1,6 @@
+// Siblings are tracked with dotted version vectors, as in Riak. A dot (actor id and timestamp) names
+// one version; a blind write is one without a causal context.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";

@@ -1,3 +1,6 @@
+// The CASPaxos acceptor state of one key: the `promised` ballot, the `accepted` ballot and the
+// accepted value (`held`).
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";

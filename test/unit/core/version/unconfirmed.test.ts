@@ -1,3 +1,6 @@
+// A write over a corrupt record is stored as "unconfirmed": the lost version may have been newer, so
+// the replica must not serve the key until it is repaired from its peers.
+
 import { expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
