@@ -28,7 +28,7 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
     return Certificates.open({ ...files, ...given }, modules);
   };
 
-  test("are loaded when they match, and their expiry is exported as a metric", async () => {
+  test("a matching certificate, key and CA are loaded, and the expiry is exported as a metric", async () => {
     const telemetry = new RecordingTelemetry();
     await Certificates.open(files, { clock: systemClock, telemetry });
     // They are issued for two days.
@@ -37,7 +37,7 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
     expect(days).toBeLessThanOrEqual(2);
   });
 
-  test("may bundle several CAs, but are rejected if one is corrupt", async () => {
+  test("a CA file may bundle several certificates, but is rejected if one is corrupt", async () => {
     const ca = await readFile(files.tlsCa, "utf8");
     const both = join(folder, "both");
     await writeFile(both, `the old one\n${ca}the new one\n${ca}`);
@@ -47,7 +47,7 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
     await expect(open({ tlsCa: both })).rejects.toMatchObject({ code: "option-invalid" });
   });
 
-  test("are rejected if the key does not match, with an error that names the key file", async () => {
+  test("a key that does not match the certificate is rejected with an error that names its file", async () => {
     await expect(open({ tlsKey: otherKey })).rejects.toMatchObject({
       code: "option-invalid",
       message: `--tls-key ${otherKey} cannot be used with --tls-cert: key values mismatch`,

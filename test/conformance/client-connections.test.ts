@@ -1,3 +1,5 @@
+// Connection handling of the client port, over real sockets and with stubbed storage operations. A node parses simple
+// requests itself (the fast path) and hands any other connection to node:http, so both are tested.
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { Socket } from "node:net";
@@ -58,16 +60,16 @@ interface Transport {
   readonly name: string;
   readonly node: "plain" | "tls" | "both";
   readonly client: "plain" | "tls";
-  /** A first request that moves the connection from the direct reader to node:http. */
+  /** A first request that moves the connection from the fast path to node:http. */
   readonly first?: string;
 }
 
 const TRANSPORTS: readonly Transport[] = [
-  { name: "the direct reader", node: "plain", client: "plain" },
+  { name: "the fast path", node: "plain", client: "plain" },
   { name: "node:http", node: "plain", client: "plain", first: get("/livez") },
   { name: "TLS", node: "tls", client: "tls" },
-  { name: "optional TLS, used", node: "both", client: "tls" },
-  { name: "optional TLS, not used", node: "both", client: "plain" },
+  { name: "TLS on a port where it is optional", node: "both", client: "tls" },
+  { name: "plaintext on a port where TLS is optional", node: "both", client: "plain" },
 ];
 
 let certificates: Certificates;
@@ -139,7 +141,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       ["a long poll", get("/v1/kv/default/k?wait"), [404]],
       ["half a body", `${PUT}Content-Length: 2\r\n\r\nv`, [400]],
       ["nothing", "", []],
-    ])("a half-close after %s loses no response", async (_, bytes, expected) => {
+    ])("a client that sends %s and half-closes the connection still gets every response", async (_, bytes, expected) => {
       const { client, connections } = await open(transport);
       client.end(bytes);
       expect(await statuses(client)).toEqual(expected);
@@ -167,7 +169,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       expect(await statuses(client)).toEqual([204, 204, 200]);
     });
 
-    test("a request after an upgrade offer is not ignored on an open connection", async () => {
+    test("the response to an Upgrade request has Connection: close, so a pipelined request is not left waiting", async () => {
       const { client } = await open(transport);
       client.write(get("/livez", "Connection: Upgrade\r\nUpgrade: h2c\r\n") + SMALL_PUT);
       expect(await received(client)).toContain("\r\nConnection: close\r\n");
@@ -209,7 +211,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
     { limit: "2 s of silence", piece: "", stepMs: 500, steps: 4 },
     { limit: "30 s", piece: "x", stepMs: 1_000, steps: 30 },
     { limit: "256 MiB", piece: HUGE, stepMs: 100, steps: 26 },
-  ])("a refused body is discarded for at most $limit", async ({ piece, stepMs, steps }) => {
+  ])("the node discards the body of a rejected request, and closes the connection after $limit", async ({ piece, stepMs, steps }) => {
     const { client, connections } = await open({ node: "plain", client: "plain" });
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     client.write(`${PUT}Content-Length: ${1024 * MIB}\r\n\r\n`);

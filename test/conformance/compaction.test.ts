@@ -1,3 +1,5 @@
+// LevelDB compactions. The storage records the bytes to reclaim in garbage.json. A trial compaction runs in a child
+// process, because a corrupt table can make LevelDB abort.
 import { randomBytes } from "node:crypto";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -28,6 +30,7 @@ test("the space of data deleted just before a restart is reclaimed after it", as
   const after = await open();
   await after.batch([{ key: utf8("midentity"), value: utf8("{}") }], { sync: false });
   expect(after.stats().tableBytes).toBeGreaterThan(7 * MiB);
+  // Long enough for the background compaction to start.
   await time.advance(6_000);
   await expect.poll(() => after.stats().tableBytes, { timeout: 20_000 }).toBeLessThan(MiB);
   await after.close();
@@ -51,15 +54,18 @@ test("trial compactions that time out still make progress, until one reaches the
   for (let table = 0; table < 2 * ranges; table++) {
     const keys = Array.from({ length: 150 }, (_, i) => `${table % ranges}/key-${i}`);
     await db.batch(keys.map((key) => ({ type: "put", key, value: randomBytes(8_192) })));
+    // The range is empty, so this only flushes the memtable into a table.
     await db.compactRange("!", "!");
   }
   await db.close();
   const tables = (await readdir(path)).filter((name) => name.endsWith(".ldb")).toSorted();
   const last = join(path, tables.at(-1) ?? "");
   const bytes = await readFile(last);
+  // Corrupt one key of the last table, so that its keys are out of order.
   bytes.write("/z", bytes.indexOf("/key-", bytes.length / 2));
   await writeFile(last, bytes);
 
+  // Each trial has a time limit of 0 ms. Repeat until the child process crashes.
   let trials = 1;
   while (trials <= ranges && !(await diesCompacting(path, { maxFileSize: MiB }, 0))) trials += 1;
   expect(trials).toBeLessThanOrEqual(ranges);

@@ -9,7 +9,7 @@ import { needsSmallDisks, SmallDisk } from "../jepsen-like/nemesis/small-disk.ts
 const VALUE = new Uint8Array(1024 * 1024).fill(1);
 
 /** LevelDB itself reports no error in either case. */
-describe.skipIf(!needsSmallDisks())("a flush that did not reach the disk fails", () => {
+describe.skipIf(!needsSmallDisks())("flush() on a full disk", () => {
   let disk: SmallDisk;
   beforeEach(() => {
     disk = new SmallDisk({ mebibytes: 8, files: 40 });
@@ -18,8 +18,8 @@ describe.skipIf(!needsSmallDisks())("a flush that did not reach the disk fails",
 
   test.for([
     ["space for a table", (): void => disk.fill()],
-    ["a file for the next log", useUpFiles],
-  ] as const)("when the disk lacks %s", async ([, use]) => {
+    ["an inode for the next log", useUpFiles],
+  ] as const)("fails with a StorageError when the disk lacks %s", async ([, use]) => {
     const storage = await LevelStorage.open(disk.data);
     await storage.batch([{ key: utf8("k"), value: VALUE }], { sync: false });
     await storage.flush();

@@ -1,3 +1,5 @@
+// The key filter lets reads of absent keys skip LevelDB. It is built by scanning a partition, once that partition has
+// had enough misses for its size. It must never report a stored key as absent.
 import { randomBytes } from "node:crypto";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -18,6 +20,7 @@ const STORED = NAMES.slice(0, 300)
   .map(({ key, record }) => ({ key, value: record.bytes }))
   .toSorted((a, b) => compareBytes(a.key, b.key));
 
+/** Writes one LevelDB table, which `corrupt` may edit. @returns the path of the database */
 async function storedIn(
   writes: readonly StorageWrite[],
   corrupt?: (table: Buffer) => void,
@@ -65,23 +68,24 @@ test("after many misses, absent keys skip LevelDB, and old and new keys are stil
   ]);
 });
 
-test("a few misses do not cause a scan of a large partition", async () => {
+test("100 misses do not build a filter for a 100 MB partition", async () => {
   const filter = await filterAfterMisses(await storedIn(STORED), 100e6);
   expect(ABSENT.every((key) => filter.mayHave(key))).toBe(true);
 });
 
-test("a hundred misses cause a scan of a partition of a 3 GB node", async () => {
+test("100 misses build a filter for a 12 MB partition (a node of 3 GB)", async () => {
   const filter = await filterAfterMisses(await storedIn(STORED), 12e6);
   expect(ABSENT.some((key) => filter.mayHave(key))).toBe(false);
 });
 
+// The numbers are the offset of the corrupted byte in the storage key, and its new value.
 test.each([
   ["record", "after its partition", 1, 0x7f],
   ["record", "at the end of its partition", 3, 0x7f],
   ["record", "at the start of its partition", 3, 0x01],
   ["deletion marker", "after its partition", 1, 0x7f],
   ["deletion marker", "at the end of its partition", 3, 0x7f],
-])("a %s whose corrupt key sorts %s hides no intact key", async (kind, _, offset, byte) => {
+])("if the corrupt key of a %s sorts %s, the filter still admits every intact key", async (kind, _, offset, byte) => {
   const writes = STORED.map(({ key, value }, at) => ({
     key,
     value: kind !== "record" && at >= 100 && at < 150 ? undefined : value,

@@ -1,3 +1,4 @@
+// File permissions of the data directory: other accounts of the machine must not be able to read the database.
 import { chmod, mkdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
@@ -28,11 +29,11 @@ const modeOf = async (path: string) => ((await stat(path)).mode & 0o7777).toStri
 test("a new data directory has mode 700, and its parent has the default mode", async () => {
   const usual = join(folder, "usual");
   await mkdir(usual);
-  const data = join(folder, "around", "data");
+  const data = join(folder, "parent", "data");
   expect(await openAndClose(data)).toEqual([]);
   expect(await modeOf(data)).toBe("700");
   expect(await modeOf(join(data, "db"))).toBe("700");
-  expect(await modeOf(join(folder, "around"))).toBe(await modeOf(usual));
+  expect(await modeOf(join(folder, "parent"))).toBe(await modeOf(usual));
 });
 
 test.each([

@@ -1,3 +1,5 @@
+// A salvage copies the intact records of a corrupt database into a new one, and archives the old one as db.damaged-N.
+// If LevelDB aborts on the database as a whole, its files are salvaged separately ("in parts").
 import { mkdir, readdir, readFile, rename, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -33,6 +35,7 @@ const LAYOUT = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")).layout;
 const OWNER = { clusterId: parseClusterId("c1"), nodeId: parseNodeId("n1") };
 /** Divisible by the number of runs that write them. */
 const COUNT = 1_998;
+/** The persisted upper limit of the node's timestamps, which must survive a salvage. */
 const LEASE = timestampOfMs(1_234);
 const VALUE = "v".repeat(300);
 const ALL = { after: recordKeyPrefix(0), before: recordKeyPrefix(256) };
@@ -160,8 +163,8 @@ describe("an intact database", () => {
   });
 });
 
-describe("a database that LevelDB cannot open is salvaged", () => {
-  test.each(["CURRENT", "MANIFEST"])("when %s is corrupt", async (name) => {
+describe("a database that LevelDB cannot open", () => {
+  test.each(["CURRENT", "MANIFEST"])("is salvaged with all its records when the %s file is corrupt", async (name) => {
     await fill();
     for (const file of await filesOf(new RegExp(`^${name}`))) await writeFile(file, "no more");
     const storage = await opened();
@@ -172,7 +175,7 @@ describe("a database that LevelDB cannot open is salvaged", () => {
   });
 
   test.each(["CURRENT", "MANIFEST"])(
-    "when %s is missing, instead of being replaced by an empty one",
+    "is salvaged, not replaced by an empty one, when the %s file is missing",
     async (name) => {
       await fill();
       for (const file of await filesOf(new RegExp(`^${name}`))) await rm(file);
@@ -183,7 +186,7 @@ describe("a database that LevelDB cannot open is salvaged", () => {
     },
   );
 
-  test("up to 8 times, keeping each damaged copy, and then refused", async () => {
+  test("is salvaged and archived up to 8 times, and then fails with directory-damaged", async () => {
     await fill(1);
     for (let time = 1; time <= 8; time++) {
       await writeFile(join(data, "db", "CURRENT"), "no more");
@@ -234,6 +237,7 @@ describe("salvage of corrupt data", () => {
     await (await opened()).close();
     const tables = await filesOf(/\.ldb$/);
     expect(tables.length).toBeGreaterThan(1);
+    // The last 48 bytes of a table are its footer, which locates the index.
     await flip(tables.at(-1) ?? "", (size) => size - 48, 48);
     const storage = await opened({ salvage: true });
     const kept = await countRecords(storage);
@@ -301,7 +305,7 @@ describe("salvage of corrupt data", () => {
   });
 });
 
-describe("a salvage resumes after an interruption", () => {
+describe("an interrupted salvage", () => {
   test.each([
     ["before anything was copied", async () => rename(join(data, "db"), join(data, "db.damaged"))],
     [
@@ -315,7 +319,7 @@ describe("a salvage resumes after an interruption", () => {
         await markForSalvage(data);
       },
     ],
-  ])("%s", async (_name, interrupt) => {
+  ])("recovers every record if it was interrupted %s", async (_name, interrupt) => {
     await fill();
     await interrupt();
     const storage = await opened();
@@ -327,7 +331,7 @@ describe("a salvage resumes after an interruption", () => {
     expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
   });
 
-  test("just before the damaged database was archived", async () => {
+  test("only archives the damaged database if the copy was already complete", async () => {
     await fill();
     await copyFolder(join(data, "db"), join(data, "db.damaged"));
     const storage = await opened();
@@ -341,7 +345,7 @@ describe("a salvage that fails", () => {
   test.each([
     ["no-space", "disk-full"],
     ["io", "directory-unusable"],
-  ] as const)("with %s reports the cause and loses no data", async (kind, code) => {
+  ] as const)("reports the storage error '%s' as %s, and loses no data", async (kind, code) => {
     await fill();
     await markForSalvage(data);
     const modules = {

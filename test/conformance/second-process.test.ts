@@ -18,19 +18,19 @@ const REFUSAL =
 /** Members n1 and n2, and a second process that uses n2's id at another address. */
 async function members() {
   const [one, two, spare] = await membersOnLoopback([ONE, TWO, TWO]);
-  if (one === undefined || two === undefined || spare === undefined) throw new Error("three");
+  if (one === undefined || two === undefined || spare === undefined) throw new Error("expected three members");
   return { all: [one, two], one, two, second: { ...two, address: spare.address } };
 }
 
 describe("two processes with the same node id", () => {
-  test("the one at the configured address stays connected, and the other is rejected with a reason", async () => {
+  test("the process at the configured address stays connected, and the duplicate is rejected with a reason", async () => {
     const { all, one, two, second } = await members();
     await using n1 = await openPeer(one, all, { handler: echo });
     await using n2 = await openPeer(two, all, { handler: echo });
     await connected(n1.transport, TWO);
     await connected(n2.transport, ONE);
     await using other = await openPeer(second, all);
-    await until("it is refused", () => reasonOf(other.transport, ONE) === REFUSAL);
+    await until("the handshake is rejected", () => reasonOf(other.transport, ONE) === REFUSAL);
     expect(await echoOf(n2.transport, ONE)).toBe(ECHOED);
     expect(await echoOf(n1.transport, TWO)).toBe(ECHOED);
     expect(n2.telemetry.count("peerConnections", ONE, "lost")).toBe(0);
@@ -46,7 +46,7 @@ describe("two processes with the same node id", () => {
     await using other = await openPeer(second, all);
     await connected(other.transport, ONE);
     await using n2 = await openPeer(two, all, { handler: echo });
-    await until("it is refused", () => reasonOf(other.transport, ONE) === REFUSAL);
+    await until("the handshake is rejected", () => reasonOf(other.transport, ONE) === REFUSAL);
     await connected(n2.transport, ONE);
     expect(await echoOf(n2.transport, ONE)).toBe(ECHOED);
     expect(await echoOf(n1.transport, TWO)).toBe(ECHOED);

@@ -151,7 +151,7 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       expect(await textOf(utf8("a"))).toBe(hex(utf8("1")));
     });
 
-    test("an empty batch is fine, synced or not", async () => {
+    test("an empty batch succeeds, with or without sync", async () => {
       await expect(storage.batch([], { sync: false })).resolves.toBeUndefined();
       await expect(storage.batch([], { sync: true })).resolves.toBeUndefined();
     });
@@ -171,7 +171,7 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       }
     });
 
-    test("one batch takes 8 values of 1 MiB", async () => {
+    test("stores a batch of 8 values of 1 MiB each", async () => {
       const writes = Array.from({ length: 8 }, (_, i) => ({
         key: utf8(`large-${i}`),
         value: pattern(MiB, i),
@@ -298,7 +298,7 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       expect(await textOf(utf8("b"))).toBe(hex(utf8("2")));
     });
 
-    test("after close every call is rejected, and closing again is fine", async () => {
+    test("after close every call is rejected, and a second close succeeds", async () => {
       await storage.close();
       await expect(storage.getMany([utf8("a")])).rejects.toMatchObject(CLOSED);
       const range = { after: utf8("a"), before: utf8("b") };

@@ -73,11 +73,11 @@ describe("damaged blocks of a table", () => {
     for (const [i, key] of keys.entries()) {
       const outcome = await storage
         .getMany([key])
-        .then(([found]) => (found && equalBytes(found, values[i] ?? key) ? "as before" : "wrong"))
+        .then(([found]) => (found && equalBytes(found, values[i] ?? key) ? "as written" : "wrong"))
         .catch(storageErrorKind);
       outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
     }
-    expect([...outcomes.keys()].toSorted()).toEqual(["as before", "corruption"]);
+    expect([...outcomes.keys()].toSorted()).toEqual(["as written", "corruption"]);
     expect(outcomes.get("corruption")).toBeLessThan(keys.length / 4);
     await storage.close();
   });
@@ -186,9 +186,9 @@ test.each([
             : await storage.scan(range, { entriesMax: size, bytesMax: 2 ** 20 });
         const found = "keys" in page ? page.keys : page.entries.map(({ key }) => key);
         const isComplete = found.map(utf8Text).join() === keys.slice(at, at + size).join();
-        states.add(page.damaged ? "damaged" : isComplete ? "whole" : "short");
+        states.add(page.damaged ? "damaged" : isComplete ? "intact" : "incomplete");
       }
-      expect([size, ...[...states].toSorted()]).toEqual([size, "damaged", "whole"]);
+      expect([size, ...[...states].toSorted()]).toEqual([size, "damaged", "intact"]);
     }
     expect(storage.isDamaged).toBe(true);
     await storage.close();

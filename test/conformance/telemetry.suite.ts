@@ -12,7 +12,7 @@ export interface TelemetryHarness {
 /** The contract of Telemetry, as far as an observer can see it. */
 export function telemetrySuite(name: string, makeHarness: () => TelemetryHarness): void {
   describe(`telemetry: ${name}`, () => {
-    test("every metric of the table has an instrument of its kind", () => {
+    test("every metric in METRICS has the method of its kind: add, set or observe", () => {
       const { metrics } = makeHarness().telemetry;
       for (const [metric, spec] of Object.entries(METRICS)) {
         const family: { with(...labels: string[]): object } = metrics[metric as MetricName];

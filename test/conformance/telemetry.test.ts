@@ -48,7 +48,7 @@ test.each([new Error("why"), "why"])(
   },
 );
 
-describe("the scrape", () => {
+describe("the Prometheus scrape output", () => {
   test.each(Object.values(METRICS))("has HELP and TYPE lines for $name", async (spec) => {
     const { body, contentType } = await silent().scrape();
     expect(contentType).toContain("text/plain");

@@ -110,7 +110,7 @@ export function transportSuite(
       expect(bytesOf(replies[0])).toHaveLength(0);
     });
 
-    test("encode is called within send, once", async () => {
+    test("send() calls the encode callback synchronously and exactly once", async () => {
       await startBoth(echo);
       let calls = 0;
       const replies: Reply[] = [];
@@ -134,7 +134,7 @@ export function transportSuite(
       for (const { payload, answer } of held.toReversed()) {
         answer((writer) => writer.bytes(utf8(`answer to ${utf8Text(payload)}`)));
       }
-      await world.until("all are answered", () => requests.every((replies) => replies.length > 0));
+      await world.until("every request has a reply", () => requests.every((replies) => replies.length > 0));
       const texts = requests.map((replies) => replies.map((reply) => utf8Text(bytesOf(reply))));
       expect(texts).toEqual(requests.map((_, i) => [`answer to request ${i}`]));
     });
@@ -167,7 +167,7 @@ export function transportSuite(
       }
       const total = 2 * chains * rounds;
       await world.until(
-        "all are answered",
+        "every request has a reply",
         () => replies.size === total && [...replies.values()].every((got) => got.length > 0),
       );
       for (const [id, got] of replies) expect(got.map((r) => utf8Text(bytesOf(r)))).toEqual([id]);
@@ -180,7 +180,7 @@ export function transportSuite(
         { payload, replies: sendRequest(payload) },
         { payload: utf8("small"), replies: sendRequest("small") },
       ]);
-      await world.until("all are answered", () =>
+      await world.until("every request has a reply", () =>
         requests.every((each) => each.replies.length > 0),
       );
       for (const { payload, replies } of requests) {
@@ -194,7 +194,7 @@ export function transportSuite(
       const first = sendRequest("the first answer");
       await waitForReply(first);
       const more = Array.from({ length: 50 }, (_, i) => sendRequest(pattern(5_000, i)));
-      await world.until("all are answered", () => more.every((replies) => replies.length > 0));
+      await world.until("every request has a reply", () => more.every((replies) => replies.length > 0));
       expect(utf8Text(bytesOf(first[0]))).toBe("the first answer");
       for (const [i, replies] of more.entries()) {
         expect(compareBytes(bytesOf(replies[0]), pattern(5_000, i))).toBe(0);
@@ -225,7 +225,7 @@ export function transportSuite(
       const requests = Array.from({ length: 20 }, (_, i) => sendRequest(`request ${i}`));
       await world.until("all requests have arrived", () => held.length === requests.length);
       await two.close();
-      await world.until("all are answered", () => requests.every((replies) => replies.length > 0));
+      await world.until("every request has a reply", () => requests.every((replies) => replies.length > 0));
       for (const { answer } of held) answer((writer) => writer.u8(1));
       expect(one.peerState(TWO).kind).toBe("unreachable");
       expect(sendRequest("too late")).toEqual([{ kind: "not-sent" }]);
@@ -260,7 +260,7 @@ export function transportSuite(
       expect(world.refusals(ONE, "peerInFlightMax")).toBe(2);
       await world.until("all requests have arrived", () => held.length === requests.length);
       held[5]?.answer((writer) => writer.u8(1));
-      await world.until("one is answered", () => requests.flat().length === 1);
+      await world.until("one request has a reply", () => requests.flat().length === 1);
       expect(sendRequest("room")).toEqual([]);
       expect(one.peerState(TWO).kind).toBe("connected");
     });
@@ -282,7 +282,7 @@ export function transportSuite(
     test("disconnects a peer that is silent while requests are in flight", async () => {
       await startBoth(hold);
       const requests = [sendRequest("one"), sendRequest("two")];
-      await world.until("all are answered", () => requests.every((replies) => replies.length > 0));
+      await world.until("every request has a reply", () => requests.every((replies) => replies.length > 0));
       for (const replies of requests) {
         expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
       }
@@ -330,7 +330,7 @@ export function transportSuite(
       expect(poll[0]?.kind).toBe("payload");
     });
 
-    test("close ends open requests as unknown, each once; afterwards nothing is sent", async () => {
+    test("close() fails each request in flight once as unknown, and later ones as not-sent", async () => {
       await startBoth(hold);
       const requests = Array.from({ length: 20 }, (_, i) => sendRequest(`request ${i}`));
       await world.until("all requests have arrived", () => held.length === requests.length);

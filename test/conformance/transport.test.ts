@@ -1,3 +1,4 @@
+// Runs the contract of Transport against the simulator's in-process network, TCP sockets and TLS.
 import { setTimeout as sleep } from "node:timers/promises";
 import { mkdtemp, rm } from "node:fs/promises";
 import { afterAll, beforeAll, describe } from "vitest";

@@ -1,3 +1,5 @@
+// Key-value separation stores a large value under its own storage key, as WiscKey does. The wrapper that does so must
+// meet the contract of Storage, and keep a record's two entries consistent.
 import { randomBytes } from "node:crypto";
 import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -158,6 +160,7 @@ test("LevelDB: a truncated log never yields a partial separated record", async (
     found.push((await statesOf(storage, keys)).join());
     await storage.close();
   }
+  // The timestamps of "a,b" as the log gets shorter: whole writes disappear, newest first.
   expect([...new Set(found)]).toEqual(["2,2", "2,1", "1,1", "1,", ","]);
 });
 

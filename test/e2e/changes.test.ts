@@ -1,3 +1,4 @@
+// The change feed of a real cluster, read by `kv watch` and as server-sent events through each proxy.
 import { setTimeout as sleep } from "node:timers/promises";
 import { EventSource } from "undici";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -19,7 +20,7 @@ let client: KvClient;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: 20_000 });
-  await waitFor("the first release to be final", async () => {
+  await waitFor("the new cluster to be finalised", async () => {
     const made = client.putBucket("news", { changes: "on" });
     return made.catch(() => undefined);
   });

@@ -1,3 +1,4 @@
+// The web console and its API. n1 serves the console, n2 runs with --console off, and n3 is dead.
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";

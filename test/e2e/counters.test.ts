@@ -1,3 +1,6 @@
+// Atomic counters and TTL renewal (touch) in a strong bucket. A counter recognises a retry by the write ids of its last
+// 1,024 increments. With `exclusiveWriteIds` a client declares that no other client sends its ids.
+// Exit codes of kv: 2 = usage error, 3 = not found, 4 = conflict, 6 = outcome unknown.
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
 import { formerRelease, needsFormer, RELEASE_0_5_0 } from "../support/former/release.ts";
@@ -32,7 +35,7 @@ async function run(...argv: string[]): Promise<[number, string]> {
   return [exitCode, stdout.toString() + stderr];
 }
 
-describe("on three nodes", () => {
+describe("counters and TTLs on three nodes", () => {
   test("increments stop at the maximum, and a repeated write id returns its first result", async () => {
     const options = { bucket, by: 2, max: 4, ttlSeconds: 3_600.5 };
     const first = await client.increment("calls", { ...options, writeId: "first" });
@@ -48,7 +51,7 @@ describe("on three nodes", () => {
     expect((await client.get("calls", { bucket })).text()).toBe("4");
   });
 
-  test("1,100 increments with exclusive ids all count, and a retry of an evicted one does not", async () => {
+  test("a retry whose write id has left the window of 1,024 fails with increment-unknown, and is not counted again", async () => {
     await using owner = new KvClient({
       endpoints: cluster.urls,
       timeoutMs: TIMEOUT_MS,
@@ -114,7 +117,7 @@ describe("on three nodes", () => {
     ]);
   });
 
-  test("kv incr takes negative numbers, and exits with 4 at a bound", async () => {
+  test("kv incr takes negative numbers, and exits with 4 if the result would be below --min", async () => {
     expect(await run("incr", "stock")).toEqual([0, "1\n"]);
     expect(await run("incr", "stock", "-3", "--min", "-2")).toEqual([0, "-2\n"]);
     expect(await run("incr", "stock", "-1", "--min", "-2")).toEqual([
@@ -140,7 +143,7 @@ describe("on three nodes", () => {
 });
 
 describeFronts("increments without write ids through the proxy", (program) => {
-  test("each counts once although the proposer is killed", async () => {
+  test("each increment is applied once although the key's proposer is killed", async () => {
     const key = `hits-${program.program}`;
     const [a = "", b = "", c = ""] = cluster.urls.map((url) => new URL(url).host);
     const front = await startFront(program, { upstreams: [a, b, c] });

@@ -1,3 +1,4 @@
+// Fuzzes the client port of one real node with generated malformed HTTP, and with forged tokens.
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { base64url, fromBase64url } from "../../src/core/encoding/bytes.ts";

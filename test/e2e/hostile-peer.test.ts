@@ -1,3 +1,4 @@
+// Fuzzes the peer port of n1 in a real cluster. The test stops n3 and connects under its id.
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -191,7 +192,7 @@ const flippedBodies = fc
 const frames = fc.oneof(
   fc.record({ kind: fc.constant("request with flipped bits"), bytes: flippedFrames }),
   fc.record({
-    kind: fc.constant("request with flipped bits under a right checksum"),
+    kind: fc.constant("request with flipped bits and a valid checksum"),
     bytes: flippedBodies,
   }),
   fc.record({
@@ -199,12 +200,13 @@ const frames = fc.oneof(
     bytes: fc.uint8Array({ maxLength: 300 }).map((it) => Buffer.from(it)),
   }),
   fc.record({
-    kind: fc.constant("sound frame, senseless body"),
+    kind: fc.constant("valid frame with a random body"),
     bytes: fc.uint8Array({ maxLength: 300 }).map((it) => framed(it)),
   }),
   fc.record({
-    kind: fc.constant("senseless request of a kind that exists"),
+    kind: fc.constant("known request kind with a random body"),
     bytes: fc
+      // The wire codes of some request kinds.
       .tuple(fc.constantFrom(3, 5, 6, 9, 10, 12, 15, 17, 24, 27), fc.uint8Array({ maxLength: 200 }))
       .map(([kind, rest]) => framed(Buffer.concat([Buffer.of(0, 0, 0, 1, kind), rest]))),
   }),
@@ -221,7 +223,7 @@ const frames = fc.oneof(
       .map((length) => framed(Buffer.of(1), { length })),
   }),
   fc.record({
-    kind: fc.constant("cut short"),
+    kind: fc.constant("truncated"),
     bytes: fc.uint8Array({ minLength: 1, maxLength: 99 }).map((it) => framed(it).subarray(0, -1)),
   }),
 );

@@ -1,3 +1,4 @@
+// Leases are measured on monotonic clocks. libfaketime moves the nodes' wall clocks by the offset in a file.
 import { mkdtemp, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,10 +1,11 @@
+// Processes compete for one lock. A tenure is the interval in which one of them held it, with its fencing token.
 import { expect, test } from "vitest";
 import { contend } from "../../bench/locks/contend.ts";
 import { violationsOf } from "../../bench/locks/tenures.ts";
 import { KvClient } from "../../src/client/client.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 
-test("60 hand-overs among 4 processes: no overlap and growing tokens, while holders and nodes are killed and paused", async () => {
+test("a lock never has two holders and its fencing tokens increase, while holders and nodes are killed and paused (4 processes, 60 handovers)", async () => {
   await using cluster = await startCluster({ nodes: 3 });
   await using client = new KvClient({ endpoints: cluster.urls });
   await client.putBucket("locks", { mode: "strong" });
@@ -17,7 +18,7 @@ test("60 hand-overs among 4 processes: no overlap and growing tokens, while hold
   );
 });
 
-test("the check finds an overlap and a token that does not grow", () => {
+test("violationsOf reports overlapping holders and a fencing token that does not increase", () => {
   const tenures = [
     { token: 5, fromMs: 20, untilMs: 30 },
     { token: 4, fromMs: 0, untilMs: 21 },

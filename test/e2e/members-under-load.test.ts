@@ -1,3 +1,4 @@
+// Runs short versions of the scenarios in bench/members, which change the membership of a real cluster under load.
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -9,11 +10,11 @@ import { temporaryFolder } from "../support/temporary-folder.ts";
 const SHORT = ["--rate", "50", "--keys", "50", "--request-timeout-max-ms", "3000"];
 
 test.each([
-  ["dead", 6, "a cluster changes without its dead node"],
-  ["growth", 5, "a cluster grows from one node to five, and shrinks"],
+  ["a cluster with a dead node is reconfigured", "dead", 6],
+  ["a cluster grows from one node to five and shrinks", "growth", 5],
 ])(
-  "%s: no request fails and no acknowledged write is lost in %i steps: %s",
-  async (only, count) => {
+  "no request fails and no acknowledged write is lost while %s",
+  async (_, only, count) => {
     const out = temporaryFolder();
     const main = join(PROJECT, "dist/bench/members/main.js");
     const ran = await kv([main, "--only", only, ...SHORT, "--out", out], {

@@ -53,7 +53,7 @@ async function underLoad(urls: readonly string[], change: () => Promise<void>): 
   return count;
 }
 
-test("a fourth node joins and the first one leaves, while a client writes and reads (N=3 R=W=2)", async () => {
+test("no key is lost and no read is stale while a fourth node joins and the first is decommissioned (N=3 R=W=2)", async () => {
   const nodeOptions = {
     antiEntropyKeysPerSecond: "0",
   };

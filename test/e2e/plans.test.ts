@@ -1,3 +1,4 @@
+// A plan is one rebalance that combines several changes of members, weights and replication factors.
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
@@ -25,7 +26,7 @@ async function lostKeys(urls: readonly string[], bucket: string): Promise<readon
   });
 }
 
-test("one plan replaces a dead node and raises N, and a second plan is cancelled (4 nodes, N=2 to 3)", async () => {
+test("one rebalance replaces a dead node and raises N from 2 to 3 without losing a key, and a pending one can be cancelled", async () => {
   await using cluster = await startCluster({ nodes: 4, joiners: 1 });
   const [n4, n5] = [cluster.node("n4"), cluster.node("n5")];
   const urls = [...cluster.urls.slice(0, 3), n5.url];

@@ -1,3 +1,5 @@
+// Backward compatibility: the current build reads the data directories, backups, exports and tokens that earlier
+// releases wrote. The fixtures are in test/released. Expected values are written as "CONTENT-TYPE BASE64".
 import { execFile } from "node:child_process";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -97,7 +99,7 @@ test("reads the data directory and the export of 0.1.0: buckets, values, sibling
   await cluster.stop();
 });
 
-/** The first and last commits of 0.1.0, and later releases, whose clusters were finalised. */
+/** The first and last commits of 0.1.0, and later releases, whose clusters were finalised. `single` is the N of that bucket. */
 test.each([
   { commit: "bbc5f6d", final: null },
   { commit: "c877369", final: null },
@@ -113,7 +115,7 @@ test.each([
     others: ["leases"],
   },
 ])(
-  "data that $commit stored through membership changes, a crash and missed writes is intact before and after finalisation",
+  "data directories written by release commit $commit are read intact before and after the upgrade is finalised",
   async ({ commit, final, single = 1, wanted = CLUSTER_CONTENTS, others = [] }) => {
     await using cluster = await storedCluster(commit);
     await using client = new KvClient({ endpoints: cluster.urls });
@@ -206,6 +208,7 @@ test("counters, leases and tokens of 0.6.0 keep working", async () => {
     const response = await fetch(`${cluster.urls[0]}/v1/kv/${path}`, init);
     return `${response.status} ${(await response.text()).trim()}`;
   };
+  // The fixture's counter is 7. A retry of its first increment returns that increment's result, and adds nothing.
   const retry = { "KV-Write-Id": "add-3", "KV-Attempt": "2" };
   expect(await send("leases/counter?increment=3", { method: "POST", headers: retry })).toBe(
     "200 3",

@@ -1,9 +1,11 @@
+// Token-aware routing: the client sends a strong write straight to the key's first replica, which is its Paxos
+// proposer.
 import { expect, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import { metricsOf } from "../support/processes/scrape.ts";
 
-test("a client with one seed finds five nodes, sends strong writes to their proposers, and outlives the seed", async () => {
+test("a client discovers five nodes from one seed, routes each strong write to the key's proposer, and keeps working when the seed stops", async () => {
   await using cluster = await startCluster({ nodes: 5 });
   const { url } = cluster.node("n1");
   await using client = new KvClient({ endpoints: url, discoverNodes: true, timeoutMs: 30_000 });
@@ -22,6 +24,7 @@ test("a client with one seed finds five nodes, sends strong writes to their prop
     };
     await expect.poll(ofFive, { timeout: 90_000 }).toBe(5);
   }
+  // Behind a proxy, a client is told not to contact the nodes directly.
   const proxied = await fetch(`${url}/v1/routing/${bucket}`, { headers: { via: "1.1 proxy" } });
   expect(await proxied.json()).toMatchObject({ node: "n1", direct: false });
   await cluster.node("n1").stop();

@@ -1,3 +1,4 @@
+// Runs bench/soak for 12 seconds.
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
@@ -22,6 +23,7 @@ test("a short soak run restarts a node under load, fails no request, and writes 
   const soak = JSON.parse(await readFile(join(out, "soak.json"), "utf8")) as Soak;
   expect(soak.failed).toBe(0);
   expect(soak.restarts.length).toBeGreaterThan(0);
+  // Every sample has all five resource gauges of the nodes that were not restarted.
   for (const { gauges } of soak.samples) {
     for (const node of ["n1", "n2"]) {
       expect(Object.values(gauges[node] ?? {}).map((value) => value > 0)).toEqual(

@@ -1,3 +1,5 @@
+// In a strong bucket each key is a linearizable register. The key's first replica is its Paxos proposer.
+// Exit codes of kv: 4 = conflict.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { hasCode, KvClient, KvError } from "../../src/client/client.ts";
 import type { ClientOptions, Merge } from "../../src/client/client.ts";
@@ -97,7 +99,7 @@ async function countUnderKills(key: string, endpoints: readonly string[]): Promi
   const observer = open({ endpoints: cluster.urls });
   const { preferenceList } = await observer.locate(key, LONG_TIMEOUT);
   const proposer = nodes.find(({ id }) => id === preferenceList[0]?.node);
-  if (proposer === undefined) throw new Error("a key has a preference list");
+  if (proposer === undefined) throw new Error("the key has no proposer");
   for (let kills = 0; kills < KILLS; kills += 1) {
     await counting.more(INCREMENTS);
     await proposer.kill();
@@ -107,7 +109,7 @@ async function countUnderKills(key: string, endpoints: readonly string[]): Promi
   await counting.stop();
   const { acknowledged, inDoubt } = counting;
   const total = Number(textOf(await observer.get(key, LONG_TIMEOUT)));
-  console.info(`${total} counted, ${acknowledged} acknowledged, ${inDoubt} in doubt`);
+  console.info(`${total} counted, ${acknowledged} acknowledged, ${inDoubt} unknown`);
   return { total, acknowledged, inDoubt };
 }
 

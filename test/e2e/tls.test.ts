@@ -1,3 +1,4 @@
+// Exit codes of kv: 2 = usage error, 7 = forbidden, 8 = unreachable.
 import { once } from "node:events";
 import {
   copyFile,
@@ -151,7 +152,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     await waitConnected(cluster.node("n3"));
   });
 
-  test("probes need no certificate", async () => {
+  test("health probes and error pages need no client certificate", async () => {
     for (const path of ["/livez", "/readyz", "/v1/errors/forbidden"]) {
       const socket = await dial(cluster.node("n1").url, { ca: await text(authority.ca) });
       expect(await statusOf(socket, path)).toBe(200);

@@ -1,3 +1,5 @@
+// Runs bench/upgrade: rolling restarts between the previous release and this build, under load. Each stage reports its
+// failed requests and the number of acknowledged writes that are missing.
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";

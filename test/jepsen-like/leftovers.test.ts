@@ -1,3 +1,4 @@
+// The names of a run's mounts and networks (qt<PID>) contain the pid of its process, so the next run can find orphans.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";

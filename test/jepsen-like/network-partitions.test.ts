@@ -1,3 +1,5 @@
+// 64 clients read and write while packets between nodes are dropped. "Unaffected" means no error, no consistency
+// violation, few slow requests and at least half the throughput: see `expectLimitedClientImpact`.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { memberStates, startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
@@ -33,7 +35,7 @@ async function recordStatesAndHeal(): Promise<void> {
 }
 
 describe.skipIf(!needsNetwork())(
-  "64 clients see no error, no false absence and few slow requests (N=3 R=W=2)",
+  "network partitions under load (N=3 R=W=2)",
   () => {
     beforeAll(async () => {
       network = new Network(IDS);
@@ -46,10 +48,10 @@ describe.skipIf(!needsNetwork())(
     });
 
     test.each([
-      { name: "cut n1 → n3", links: [N1_TO_N3] },
-      { name: "cut n3 → n1", links: [N3_TO_N1] },
-      { name: "cut n1 ↔ n3", links: [N1_TO_N3, N3_TO_N1] },
-    ])(`through all nodes for ${SECONDS} s of: $name`, async ({ links }) => {
+      { name: "n1 → n3", links: [N1_TO_N3] },
+      { name: "n3 → n1", links: [N3_TO_N1] },
+      { name: "n1 ↔ n3", links: [N1_TO_N3, N3_TO_N1] },
+    ])(`clients of all nodes are unaffected while the link $name is down for ${SECONDS} s`, async ({ links }) => {
       const begin = (): void => links.forEach((link) => network.cut(link));
       const fault = { ms: PARTITION_MS, begin, end: recordStatesAndHeal };
       expectLimitedClientImpact(await runFault(fault, cluster.urls));
@@ -57,7 +59,7 @@ describe.skipIf(!needsNetwork())(
       await waitConnected(cluster.node("n1"));
     });
 
-    test(`through n1 and n2 while n3 is isolated for ${SECONDS} s`, async () => {
+    test(`clients of n1 and n2 are unaffected while n3 is isolated for ${SECONDS} s`, async () => {
       const begin = (): void => N3_LINKS.forEach((link) => network.cut(link));
       const fault = { ms: PARTITION_MS, begin, end: recordStatesAndHeal };
       expectLimitedClientImpact(await runFault(fault, othersThanN3()));
@@ -66,7 +68,7 @@ describe.skipIf(!needsNetwork())(
       await waitConnected(cluster.node("n2"));
     });
 
-    test(`through n1 and n2 while n3 restarts and n1 cannot connect to it`, async () => {
+    test(`clients of n1 and n2 are unaffected while n3 restarts and n1 cannot connect to it`, async () => {
       const begin = async (): Promise<void> => {
         network.cut(N1_TO_N3, "connects");
         await cluster.node("n3").restart();

@@ -1,3 +1,4 @@
+// The shortest Jepsen-style run: clients record a history under faults, and the checkers' verdict "true" means valid.
 import { beforeEach, expect, test } from "vitest";
 import { jepsen } from "./jepsen-process.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";

@@ -1,3 +1,5 @@
+// 64 clients read and write while n3 fails. "Unaffected" means no error, no consistency violation, few slow requests
+// and at least half the throughput: see `expectLimitedClientImpact`.
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { startCluster } from "../support/processes/cluster.ts";
@@ -23,8 +25,8 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop());
 
-describe("64 clients on healthy nodes see no error, no false absence and few slow requests (N=3 R=W=2)", () => {
-  test("while the third is killed and started again 5 s later", async () => {
+describe("clients of the two healthy nodes (N=3 R=W=2)", () => {
+  test("are unaffected while n3 is killed and started again 5 s later", async () => {
     const fault = {
       ms: 5_000,
       begin: () => n3.kill(),
@@ -33,7 +35,7 @@ describe("64 clients on healthy nodes see no error, no false absence and few slo
     expectLimitedClientImpact(await runFault(fault, healthy));
   });
 
-  test("while the third node is paused for 20 s and resumed", async () => {
+  test("are unaffected while n3 is paused for 20 s and resumed", async () => {
     const fault = {
       ms: 20_000,
       begin: () => n3.pause(),
@@ -42,7 +44,7 @@ describe("64 clients on healthy nodes see no error, no false absence and few slo
     expectLimitedClientImpact(await runFault(fault, healthy));
   });
 
-  test(`while the third runs ${RUNNING_MS} of every ${RUNNING_MS + STOPPED_MS} ms`, async () => {
+  test(`are unaffected while n3 runs for only ${RUNNING_MS} of every ${RUNNING_MS + STOPPED_MS} ms`, async () => {
     let stuttering: Promise<void> | undefined;
     const fault = {
       ms: STUTTER_MS,
@@ -55,7 +57,7 @@ describe("64 clients on healthy nodes see no error, no false absence and few slo
   });
 
   test.skipIf(!needsFsyncFaults())(
-    `while each fsync of the third takes ${SLOW_FSYNC_MS} ms longer`,
+    `are unaffected while each fsync of n3 takes ${SLOW_FSYNC_MS} ms longer`,
     async () => {
       const fault = {
         name: `each fsync ${SLOW_FSYNC_MS} ms longer for 5 s`,

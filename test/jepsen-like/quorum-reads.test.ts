@@ -44,7 +44,7 @@ describe("R + W > N", () => {
     [1, 3],
     [3, 1],
   ] as const) {
-    test(`every acknowledged write is read through any node at once (N=3 R=${r} W=${w})`, async () => {
+    test(`every acknowledged write is immediately visible through every node (N=3 R=${r} W=${w})`, async () => {
       const ids = [...clients.keys()];
       for (let i = 0; i < KEYS; i++) {
         const key = `r${r}w${w}-${i % 20}`;

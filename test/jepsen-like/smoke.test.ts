@@ -1,3 +1,5 @@
+// Runs the Jepsen-style harness (README.md) on real processes. A matrix is a named list of runs. A run's verdict is
+// "true" (valid), "false" or "unknown". A mutant is a build with a deliberate bug.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -34,7 +36,7 @@ test(
 
 /** Runs on every machine, because proxies need no privileges. */
 describe("R = W = 1 under network partitions", () => {
-  test("keeps its own guarantees, but shows anomalies that strict quorums would prevent", () => {
+  test("passes the checks for weak quorums, but shows anomalies that R + W > N would prevent", () => {
     const weak = ["--r", "1", "--w", "1", "--faults", "partition-halves", "--links", "proxies"];
     const { status, output, results } = jepsen(out, "run", ...weak, "--time", "20", "--seed", "3");
     expect(status, output).toBe(0);

@@ -1,9 +1,12 @@
+// Three Jepsen-style runs, one per bucket mode, in which a subscriber builds a copy of the bucket from its change feed.
+// The verdict "true" means that every checker passed.
 import { expect, test } from "vitest";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { jepsen } from "./jepsen-process.ts";
 
-/** Starts, joins and copies take as long as the faults. */
+/** Allows for node starts, joins and data transfers, which take as long as the faults. */
 const TIMEOUT_MS = 600_000;
+/** The subscriber must resume on another node more often than this, or the run proves little. */
 const MOVES_MIN = 10;
 
 test(

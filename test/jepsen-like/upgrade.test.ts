@@ -1,3 +1,5 @@
+// Three Jepsen-style runs, one per bucket mode, in which a restart may switch a node between the previous release and
+// this build. The verdict "true" means that every checker passed.
 import { expect, test } from "vitest";
 import { needsFormer } from "../support/former/release.ts";
 import { jepsen } from "./jepsen-process.ts";

@@ -1,15 +1,17 @@
+// Tests the simulator itself. A mutant is a build with a deliberate bug (test/support/mutants). The checkers must
+// detect it within its budget of `seeds` random runs, or by a scripted schedule if it has no budget.
 import { describe, expect, test } from "vitest";
 import { MUTANTS } from "../support/mutants/table.ts";
 import { hunt, playable } from "./campaigns/mutants.ts";
 
-describe.concurrent("every mutant is caught within its seed budget", () => {
-  test.for(playable())("%s", async ([name, mutant], { expect }) => {
+describe.concurrent("the simulator", () => {
+  test.for(playable())("detects the mutant %s", async ([name, mutant], { expect }) => {
     const { caught, output } = await hunt(name, mutant);
     expect(caught, output).toBe(true);
   });
 });
 
-test("each mutant's first seed lies within its seed budget", () => {
+test("the seed that is tried first for a mutant is one of the seeds in its budget", () => {
   const outside = [...MUTANTS].filter(([, { seeds = 1, first = 1 }]) => first < 1 || first > seeds);
   expect(outside).toEqual([]);
 });

@@ -1,3 +1,5 @@
+// Deterministic simulation (README.md): a seed generates a cluster, a workload and faults, and checkers verify the
+// history.
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +22,7 @@ function scenarioOf(seed: string): Scenario {
 }
 
 describe("simulated clusters on virtual time", () => {
-  test(`${SEEDS} seeds violate no guarantee, and reach every tracked state often enough`, async () => {
+  test(`${SEEDS} seeds violate no guarantee, and cover every tracked fault and code path often enough`, async () => {
     const out = temporaryFolder();
     const seeds = ["--from", "1", "--seeds", String(SEEDS)];
     const { status, output } = await sim(["--campaign", "nightly", ...seeds, "--out", out]);
@@ -56,7 +58,7 @@ describe("simulated clusters on virtual time", () => {
     ["--seeds", "0"],
     ["--from", "-1"],
     ["--mode", "x"],
-  ])("%s %s exits with 2 instead of passing without a run", async (flag, value) => {
+  ])("the invalid option %s %s makes the simulator exit with 2", async (flag, value) => {
     const { status, output } = await sim([`${flag}=${value}`]);
     expect(status).toBe(2);
     expect(output).toContain(`not '${value}'`);
@@ -65,7 +67,7 @@ describe("simulated clusters on virtual time", () => {
   const kept = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
     .trim()
     .split("\n");
-  test.each(kept)("a scenario that once failed now passes: %s", async (line) => {
+  test.each(kept)("regression scenario %# of kept.jsonl violates no guarantee", async (line) => {
     const verdict = await verdictOf(() => simulate(JSON.parse(line) as Scenario));
     expect(explain(verdict)).toBe("clean");
   });
@@ -95,7 +97,7 @@ describe("simulated clusters on virtual time", () => {
   });
 
   test.each(["setTimeout(() => {}, 1)", "Date.now()", "Math.random()", "fetch('http://x')"])(
-    "a simulated program that calls %s is stopped",
+    "the nondeterministic call %s throws inside a simulation",
     (call) => {
       const program = `import { armTripwires } from "./dist/test/sim/world/tripwire.js"; armTripwires(); ${call};`;
       const { status, stderr } = spawnSync(

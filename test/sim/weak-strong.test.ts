@@ -1,15 +1,17 @@
+// Verifies the trade-off table in docs/reference/consistency.md. Each row simulates the same seeds and faults with a
+// weak setting (such as R=W=1), which must show an anomaly, and a strong one, which must not.
 import { describe, expect, test } from "vitest";
 import { playSide } from "./weak-strong/play.ts";
 import { ROWS } from "./weak-strong/rows.ts";
 
-describe("weak and strong settings on the same seeds and faults, both checked against the strict guarantees", () => {
+describe("consistency trade-offs", () => {
   const weak = ROWS.filter((row) => row.weak !== undefined);
-  test.for(weak)("$name, $weak.what: one of $seeds seeds shows $anomalies", async (row) => {
+  test.for(weak)("the weak setting $weak.what fails one of the checkers $anomalies within $seeds seeds", async (row) => {
     const { asItShould, told } = await playSide(row, "weak");
     expect(asItShould, told).toBe(true);
   });
 
-  test.for(ROWS)("$name, $strong.what: none of $seeds seeds shows an anomaly", async (row) => {
+  test.for(ROWS)("the strong setting $strong.what shows no anomaly in $seeds seeds", async (row) => {
     const { asItShould, told } = await playSide(row, "strong");
     expect(asItShould, told).toBe(true);
   });

@@ -7,6 +7,6 @@ export const PROJECT = above(import.meta.dirname);
 function above(folder: string): string {
   if (existsSync(join(folder, "package.json"))) return folder;
   const parent = dirname(folder);
-  if (parent === folder) throw new Error("this file belongs to a project");
+  if (parent === folder) throw new Error("no parent directory has a package.json");
   return above(parent);
 }

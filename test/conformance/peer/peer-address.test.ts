@@ -1,3 +1,5 @@
+// How the peer transport finds members whose address has changed. `reach(members)` gives it a new member list, as a
+// configuration change does. Nothing listens on port 1, so it stands for a wrong address.
 import { createServer } from "node:net";
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../src/core/ids.ts";
@@ -51,7 +53,7 @@ test("distinguishes a stopped member from an unresponsive one", async () => {
   };
   await until("the peer is seen as stopped", () => hasEnded() === true);
   const silent = createServer().listen(two.address.port, two.address.host);
-  await until("it is silent", () => hasEnded() === false);
+  await until("the peer is seen as unresponsive", () => hasEnded() === false);
   expect(reasonOf(dialler.transport, TWO)).toBe("no handshake within 50 ms");
   silent.close();
 });
@@ -69,7 +71,7 @@ test("two members that have moved find each other through a third that has not",
   const three = parseNodeId("n3");
   const members = await membersOnLoopback([ONE, TWO, three]);
   const [one, two, unmoved] = members;
-  if (one === undefined || two === undefined || unmoved === undefined) throw new Error("three");
+  if (one === undefined || two === undefined || unmoved === undefined) throw new Error("expected three members");
   const nowhere = { host: "127.0.0.1", port: 1 };
   // Each is configured with its own new address and the other's old one.
   await using _unmoved = await openPeer(
@@ -148,7 +150,7 @@ test.skipIf(!needs("openssl"))(
       await using stranger = await openPeer(moved, now, {
         certificates: ofClient,
       });
-      await until("it is refused", () => reasonOf(stranger.transport, ONE).includes("refused"));
+      await until("the handshake is rejected", () => reasonOf(stranger.transport, ONE).includes("refused"));
       expect(reasonOf(stranger.transport, ONE)).toMatch(/does not match/);
     }
     await using _moved = await openPeer(moved, now, {

@@ -1,3 +1,6 @@
+// The dialler opens a peer connection with two HTTP requests: an offer, to which the listener responds with a
+// challenge, and an upgrade, which proves knowledge of the cluster secret. An epoch is the version of the partition
+// layout.
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { describe, expect, test } from "vitest";
@@ -31,7 +34,7 @@ import {
   upgradeText,
 } from "../support/raw-peer.ts";
 
-describe("the handshake fails with a reason when", () => {
+describe("the peer handshake", () => {
   const blue = { clusterId: parseClusterId("blue") };
   const green = { clusterId: parseClusterId("green") };
 
@@ -40,13 +43,13 @@ describe("the handshake fails with a reason when", () => {
     ["only the listener has a secret", {}, { secret: "right" }, /secret/],
     ["only the dialler has a secret", { secret: "right" }, {}, /secret/],
     ["the clusters differ", blue, green, /this is cluster 'green', not 'blue'/],
-  ])("%s", async (_name, ofDialler, ofListener, reason) => {
+  ])("is rejected when %s", async (_name, ofDialler, ofListener, reason) => {
     const { members, one, two } = await pair();
     let requests = 0;
     const handler: RequestHandler = () => (requests += 1);
     await using listener = await openPeer(two, members, { ...ofListener, handler });
     await using dialler = await openPeer(one, members, ofDialler);
-    await until("it is refused", () => reason.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () => reason.test(reasonOf(dialler.transport, TWO)));
     expect(reasonOf(dialler.transport, TWO)).toMatch(/^refused: /);
     expect(sendRequest(dialler.transport, TWO, "let me in")).toEqual([{ kind: "not-sent" }]);
     expect(dialler.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
@@ -56,7 +59,7 @@ describe("the handshake fails with a reason when", () => {
     expect(requests).toBe(0);
   });
 
-  test("a different node listens at the address", async () => {
+  test("is rejected when a different node listens at the address", async () => {
     const { members, one, two } = await pair();
     const three = parseNodeId("n3");
     const all = [...members, { id: three, zone: undefined, address: two.address }];
@@ -69,16 +72,16 @@ describe("the handshake fails with a reason when", () => {
     expect(sendRequest(dialler.transport, three, "hello")).toEqual([{ kind: "not-sent" }]);
   });
 
-  test("the peer lists differ", async () => {
+  test("is rejected when the peer lists differ", async () => {
     const { members, one, two } = await pair();
     const more = [...members, { id: parseNodeId("n3"), zone: undefined, address: two.address }];
     await using _two = await openPeer(two, more, { handler: echo });
     await using dialler = await openPeer(one, members);
-    await until("it is refused", () => /peer lists differ/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () => /peer lists differ/.test(reasonOf(dialler.transport, TWO)));
     expect(reasonOf(dialler.transport, TWO)).toMatch(/^refused: epoch 1-/);
   });
 
-  test("the dialler is unknown; its later epoch is reported only if it knows the secret", async () => {
+  test("rejects an unknown dialler, and reports its newer epoch only if it knows the secret", async () => {
     const { members, one, two } = await pair();
     let laterEpochCalls = 0;
     const onLaterEpoch = (): void => void (laterEpochCalls += 1);
@@ -86,7 +89,7 @@ describe("the handshake fails with a reason when", () => {
     const refused = async (secret: string, epoch: number): Promise<void> => {
       await using dialler = await openPeer(one, members, { secret, epoch });
       const isRefused = (): boolean => reasonOf(dialler.transport, TWO).includes("refused");
-      await until("it is refused", isRefused);
+      await until("the handshake is rejected", isRefused);
     };
     await refused("wrong", 2);
     expect(laterEpochCalls).toBe(0);
@@ -96,11 +99,11 @@ describe("the handshake fails with a reason when", () => {
   });
 
   test.each([
-    ["only asks this node to join", { established: false }, 0],
-    ["counts this node as a member", { established: true }, 1],
-    ["runs 0.5.0 and has never met this node", {}, 0],
-    ["runs 0.5.0 and remembers this node", { remembered: ["c".repeat(16)] }, 1],
-  ])("the dialler belongs to another cluster and %s", async (_name, fields, expectedCalls) => {
+    ["only asks this node to join, and ignores its newer epoch", { established: false }, 0],
+    ["counts this node as a member, and reports its newer epoch", { established: true }, 1],
+    ["runs 0.5.0 and has never met this node, and ignores its newer epoch", {}, 0],
+    ["runs 0.5.0 and remembers this node, and reports its newer epoch", { remembered: ["c".repeat(16)] }, 1],
+  ])("rejects a dialler of another cluster that %s", async (_name, fields, expectedCalls) => {
     const { members, one, two } = await pair();
     let laterEpochCalls = 0;
     await using _two = await openPeer(two, [two], {
@@ -119,7 +122,7 @@ describe("the handshake fails with a reason when", () => {
       introduction: () => handshakeData,
     });
     const kind = () => refusalKindOf(reasonOf(dialler.transport, TWO));
-    await until("it is refused", () => kind() === "other-cluster");
+    await until("the handshake is rejected", () => kind() === "other-cluster");
     expect(laterEpochCalls).toBe(expectedCalls);
   });
 
@@ -128,36 +131,36 @@ describe("the handshake fails with a reason when", () => {
     ["other-cluster", { clusterId: parseClusterId("another") }],
     ["other-node", { id: parseNodeId("n9") }],
     ["peer-list", { weight: 2 }],
-  ] as const)("the nodes have a mismatch of kind '%s'", async (kind, differing) => {
+  ] as const)("classifies the rejection as '%s' when the listener has %j", async (kind, differing) => {
     const { members, one, two } = await pair();
     const other = { ...two, ...("id" in differing || "weight" in differing ? differing : {}) };
     const options = "secret" in differing || "clusterId" in differing ? differing : {};
     await using _two = await openPeer(other, [one, other], options);
     await using dialler = await openPeer(one, members);
-    await until("it is refused", () => reasonOf(dialler.transport, TWO).startsWith("refused"));
+    await until("the handshake is rejected", () => reasonOf(dialler.transport, TWO).startsWith("refused"));
     expect(refusalKindOf(reasonOf(dialler.transport, TWO))).toBe(kind);
   });
 
-  test("the dialler is not a member", async () => {
+  test("is rejected when the dialler is not a member", async () => {
     const { members, two } = await pair();
     const [stranger] = await membersOnLoopback([parseNodeId("n9")]);
-    if (stranger === undefined) throw new Error("one member was asked for");
+    if (stranger === undefined) throw new Error("expected one member");
     await using _two = await openPeer(two, members, { handler: echo });
     await using dialler = await openPeer(stranger, members);
-    await until("it is refused", () => /not a member/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () => /not a member/.test(reasonOf(dialler.transport, TWO)));
     expect(reasonOf(dialler.transport, TWO)).toBe("refused: 'n9' is not a member");
   });
 
-  test("the listener left the cluster and was added back without a restart", async () => {
+  test("is rejected when the listener left the cluster and was added back without a restart", async () => {
     const { members, one, two } = await pair();
     await using left = await openPeer(two, members);
     left.transport.reach([]);
     await using dialler = await openPeer(one, members, { epoch: 2 });
-    await until("it is refused", () => /has left/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () => /has left/.test(reasonOf(dialler.transport, TWO)));
     expect(reasonOf(dialler.transport, TWO)).toContain("restart it with an empty data directory");
   });
 
-  test("the protocol versions differ (listener's side)", async () => {
+  test("is rejected with 403 when the dialler has another protocol version", async () => {
     const { members, two } = await pair();
     await using _two = await openPeer(two, members);
     using raw = await RawDialler.open(two.address);
@@ -169,35 +172,35 @@ describe("the handshake fails with a reason when", () => {
     );
   });
 
-  test("the protocol versions differ (dialler's side)", async () => {
+  test("reports the listener's reason when the protocol versions differ", async () => {
     const { members, one } = await pair();
     await using old = await openFakePeer({ refusal: "protocol version 1 is not 7" });
     await using dialler = await openPeer(one, withMemberAddress(members, TWO, old.address));
-    await until("it is refused", () => reasonOf(dialler.transport, TWO).includes("refused"));
+    await until("the handshake is rejected", () => reasonOf(dialler.transport, TWO).includes("refused"));
     expect(reasonOf(dialler.transport, TWO)).toBe("refused: protocol version 1 is not 7");
   });
 
-  test("the listener cannot prove that it knows the secret", async () => {
+  test("fails when the listener cannot prove that it knows the secret", async () => {
     const { members, one } = await pair();
     await using impostor = await openFakePeer({ knows: "guess", serve: (s) => s.resume() });
     await using dialler = await openPeer(one, withMemberAddress(members, TWO, impostor.address), {
       secret: "right",
     });
-    await until("it is refused", () => /secret/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () => /secret/.test(reasonOf(dialler.transport, TWO)));
     expect(reasonOf(dialler.transport, TWO)).toBe("the peer does not know the secret");
     expect(sendRequest(dialler.transport, TWO, "hello")).toEqual([{ kind: "not-sent" }]);
     await until("its connection is closed", () => impostor.sockets[0]?.destroyed === true);
   });
 
-  test("nothing listens at the address", async () => {
+  test("fails with ECONNREFUSED when nothing listens at the address", async () => {
     const { members, one, two } = await pair();
     await using dialler = await openPeer(one, members);
     const where = `${two.address.host}:${two.address.port}`;
-    await until("it has failed", () => reasonOf(dialler.transport, TWO).includes(where));
+    await until("the dial has failed", () => reasonOf(dialler.transport, TWO).includes(where));
     expect(reasonOf(dialler.transport, TWO)).toContain("ECONNREFUSED");
   });
 
-  test("an unrelated HTTP server listens at the address", async () => {
+  test("fails when an unrelated HTTP server listens at the address", async () => {
     const { members, one } = await pair();
     const { createServer } = await import("node:http");
     const server = createServer((_request, response) => response.end("hello, browser"));
@@ -208,14 +211,14 @@ describe("the handshake fails with a reason when", () => {
     {
       const routed = withMemberAddress(members, TWO, { host: "127.0.0.1", port });
       await using dialler = await openPeer(one, routed);
-      await until("it has failed", () => dialler.telemetry.lines.length > 0);
+      await until("the dial has failed", () => dialler.telemetry.lines.length > 0);
       expect(reasonOf(dialler.transport, TWO)).toBe("the address is not a Quorate peer port");
     }
     server.closeAllConnections();
     server.close();
   });
 
-  test("the listener accepts the connection but never responds", async () => {
+  test("times out when the listener accepts the connection but never responds", async () => {
     const { members, one } = await pair();
     const { createServer } = await import("node:net");
     const sockets: Socket[] = [];
@@ -267,7 +270,7 @@ describe("challenge-response authentication", () => {
         raw.socket.write(part);
         if (part === offer) await until("it is challenged", () => raw.received.includes("200 OK"));
       }
-      await until("it is refused", () => raw.received.includes("403 Forbidden"));
+      await until("the handshake is rejected", () => raw.received.includes("403 Forbidden"));
       raw.socket.write(handshakeData.subarray(framesAt));
       await until("the connection is closed", () => raw.closed);
       expect(raw.received.includes("101 Switching")).toBe(false);
@@ -319,7 +322,7 @@ describe("challenge-response authentication", () => {
     ).toBe(403);
   });
 
-  test("an upgrade without an offer before it is refused", async () => {
+  test("rejects an upgrade request from a dialler that has not requested a challenge", async () => {
     const { members, two } = await pair();
     await using _two = await openPeer(two, members, { secret });
     const headers = hello(ONE, TWO, members);
@@ -339,7 +342,7 @@ describe("challenge-response authentication", () => {
     const proof = proofOf("dialler", { secret, challenge, headers });
     const upgrade = upgradeText({ ...headers, "kv-peer-proof": proof });
     raw.socket.write(Buffer.concat([Buffer.from(upgrade), frame(1, utf8("a frame"))]));
-    await until("it is refused", () => raw.received.includes("403"));
+    await until("the handshake is rejected", () => raw.received.includes("403"));
     await until("the connection is closed", () => raw.closed);
     expect(requests).toBe(0);
   });

@@ -1,3 +1,5 @@
+// In the handshake each node announces its release, features and cluster identity. Once an upgrade is finalised, nodes
+// of earlier releases are rejected.
 import { expect, test } from "vitest";
 import type { Introduction } from "../../../src/core/releases/features.ts";
 import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
@@ -77,7 +79,7 @@ test("a peer's announced release is discarded when it disconnects", async () => 
     await connected(first.transport, TWO);
     expect(first.transport.introductionOf(TWO)).toEqual(introductionFor("0.2.0"));
   }
-  await until("it is gone", () => first.transport.peerState(TWO).kind === "unreachable");
+  await until("the peer is unreachable", () => first.transport.peerState(TWO).kind === "unreachable");
   expect(first.transport.introductionOf(TWO)).toBeUndefined();
   expect(sendRequest(first.transport, TWO, "still there?")).toEqual([{ kind: "not-sent" }]);
 });
@@ -98,7 +100,7 @@ test("nodes of two clusters with the same name reject each other and log it once
     [first, TWO],
     [second, ONE],
   ] as const) {
-    await until("it is refused", () => another.test(reasonOf(transport, peer)));
+    await until("the handshake is rejected", () => another.test(reasonOf(transport, peer)));
     const dials = telemetry.count("peerConnections", peer, "failed");
     await until("it has retried three times", () => {
       return telemetry.count("peerConnections", peer, "failed") > dials + 2;

@@ -1,3 +1,5 @@
+// Rotation of the cluster secret. A node accepts its current and its previous secrets. `signer` is the index of the one
+// that it signs tokens with: 0 for the current secret, 1 for the previous one.
 import { expect, test } from "vitest";
 import type { ClusterSecret, Secret } from "../../../src/core/access/cluster-secret.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
@@ -37,7 +39,7 @@ test.each<[string, Secret]>([
     const everStarted: OpenPeer[] = [];
     const restart = async (index: number, [secret, ...former]: Secrets): Promise<void> => {
       const member = members[index];
-      if (member === undefined) throw new Error("three members were asked for");
+      if (member === undefined) throw new Error("expected three members");
       await peers.get(member.id)?.transport.close();
       const peer = await openPeer(member, members, { secret, former });
       peers.set(member.id, peer);
@@ -58,6 +60,7 @@ test.each<[string, Secret]>([
     const [first = ""] = [...peers.values()].map(({ secret }) =>
       tokensOf(secret).tokenOf(FRESH_SESSION),
     );
+    // Two rolling restarts, each with its secrets and node order: add the new secret, then drop the old one.
     const steps: readonly (readonly [Secrets, readonly number[]])[] = [
       [
         ["new", old],
@@ -108,7 +111,7 @@ test("a node with neither secret is rejected, and the rejection is logged withou
   const { members, one, two } = await pair();
   await using listener = await openPeer(two, members, { secret: "new", former: ["old"] });
   await using dialler = await openPeer(one, members, { secret: "s3cret" });
-  await until("it is refused", () => reasonOf(dialler.transport, TWO).includes("refused"));
+  await until("the handshake is rejected", () => reasonOf(dialler.transport, TWO).includes("refused"));
   expect(reasonOf(dialler.transport, TWO)).toBe(
     "refused: the peer does not accept this node's secret",
   );

@@ -37,7 +37,7 @@ describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
       tls: Config["tlsOptional"] | undefined,
     ): Promise<void> => {
       const member = members[index];
-      if (member === undefined) throw new Error("three members were asked for");
+      if (member === undefined) throw new Error("expected three members");
       await peers.get(member.id)?.transport.close();
       const options = tls === undefined ? {} : { certificates, tlsOptional: tls };
       peers.set(member.id, await openPeer(member, members, { ...options, handler: echo }));
@@ -68,8 +68,8 @@ describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
       const { members, one, two } = await pair();
       await using secure = await openPeer(one, members, { certificates, tlsOptional });
       await using plain = await openPeer(two, members, { handler: echo });
-      await until("it is dialled", () => /no TLS connection/.test(reasonOf(secure.transport, TWO)));
-      await until("it has dialled", () => reasonOf(plain.transport, ONE) !== "not connected yet");
+      await until("the TLS node's dial has failed", () => /no TLS connection/.test(reasonOf(secure.transport, TWO)));
+      await until("the plaintext node's dial has failed", () => reasonOf(plain.transport, ONE) !== "not connected yet");
       expect(plain.telemetry.count("peerConnections", ONE, "connected")).toBe(0);
       expect(secure.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
     },

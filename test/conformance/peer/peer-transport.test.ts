@@ -1,3 +1,5 @@
+// The peer transport over real sockets. A failed request is `not-sent` if it cannot have reached the peer, and
+// `unknown` if it may have.
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { connect } from "node:net";
@@ -59,14 +61,14 @@ describe("a peer port under invalid or excessive input", () => {
     ["a frame too short for a correlation id", framed(Buffer.from([1, 2]))],
     ["a frame of no bytes", framed(Buffer.alloc(0))],
     ["a damaged frame", damagedFrame()],
-    ["text", Buffer.from("GET / HTTP/1.1\r\nHost: x\r\n\r\n")],
+    ["HTTP text instead of a frame", Buffer.from("GET / HTTP/1.1\r\nHost: x\r\n\r\n")],
   ];
 
   test.each(INVALID_FRAMES)("%s closes that connection and no other", async (_name, bytes) => {
     const three = parseNodeId("n3");
     const members = await membersOnLoopback([ONE, TWO, three]);
     const [one, two] = members;
-    if (one === undefined || two === undefined) throw new Error("three members were asked for");
+    if (one === undefined || two === undefined) throw new Error("expected three members");
     await using _two = await openPeer(two, members, { handler: echo });
     await using dialler = await openPeer(one, members);
     await connected(dialler.transport, TWO);
@@ -88,7 +90,7 @@ describe("a peer port under invalid or excessive input", () => {
       await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address));
       await connected(dialler.transport, TWO);
       const replies = sendRequest(dialler.transport, TWO, "hello");
-      await until("it is answered", () => replies.length > 0);
+      await until("the reply arrives", () => replies.length > 0);
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
       await connected(dialler.transport, TWO);
     },
@@ -100,7 +102,7 @@ describe("a peer port under invalid or excessive input", () => {
     await using dialler = await openPeer(one, members);
     await connected(dialler.transport, TWO);
     const replies = sendRequest(dialler.transport, TWO, new Uint8Array(PAYLOAD_BYTES_MAX).fill(7));
-    await until("it is answered", () => replies.length > 0);
+    await until("the reply arrives", () => replies.length > 0);
     expect(replies[0]).toMatchObject({ kind: "payload" });
     const [reply] = replies;
     expect(reply?.kind === "payload" && reply.payload.byteLength).toBe(PAYLOAD_BYTES_MAX);
@@ -121,7 +123,7 @@ describe("a peer port under invalid or excessive input", () => {
     expect(at).toBeLessThan(long.length);
     expect(raw.received.readUInt32BE(8)).toBe(NOT_IN_FLIGHT);
     raw.socket.write(long.subarray(at));
-    await until("it is answered", () => raw.received.length >= long.length);
+    await until("the reply arrives", () => raw.received.length >= long.length);
   });
 
   test("pauses request handling while large responses are backed up, then resumes", async () => {
@@ -142,7 +144,7 @@ describe("a peer port under invalid or excessive input", () => {
     await drain();
     expect(asked).toBeLessThan(100);
     raw.socket.removeAllListeners("data").resume();
-    await until("all are answered", () => asked === 300);
+    await until("every request has a reply", () => asked === 300);
   });
 
   test("ignores unsolicited and duplicate responses", async () => {
@@ -163,7 +165,7 @@ describe("a peer port under invalid or excessive input", () => {
     await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address));
     await connected(dialler.transport, TWO);
     const replies = sendRequest(dialler.transport, TWO, "hello");
-    await until("it is answered", () => replies.length > 0);
+    await until("the reply arrives", () => replies.length > 0);
     expect(await echoOf(dialler.transport, TWO)).toBe("yours");
     expect(replies.map((reply) => reply.kind === "payload" && utf8Text(reply.payload))).toEqual([
       "yours",
@@ -180,7 +182,7 @@ describe("a peer port under invalid or excessive input", () => {
     await using dialler = await openPeer(one, members);
     await connected(dialler.transport, TWO);
     const replies = sendRequest(dialler.transport, TWO, "poison");
-    await until("it is answered", () => replies.length > 0);
+    await until("the reply arrives", () => replies.length > 0);
     expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
     await connected(dialler.transport, TWO);
     expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
@@ -188,17 +190,17 @@ describe("a peer port under invalid or excessive input", () => {
 
   const INVALID_REQUESTS: readonly (readonly [string, string | Buffer])[] = [
     ["a request for another path", requestText({}, "/metrics")],
-    ["a request without a hello", requestText({})],
-    ["an upgrade without a hello", upgradeText({})],
+    ["a request without handshake headers", requestText({})],
+    ["an upgrade without handshake headers", upgradeText({})],
     ["an upgrade to something else", requestText({ Connection: "Upgrade", Upgrade: "websocket" })],
-    ["noise", Buffer.from(Array.from({ length: 4_096 }, (_, i) => (i * 89 + 3) & 0xff))],
+    ["arbitrary bytes", Buffer.from(Array.from({ length: 4_096 }, (_, i) => (i * 89 + 3) & 0xff))],
     ["half a request", "GET /peer HTTP/1.1\r\nkv-peer-fr"],
     ["unterminated headers", `GET /peer HTTP/1.1\r\n${"x-filler: 1234567890\r\n".repeat(1_000)}`],
   ];
 
   describe.each(INVALID_REQUESTS)("%s", (_name, bytes) => {
     test.each(["keeps its end open", "closes its end", "resets the connection"])(
-      "from a client that then %s: the node keeps serving and can shut down",
+      "the node keeps serving and can shut down if the client then %s",
       async (then) => {
         const { members, one, two } = await pair();
         const listener = await openPeer(two, members, { handler: echo });
@@ -237,7 +239,7 @@ describe("connections", () => {
     });
     await connected(dialler.transport, TWO);
     const asked = [1, 2, 3].map((i) => sendRequest(dialler.transport, TWO, `request ${i}`));
-    await until("all are answered", () => asked.every((replies) => replies.length > 0));
+    await until("every request has a reply", () => asked.every((replies) => replies.length > 0));
     for (const replies of asked) {
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
     }
@@ -265,7 +267,7 @@ describe("connections", () => {
     });
     await connected(dialler.transport, TWO);
     const replies = sendRequest(dialler.transport, TWO, "a question of some length");
-    await until("it is answered", () => replies.length > 0);
+    await until("the reply arrives", () => replies.length > 0);
     expect(replies).toMatchObject([{ kind: "payload" }]);
   });
 
@@ -278,7 +280,7 @@ describe("connections", () => {
     await connected(dialler.transport, TWO);
     expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
     const quietUntil = tickClock.now() + 200;
-    await until("it was quiet", () => tickClock.now() > quietUntil);
+    await until("the connection has been idle for 200 ms", () => tickClock.now() > quietUntil);
     expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
     expect(fake.sockets).toHaveLength(1);
   });
@@ -294,7 +296,7 @@ describe("connections", () => {
     const asked = Array.from({ length: 300 }, (_, i) =>
       sendRequest(dialler.transport, TWO, `${i}`),
     );
-    await until("all are answered", () => asked.every((replies) => replies.length > 0));
+    await until("every request has a reply", () => asked.every((replies) => replies.length > 0));
     const { port } = two.address;
     const counts = [...writes.byLocalPort].toSorted(([a], [b]) => +(a === port) - +(b === port));
     expect(counts).toEqual([
@@ -314,7 +316,7 @@ describe("connections", () => {
     const payload = new Uint8Array(512 * 1024);
     // The peer does not read, so whatever the kernel does not buffer stays queued, up to the limit.
     let refused = false;
-    await until("the queue is full for good", () => {
+    await until("the queue stays full", () => {
       refused = sendRequest(dialler.transport, TWO, payload)[0]?.kind === "not-sent";
       return refused && dialler.telemetry.count("refused", "peerQueueBytesMax") > 20;
     });
@@ -343,7 +345,7 @@ describe("connections", () => {
     socket?.resume();
     await until("the small one has arrived", () => socket?.destroyed === true);
     expect(before).toBeLessThan((large.length / 2) * MiB);
-    await until("all are answered", () => large.every((replies) => replies.length === 1));
+    await until("every request has a reply", () => large.every((replies) => replies.length === 1));
     const kinds = large.map(([reply]) => reply?.kind);
     expect([kinds[0], kinds.at(-1)]).toEqual(["unknown", "not-sent"]);
   });
@@ -357,7 +359,7 @@ describe("connections", () => {
     dying.sockets[0]?.resetAndDestroy();
     // Sent in the same tick, so a write detects the reset before a read does.
     const large = [1, 2, 3].map(() => sendRequest(dialler.transport, TWO, Buffer.alloc(MiB)));
-    await until("all are answered", () => large.every((replies) => replies.length === 1));
+    await until("every request has a reply", () => large.every((replies) => replies.length === 1));
     const kinds = large.map(([reply]) => reply?.kind);
     expect(kinds).toEqual(["unknown", "not-sent", "not-sent"]);
   });
@@ -419,7 +421,7 @@ describe("connections", () => {
     await second.handshake(headers, undefined);
     await until("the first is closed", () => first.closed);
     second.socket.write(frame(9, utf8("hello")));
-    await until("it is answered", () => second.received.byteLength > 0);
+    await until("the reply arrives", () => second.received.byteLength > 0);
     expect(second.received).toEqual(frame(9, utf8("hello")));
   });
 
@@ -432,14 +434,14 @@ describe("connections", () => {
     const sent = Buffer.concat([3, 1, 4, 1, 5].map((n, i) => frame(i, Buffer.alloc(n * 7, n))));
     for (const byte of sent)
       await new Promise((resolve) => raw.socket.write(Buffer.of(byte), resolve));
-    await until("all are answered", () => raw.received.byteLength === sent.byteLength);
+    await until("every request has a reply", () => raw.received.byteLength === sent.byteLength);
     expect(raw.received).toEqual(sent);
   });
 
   test("an inbound connection triggers an immediate reconnect, skipping the backoff", async () => {
     const { members, one, two } = await pair();
     await using early = await openPeer(one, members, { peerReconnectDelayMs: 60_000 });
-    await until("it has failed", () => reasonOf(early.transport, TWO).includes("ECONNREFUSED"));
+    await until("the dial has failed", () => reasonOf(early.transport, TWO).includes("ECONNREFUSED"));
     await using late = await openPeer(two, members, { handler: echo });
     await connected(late.transport, ONE);
     await connected(early.transport, TWO);
@@ -474,7 +476,7 @@ describe("connections", () => {
     const { members, one, two } = await pair();
     await using listener = await openPeer(two, members, { secret: "swordfish" });
     await using dialler = await openPeer(one, members, { secret: "sunflower" });
-    await until("it is refused", () => /secret/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () => /secret/.test(reasonOf(dialler.transport, TWO)));
     const logged = JSON.stringify([listener.telemetry.lines, dialler.telemetry.lines]);
     expect(logged).toContain("refused");
     expect(logged).not.toMatch(/swordfish|sunflower/);

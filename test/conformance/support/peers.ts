@@ -149,7 +149,7 @@ export function reasonOf(transport: PeerTransport, peer: NodeId): string {
 
 export async function echoOf(transport: PeerTransport, peer: NodeId): Promise<string | undefined> {
   const replies = sendRequest(transport, peer, ECHOED);
-  await until("it answers", () => replies.length > 0);
+  await until("the response arrives", () => replies.length > 0);
   return replies[0]?.kind === "payload" ? utf8Text(replies[0].payload) : undefined;
 }
 
@@ -157,7 +157,7 @@ export async function echoOf(transport: PeerTransport, peer: NodeId): Promise<st
 export async function pair(): Promise<{ members: readonly Member[]; one: Member; two: Member }> {
   const members = await membersOnLoopback([ONE, TWO]);
   const [one, two] = members;
-  if (one === undefined || two === undefined) throw new Error("two members were asked for");
+  if (one === undefined || two === undefined) throw new Error("expected two members");
   return { members, one, two };
 }
 

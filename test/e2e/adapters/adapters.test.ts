@@ -1,3 +1,4 @@
+// The adapters for Keyv, unstorage and express-session, each through its real library against three real nodes.
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { setImmediate } from "node:timers/promises";
@@ -108,7 +109,7 @@ describe.each([
     );
   });
 
-  test.each([Infinity, NaN, CENTURY_MS])("a set with the TTL %d is stored", async (ttl) => {
+  test.each([Infinity, NaN, CENTURY_MS])("set() stores the value even with the out-of-range TTL %d", async (ttl) => {
     const keyv = keyvOf(new KeyvQuorate(fresh()), "app");
     expect([await keyv.set("key", 1, ttl), await keyv.get("key")]).toEqual([true, 1]);
   });
@@ -144,7 +145,7 @@ describe.each([
     expect(errors).toMatchObject([{ code: "bucket-not-found" }]);
   });
 
-  test("works in an lww bucket, where delete is always true", async () => {
+  test("works in an lww bucket, where delete() returns true even for a missing key", async () => {
     const keyv = keyvOf(new KeyvQuorate({ ...fresh(), bucket: "default" }), "app");
     await keyv.set("key", 1, HOUR_MS + 1);
     expect([await keyv.get("key"), await keyv.delete("none")]).toEqual([1, true]);
@@ -178,7 +179,7 @@ describe("unstorage", () => {
     expect([await storage.hasItem("empty"), await storage.hasItem("photo")]).toEqual([true, false]);
   });
 
-  test("lists and clears by base and mount", async () => {
+  test("getKeys() and clear() respect the base key and the mount point", async () => {
     const storage = createStorage();
     for (const base of ["one", "two"]) storage.mount(base, quorateDriver(fresh()));
     for (const key of ["one:a:1", "one:a:2:x", "one:ab", "two:a"]) await storage.setItem(key, 1);
@@ -290,7 +291,7 @@ describe("express-session", () => {
     expect(await hoursLeft(key)).toBe(24);
   });
 
-  test("a slow request's touch keeps a concurrent change, including a longer lifetime", async () => {
+  test("the touch at the end of a slow request does not undo a concurrent change of the session or its lifetime", async () => {
     const { get, startSlow, key } = await loggedIn();
     const finish = await startSlow();
     await get("/?colour=blue&hours=48");
@@ -329,7 +330,7 @@ describe("express-session", () => {
     expect(await promisify(store.get)("id")).toMatchObject({ colour: "red" });
   });
 
-  test("a read waits for all requests of an earlier touch of a changed session", async () => {
+  test("get() sees the new expiry of an unawaited touch(), even if the session had changed before the touch", async () => {
     const { store, get, key, id } = await loggedIn();
     const stale = await promisify(store.get)(id);
     await get("/?colour=blue");
@@ -339,14 +340,14 @@ describe("express-session", () => {
     expect(new Date(expires ?? 0).getTime()).toBeGreaterThan(Date.now() + HOUR_MS / 2);
   });
 
-  test("all returns the expiry date that the last touch has set", async () => {
+  test("all() returns the expiry date that the last touch has set", async () => {
     const { store, key, id } = await loggedIn();
     await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
     const expires = new Date(await expiryOf(key)).toISOString();
     expect(await promisify(store.all)()).toMatchObject({ [id]: { cookie: { expires } } });
   });
 
-  test("all, length and clear cover the store's own sessions", async () => {
+  test("all(), length() and clear() affect only the store's own sessions", async () => {
     const [{ store, get, id }, other] = [await loggedIn(), await loggedIn()];
     expect(await promisify(store.all)()).toMatchObject({ [id]: { colour: "red" } });
     expect(await promisify(store.length)()).toBe(1);

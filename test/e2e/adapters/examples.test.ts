@@ -81,7 +81,7 @@ async function valuesOf(bucket: string, prefix: string): Promise<string[]> {
   return entries.map((entry) => entry.text());
 }
 
-test("session store: a login survives the loss of a node, and a logout survives its return", async () => {
+test("session store: a login survives the loss of a node, and a logout is not undone when the node restarts", async () => {
   const readme = await Readme.of("session-store");
   await readme.start();
   await readme.run();
@@ -145,7 +145,7 @@ test("job queue: every job gets one result although a node and a busy worker are
   expect(finished).toEqual([...new Set(finished)]);
 });
 
-test("feature flags: the copy follows every change while a node is dead", async () => {
+test("feature flags: the application receives every flag change while a node is dead", async () => {
   const readme = await Readme.of("feature-flags");
   const app = await readme.start();
   await readme.run();

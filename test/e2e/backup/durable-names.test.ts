@@ -1,3 +1,4 @@
+// A new or renamed file survives a power loss only if its directory is fsynced too. strace shows whether kv does that.
 import { execFileSync } from "node:child_process";
 import { readFile, realpath } from "node:fs/promises";
 import { join } from "node:path";

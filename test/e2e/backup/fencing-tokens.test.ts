@@ -1,3 +1,6 @@
+// Fencing tokens are timestamps. After a restore they must still grow, so the new cluster's clocks must have passed the
+// tokens of the old one. --token-floor sets the token that they must pass.
+// Exit codes of kv: 4 = conflict.
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";

@@ -1,3 +1,5 @@
+// A backup is written to a .part file. The manual's script must remove its own when it is interrupted, and old ones of
+// killed backups. A proxy makes the backup hang, so that the signals arrive while it runs.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readdirSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";

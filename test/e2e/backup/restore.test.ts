@@ -1,3 +1,4 @@
+// Exit codes of kv: 2 = usage error, 130 = interrupted.
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { contentsOf } from "../../../src/client/responses/reading.ts";
@@ -112,12 +113,12 @@ class Pair {
   }
 }
 
-describe("a client write just before the restore's own write survives", () => {
+describe("a client write that races with the restore of the same key", () => {
   test.for([
     { mode: "strong", flags: ["--existing", "keep"], expected: ["new"] },
     { mode: "strong", flags: [], expected: ["new"] },
     { mode: "siblings", flags: ["--existing", "keep"], expected: ["new", "old"] },
-  ] as const)("$mode, with $flags", async ({ mode, flags, expected }) => {
+  ] as const)("is not overwritten in a $mode bucket (flags: $flags)", async ({ mode, flags, expected }) => {
     const pair = await Pair.of({ mode }, ["k"]);
     await pair.backUp();
     let written: Promise<unknown> | undefined;
@@ -126,7 +127,7 @@ describe("a client write just before the restore's own write survives", () => {
     expect(await pair.values("k")).toEqual(expected);
   });
 
-  test.for(["strong", "siblings"] as const)("%s, with --apply-deletes", async (mode) => {
+  test.for(["strong", "siblings"] as const)("is not deleted by --apply-deletes in a %s bucket", async (mode) => {
     const pair = await Pair.of({ mode, changes: "on" }, ["k"]);
     await pair.backUp();
     await pair.restore();
@@ -174,7 +175,7 @@ describe("a resumed restore", () => {
     expect(reading).toMatchObject({ kind: "value", expiresAt: undefined });
   });
 
-  test("completes a key of which only one sibling was written", async () => {
+  test("restores the remaining sibling of a key that was interrupted after its first", async () => {
     const pair = await Pair.of({ mode: "siblings", blindWrites: "sibling" }, ["k"]);
     await client.put("k", "other", { bucket: pair.source });
     await pair.backUp();
@@ -213,7 +214,7 @@ describe("restoring an incremental backup on top of its parent", () => {
     ...MODES.map((mode) => ({ mode, changes: "on" as const })),
     { mode: "lww", changes: "off" },
   ] as const)(
-    "deletes restored keys only with --apply-deletes, and never a client's ($mode, changes $changes)",
+    "deletes restored keys only with --apply-deletes, and never a key that a client wrote ($mode, changes $changes)",
     async (properties) => {
       const keys = ["stays", "deleted", "rewritten"];
       const pair = await Pair.of(properties, keys);
@@ -241,7 +242,7 @@ describe("restoring an incremental backup on top of its parent", () => {
     },
   );
 
-  test("leaves the keys that were restored from another bucket", async () => {
+  test("--apply-deletes keeps the keys that were restored from another bucket", async () => {
     // The backup has both buckets, and the later --only wins.
     const [pair, other] = [await Pair.of({}, ["a"]), await Pair.of({}, ["b"])];
     await pair.backUp();

@@ -1,3 +1,5 @@
+// Every sensitive string here contains "planted", so that one search of a debug bundle finds any leak.
+// Exit codes of kv: 2 = usage error, 7 = forbidden, 9 = check failed.
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -102,7 +104,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
     expect((await as("writer", "top", "-e", urls.join())).exitCode).toBe(7);
   });
 
-  test("a coordinator-only node is profiled with the settings of a saved profile", async () => {
+  test("kv debug profile reaches a coordinator-only node with the endpoint and token that --profile names", async () => {
     const env = { XDG_CONFIG_HOME: temporaryFolder() };
     const settings = ["-e", cluster.node("c1").url, "--token-file", join(folder, "operator")];
     await kv(["profile", "save", "c1", ...settings], { env });

@@ -1,3 +1,4 @@
+// Exit codes of kv: 4 = conflict, 130 = interrupted.
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -32,7 +33,7 @@ function faultyBuild(): string {
   return copy;
 }
 
-describe("a node with a planted leak and a planted busy loop", () => {
+describe("profiling a node with an injected memory leak and busy loop", () => {
   let build: string;
   let cluster: Cluster;
   let url: string;
@@ -111,7 +112,7 @@ describe("a node with a planted leak and a planted busy loop", () => {
     expect(readdirSync(cwd)).toEqual([expect.stringMatching(/^n1-\d{8}T\d{6}Z\.heapprofile$/)]);
   });
 
-  test("a node that drains ends the profile and returns what it has", async () => {
+  test("a node that shuts down during a profile returns the partial profile", async () => {
     const cwd = temporaryFolder();
     const command = await longProfile(cwd);
     await cluster.node("n1").stop();

@@ -1,3 +1,5 @@
+// If a client gives up waiting for a lock, the node must notice, or it would grant the lock to nobody. The real proxy
+// runs in front of stub nodes that never respond.
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { frontStubs } from "../../support/front/fronted-stubs.ts";
@@ -6,7 +8,7 @@ import { send } from "../../support/http/raw-http.ts";
 
 describeFronts("a write that waits for a lock", (program) => {
   test.each([true, false])(
-    "is closed at the node when its client leaves, and not sent again (nodes ready: %s)",
+    "is aborted upstream and not retried when its client disconnects (nodes ready: %s)",
     async (isReady) => {
       const { port, deliveries } = await frontStubs(program, () => "hang", { isReady });
       const abort = new AbortController();

@@ -60,7 +60,7 @@ describe.skipIf(!canRun)("two proxies behind one address", () => {
   }
 
   test.for(FAULTS)(
-    "when the active %s under load, the address moves within 4 s and no write is lost",
+    "when the active %s under load, the virtual IP moves within 4 s and no write is lost",
     async ([name, inject]) => {
       await using a = boot("na", "nb");
       await using b = boot("nb", "na");
@@ -87,7 +87,7 @@ describe.skipIf(!canRun)("two proxies behind one address", () => {
     },
   );
 
-  test("a recovered proxy leaves the address where it is, and takes over at the next failure", async () => {
+  test("a recovered proxy does not reclaim the virtual IP, but takes over at the next failure", async () => {
     await using a = boot("na", "nb");
     await using b = boot("nb", "na");
     const { active: first, standby: second } = await elected(a, b);
@@ -103,7 +103,7 @@ describe.skipIf(!canRun)("two proxies behind one address", () => {
     expect(await holders(first, second)).toEqual([true, false]);
   });
 
-  test("while all nodes are down, the address stays and the proxy reports the outage", async () => {
+  test("while all nodes are down, the virtual IP does not move and the proxy reports the outage", async () => {
     await using a = boot("na", "nb");
     await using b = boot("nb", "na");
     const { active, standby } = await elected(a, b);

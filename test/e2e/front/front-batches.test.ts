@@ -1,3 +1,5 @@
+// The real proxy in front of stub nodes. It gives each batch a write id (idempotency key), and sets KV-Attempt: 2 on a
+// retry if the first attempt may have been applied.
 import { expect, test } from "vitest";
 import type { StubResponse, Delivery } from "../../support/fakes/stub-node.ts";
 import { NGINX } from "../../support/front/front-programs.ts";
@@ -39,7 +41,7 @@ describeFrontSizes("batches", ({ program, size, start }) => {
     ["a hung node", "hang", "", "2"],
     ["a lost response, with a long timeout,", "reset", "?timeout=5000", "2"],
     ["a 503", problem(503), "", "1"],
-  ] as const)("after %s another node gets the same id", async (_what, failure, query, attempt) => {
+  ] as const)("after %s the batch is retried on another node with the same write id", async (_what, failure, query, attempt) => {
     const { port, deliveries } = await start((_, nth) => (nth === 1 ? failure : DONE), {
       readTimeoutMs: TIMEOUT_MS,
     });
@@ -62,7 +64,7 @@ describeFrontSizes("batches", ({ program, size, start }) => {
     expect(deliveries).toHaveLength(20);
   });
 
-  test("two lost responses: 502, outcome unknown; the client's id is kept", async () => {
+  test("if both attempts lose their response, the client gets 502, and both carry its write id", async () => {
     const { port, deliveries } = await start(() => "reset");
     const headers = { "KV-Write-Id": "mine" };
     expectProblem(await send({ ...BATCH, port, headers }), "gateway-unavailable");
@@ -79,7 +81,7 @@ describeFrontSizes("batches", ({ program, size, start }) => {
     expect(marksOf(deliveries)).toEqual([[undefined, "2"]]);
   });
 
-  test("above 1 MiB only nginx retries", async () => {
+  test("a batch above 1 MiB is retried by nginx, but not by HAProxy", async () => {
     const { port, deliveries } = await start(() => "reset");
     const body = "x".repeat(MiB + 1);
     expectProblem(await send({ ...BATCH, port, body }), "gateway-unavailable");
@@ -94,7 +96,7 @@ describeFrontSizes("batches", ({ program, size, start }) => {
     }
   });
 
-  test("a malformed chunk reaches no node", async () => {
+  test("a batch with malformed chunked encoding gets 400 and is not forwarded", async () => {
     const { port, deliveries } = await start(() => DONE);
     const head =
       "POST /v1/batch HTTP/1.1\r\nHost: kv\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -104,7 +106,7 @@ describeFrontSizes("batches", ({ program, size, start }) => {
     expect(deliveries).toEqual([]);
   });
 
-  test("POST to a similar path reaches no node", async () => {
+  test("a POST to a path that only resembles /v1/batch gets 404 and is not forwarded", async () => {
     const { port, deliveries } = await start(() => DONE);
     for (const target of ["/v1/batch/", "/v1/batches", "/metrics/../v1/batch", "/v1/%62atch"]) {
       expect((await send({ ...BATCH, port, target })).status).toBe(404);

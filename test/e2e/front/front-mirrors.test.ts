@@ -1,3 +1,5 @@
+// A mirror replicates a bucket between clusters by polling the other cluster, possibly through its proxy. The real
+// proxy runs in front of stub nodes.
 import { expect, test } from "vitest";
 import { frontStubs } from "../../support/front/fronted-stubs.ts";
 import { describeFronts } from "../../support/front/fronts.ts";
@@ -7,7 +9,7 @@ const POLL = { method: "POST", target: "/v1/mirrors/a.b-c/replication", body: "{
 
 describeFronts("mirrors", (program) => {
   test.each(["reset", { status: 504, body: "" }] as const)(
-    "after %j another node gets the request and its token, and 16 MiB arrive",
+    "a replication request that fails with %j is retried on another node with its token, and a 16 MiB response arrives in full",
     async (failure) => {
       const page = { status: 200, body: "x".repeat(16 * 1024 * 1024) };
       const { port, deliveries } = await frontStubs(program, (_, nth) =>

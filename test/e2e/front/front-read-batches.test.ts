@@ -1,3 +1,5 @@
+// nginx does not count a request as failed if it aborts it because the client disconnected. It therefore lets batches
+// with the read-only header run on, so that it still detects a hung node. The nodes here are stubs.
 import { describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -10,6 +12,7 @@ import { needs } from "../../support/needs.ts";
 const MARK = "quorate-read-only";
 const BATCH = { method: "POST", target: "/v1/batch?timeout=2400", body: "{}" };
 const DONE: StubResponse = { status: 207, body: "results" };
+/** nginx's max_fails: the failures after which it marks a node as down. */
 const MAX_FAILS = 3;
 /** No timer of nginx expires during a test, and one worker sees all events in order. */
 const UNTIMED = {
@@ -45,7 +48,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
           : DONE,
       UNTIMED,
     );
-    /** Sends a batch, and leaves as soon as a node has it. */
+    /** Sends a batch, and disconnects as soon as a node has it. */
     const sendAndLeave = async (): Promise<void> => {
       const before = deliveries.length;
       const abort = new AbortController();
@@ -64,7 +67,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
     expect(held).toHaveLength(MAX_FAILS);
   });
 
-  test("a marked batch is retried with the same write id, in case it writes", async () => {
+  test("a batch marked read-only is still retried with the same write id, in case it writes", async () => {
     const { port, deliveries } = await frontStubs(
       NGINX,
       (_, nth) => (nth === 1 ? "reset" : DONE),
@@ -79,7 +82,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
     ]);
   });
 
-  test("an unmarked batch is aborted when its client disconnects", async () => {
+  test("a batch without the read-only header is aborted when its client disconnects", async () => {
     const { port, deliveries } = await frontStubs(NGINX, () => "hang", UNTIMED);
     const abort = new AbortController();
     const sent = send({ ...BATCH, port, signal: abort.signal });

@@ -27,19 +27,19 @@ function withFormerFile(program: FrontProgram, host: string): FrontProgram {
 // Operators may upgrade the proxies before or after the nodes.
 describe.skipIf(!needsFormer()).each([
   ["current", "current"],
-  ["current", "former"],
-  ["former", "current"],
-])("the %s configuration with a node of the %s release", (file, release) => {
+  ["current", "previous"],
+  ["previous", "current"],
+])("the %s release's proxy configuration with a node of the %s release", (file, release) => {
   let cluster: Cluster;
   beforeAll(async () => {
-    const main = release === "former" ? formerRelease().main : kvMain(undefined);
+    const main = release === "previous" ? formerRelease().main : kvMain(undefined);
     cluster = await startCluster({ nodes: 1, main: () => main });
   });
   afterAll(() => cluster.stop());
 
   async function start(program: FrontProgram): Promise<number> {
     const { host } = new URL(cluster.node("n1").url);
-    const proxy = file === "former" ? withFormerFile(program, host) : program;
+    const proxy = file === "previous" ? withFormerFile(program, host) : program;
     const front = await startFront(proxy, { upstreams: [host] });
     onTestFinished(() => front.stop());
     return front.port;

@@ -15,6 +15,7 @@ const CLEAN_EXIT = { code: 0, signal: null };
 /** Runs what `kv proxy-config --discover` prints when it is given one node of the cluster. */
 async function startDiscovered(program: FrontProgram, cluster: Cluster): Promise<Front> {
   await cluster.recoverNodes();
+  // "here:1" is a placeholder for the listen address, which is chosen when the proxy starts.
   const flags = ["--discover", "--listen", "here:1", "--request-timeout-ms", REQUEST_TIMEOUT_MS];
   const ran = await kv(["proxy-config", program.program, "-e", cluster.node("n1").url, ...flags]);
   const text = ran.stdout.toString();
@@ -36,7 +37,7 @@ describe.each([3, 7])("%i nodes", (nodes) => {
   afterAll(() => cluster.stop());
 
   describeFronts("a rolling restart", (program) => {
-    test("fails no request of clients that never retry", async () => {
+    test("causes no failed request, even for clients that never retry", async () => {
       const front = await startDiscovered(program, cluster);
       const load = new FrontLoad({ port: front.port, clients: 8 });
       onTestFinished(() => load.stop());
@@ -56,7 +57,7 @@ describe.each([3, 7])("%i nodes", (nodes) => {
 });
 
 describeFronts("a restart of the only node", (program) => {
-  test("fails requests with 502, but no call of a client that retries for long enough", async () => {
+  test("makes the proxy return 502, but a client that keeps retrying succeeds", async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const front = await startDiscovered(program, cluster);
     await using client = new KvClient({

@@ -1,3 +1,4 @@
+// Which requests the real proxy forwards to its stub nodes, and with which headers.
 import { Agent } from "node:http";
 import { describe, expect, test } from "vitest";
 import type { FrontProgram } from "../../support/front/front.ts";
@@ -28,9 +29,9 @@ type Named = readonly [name: string, text: string];
 
 /** nginx decodes a path before routing it. HAProxy does not, and a node treats these paths as keys. */
 const DECODED: readonly Named[] = [
-  ["dot segments out of the keys", "/v1/kv/b/../../../metrics"],
-  ["encoded dot segments out of the keys", "/v1/kv/%2e%2e/%2E%2e/metrics"],
-  ["encoded slashes between them", "/v1/kv/b/..%2f..%2f..%2fmetrics"],
+  ["dot segments that leave /v1/kv", "/v1/kv/b/../../../metrics"],
+  ["encoded dot segments that leave /v1/kv", "/v1/kv/%2e%2e/%2E%2e/metrics"],
+  ["dot segments with encoded slashes", "/v1/kv/b/..%2f..%2f..%2fmetrics"],
 ];
 
 const REJECTED_BY_NGINX: readonly Named[] = [
@@ -57,14 +58,14 @@ describeFronts("forwarded requests", (program) => {
     ["a query", "/v1/kv/b/k?r=1&w=all&timeout=250"],
     ["a key that contains &explain", "/v1/kv/b/a&explain"],
     ["a key of 1,024 bytes, all percent-encoded", `/v1/kv/b/${"%C3".repeat(1024)}`],
-  ])("the target reaches the node byte for byte: %s", async (_name, target) => {
+  ])("the path and query are forwarded byte for byte: %s", async (_name, target) => {
     const { port, deliveries } = await frontStubs(program, () => DONE);
     await send({ port, target });
     await send({ port, method: "PUT", target, body: "v" });
     expect(deliveries.map((delivery) => delivery.target)).toEqual([target, target]);
   });
 
-  test("the longest cursor reaches the node, in the target and as Last-Event-ID together", async () => {
+  test("the longest change feed cursor is forwarded, even if it is in both the URL and Last-Event-ID", async () => {
     const { port, deliveries } = await frontStubs(program, () => DONE);
     const { target, cursor } = longestChangesRequest();
     await send({ port, target, headers: { "Last-Event-ID": cursor } });
@@ -185,8 +186,8 @@ describeFronts("blocked and locally handled requests", (program) => {
     ["a doubled slash before the route", "//v1/kv/b/k"],
     ["the proxy's internal error page", "/problem"],
     ["encoded dot segments alone", "/%2e%2e/metrics"],
-    ["dot segments from elsewhere into the keys", "/metrics/../v1/kv/b/k"],
-    ["encoded dot segments from elsewhere into the keys", "/v1/cluster/%2e%2e/kv/b/k"],
+    ["dot segments that lead into /v1/kv", "/metrics/../v1/kv/b/k"],
+    ["encoded dot segments that lead into /v1/kv", "/v1/cluster/%2e%2e/kv/b/k"],
     ["an encoded route", "/%761/kv/b/k"],
     ["explain", "/v1/kv/b/k?explain"],
     ["explain among other parameters", "/v1/kv/b/k?r=1&explain&w=1"],
@@ -242,7 +243,7 @@ describeFronts("blocked and locally handled requests", (program) => {
 });
 
 describeFronts("limits and malformed requests", (program) => {
-  // Below the limit of a batch, nginx leaves the decision to the node: front-releases.test.ts.
+  // Below the limit of a batch, nginx leaves the decision to the node: releases.test.ts.
   const tooLarge = (program === NGINX ? 4 * MiB : MiB) + 1;
 
   test("a value of 1 MiB passes, and one above the proxy's limit is 413", async () => {
@@ -264,7 +265,7 @@ describeFronts("limits and malformed requests", (program) => {
     expect(deliveries).toHaveLength(1);
   });
 
-  test("a chunked value passes up to 1 MiB too", async () => {
+  test("a chunked value of 1 MiB is forwarded, and one above the proxy's limit gets 413", async () => {
     const { port, deliveries } = await frontStubs(program, () => DONE);
     const chunked = (length: number): string =>
       `PUT ${KEY} HTTP/1.1\r\nKV-Write-Id: w-1\r\n${CHUNKED}` +
@@ -379,7 +380,7 @@ describe.skipIf(!needs(HAPROXY.program))("HAProxy: access log", () => {
 });
 
 describeFronts("touches and increments", (program) => {
-  test("an increment is a first attempt only under a write id that the proxy has generated", async () => {
+  test("the proxy adds KV-Attempt: 1 to an increment only if it generated the write id itself", async () => {
     const { port, deliveries } = await frontStubs(program, () => DONE);
     const sent = [{}, { "KV-Attempt": "1" }, { "KV-Write-Id": "mine" }, { "KV-Attempt": "2" }];
     for (const headers of sent) await send({ port, method: "POST", target: KEY, headers });
@@ -399,7 +400,7 @@ describeFronts("touches and increments", (program) => {
     ["PATCH", "no response", [undefined, "2"]],
     ["PATCH", "503", [undefined, undefined]],
   ])(
-    "%s fails over after %s with its write id, as attempts %j",
+    "a %s that gets %s is retried on another node with the same write id (KV-Attempt: %j)",
     async (method, failure, attempts) => {
       const failed = failure === "503" ? { status: 503 } : "reset";
       const { port, deliveries } = await frontStubs(program, (_, nth) =>
@@ -417,7 +418,7 @@ describeFronts("touches and increments", (program) => {
     },
   );
 
-  test("an increment that all nodes reject with 503 stays a first attempt", async () => {
+  test("an increment that all nodes reject with 503 keeps KV-Attempt: 1", async () => {
     const { port, deliveries } = await frontStubs(program, () => ({ status: 503 }));
     expect(await send({ port, method: "POST", target: KEY })).toMatchObject({ status: 503 });
     expect(new Set(deliveries.map(({ headers }) => headers["kv-attempt"]))).toEqual(new Set(["1"]));

@@ -1,3 +1,4 @@
+// n3 keeps running but cannot serve. Peer traffic passes through TCP relays, so that the test can partition it.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { startCluster, waitConnected } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
@@ -85,7 +86,7 @@ describeFronts("one of three nodes is unhealthy (N=3 R=W=2)", (program) => {
 
 /** Waits until `/readyz` of n3 has this status. */
 function waitForReadyz(status: number): Promise<true> {
-  return waitFor(`/readyz of n3 to answer ${status}`, async () => {
+  return waitFor(`/readyz of n3 to return ${status}`, async () => {
     const response = await fetch(`${cluster.node("n3").url}/readyz`);
     return response.status === status || undefined;
   });

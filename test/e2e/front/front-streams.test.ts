@@ -1,3 +1,5 @@
+// A browser's EventSource stops reconnecting after an error status. So for a change feed the proxy reports a temporary
+// failure as 200 with a `problem` event. The nodes here are stubs.
 import { once } from "node:events";
 import { get } from "node:http";
 import type { IncomingMessage } from "node:http";
@@ -27,8 +29,8 @@ function expectProblemEvent({ status, headers, body }: RawResponse, code: string
   expect(JSON.parse(data), body).toMatchObject({ code, retry: "after" });
 }
 
-describeFronts("a stream of changes", (program) => {
-  test("gets a problem event while all nodes are down, and a single page gets 502", async () => {
+describeFronts("a change feed as server-sent events", (program) => {
+  test("gets a problem event while all nodes are down, and a non-streaming request gets 502", async () => {
     const { port, nodes } = await frontStubs(program, () => "reset");
     const request = { port, target: TARGET, headers: HEADERS };
     expectProblemEvent(await send(request), "gateway-unavailable");
@@ -43,7 +45,7 @@ describeFronts("a stream of changes", (program) => {
     expectProblemEvent(await send({ port, target: TARGET, headers: HEADERS }), "gateway-timeout");
   });
 
-  test("keeps the status of a permanent failure, even from a node that is not ready", async () => {
+  test("gets a node's 410 unchanged, even if that node is not ready", async () => {
     const tooOld = { status: 410, body: "too old" };
     const { port } = await frontStubs(program, () => tooOld, { isReady: false });
     const response = await send({ port, target: TARGET, headers: HEADERS });

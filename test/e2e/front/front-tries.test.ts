@@ -1,3 +1,5 @@
+// Retries of the real proxy in front of stub nodes. A stub's handler gets `nth`: 1 for a request's first attempt, 2 for
+// its retry. The header KV-Attempt: 2 tells a node that an earlier attempt may have been applied.
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
@@ -70,7 +72,7 @@ describeFrontSizes("write retries", ({ size, start }) => {
       expect(deliveries).toHaveLength(6);
       for (const at of [0, 2, 4]) {
         const [first, second] = deliveries.slice(at, at + 2);
-        if (first === undefined || second === undefined) throw new Error("expected two deliveries");
+        if (first === undefined || second === undefined) throw new Error("expected two attempts");
         expect(second.node === first.node).toBe(size === 1);
         expect([first.method, second.method]).toEqual([method, method]);
         expect([first.target, second.target]).toEqual([`${KEY}%2F?w=2`, `${KEY}%2F?w=2`]);
@@ -135,7 +137,7 @@ describeFrontSizes("write retries", ({ size, start }) => {
     },
   );
 
-  test("no write is delivered more than twice: 502, outcome unknown", async () => {
+  test("a write whose two attempts are both reset gets 502 with outcome unknown, and no third attempt", async () => {
     const { port, deliveries } = await start(() => "reset");
     const headers = { "KV-Write-Id": "w-1" };
     const response = await send({ port, method: "PUT", target: KEY, headers, body: "v" });
@@ -276,7 +278,7 @@ describeFrontSizes("dead and hung nodes", ({ size, start }) => {
   });
 
   test.runIf(size > 1).each([KEY, `${KEY}?timeout=5000`, "/v1/batch"])(
-    "POST %s stays a first attempt after a refused connection",
+    "POST %s keeps KV-Attempt: 1 when it is retried after a refused connection",
     async (target) => {
       const { port, nodes, deliveries } = await start(() => DONE);
       await nodes[0].close();
@@ -285,7 +287,7 @@ describeFrontSizes("dead and hung nodes", ({ size, start }) => {
     },
   );
 
-  test("an increment that is lost on a reused connection is never resent as a first attempt", async () => {
+  test("an increment that is lost on a reused connection is resent with KV-Attempt: 2", async () => {
     const { port, deliveries } = await start(({ method }, nth) =>
       method === "POST" && nth === 1 ? "reset" : DONE,
     );
@@ -308,7 +310,7 @@ describeFrontSizes("dead and hung nodes", ({ size, start }) => {
     },
   );
 
-  test("all nodes dead: 502, unknown for a write and not-applied for a read", async () => {
+  test("if all nodes are dead, requests get 502, with outcome unknown for a write and not-applied for a read", async () => {
     const { port, nodes } = await start(() => DONE);
     for (const node of nodes) await node.close();
     const headers = { "KV-Write-Id": "w-1" };
@@ -330,7 +332,7 @@ describeFrontSizes("dead and hung nodes", ({ size, start }) => {
     expect(deliveries[1]?.node === deliveries[0]?.node).toBe(size === 1);
   });
 
-  test("two hung nodes: 504, unknown for a write and not-applied for a read", async () => {
+  test("if both attempts hang, requests get 504, with outcome unknown for a write and not-applied for a read", async () => {
     const { port, deliveries } = await start(() => "hang", {
       readTimeoutMs: SHORT_READ_TIMEOUT_MS,
     });
@@ -422,7 +424,7 @@ test.skipIf(!needs(HAPROXY.program))(
   },
 );
 
-// HAProxy uses active health checks instead: test/e2e/front/front.test.ts.
+// HAProxy uses active health checks instead: node-failures.test.ts.
 describe.skipIf(!needs(NGINX.program))("nginx: passive health checks", () => {
   test("a node is marked as down after repeated timeouts, but not after one", async () => {
     let hung: string | undefined;

@@ -84,7 +84,7 @@ describeFronts("in front of real nodes", (program) => {
     for (const { url } of others) expect(await clients.keysWithWrongValue(url)).toEqual([]);
   });
 
-  test("batches without write ids count once while one node hangs and another drains", async () => {
+  test("batched increments without write ids are applied once while one node hangs and another drains", async () => {
     const { nodes, front: proxy } = await start(program);
     const [hung, drained, other] = nodes;
     await fetch(`${other.url}/v1/buckets/counts`, { method: "PUT", body: '{"mode": "strong"}' });

@@ -51,7 +51,7 @@ describe.skipIf(!needs("nginx"))("an import through nginx while nodes fail", () 
     await writeFile(file, rows.join(""));
     cluster = await startCluster({ nodes: 3 });
     const { n1, n2, n3 } = cluster.nodes;
-    if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("three nodes");
+    if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("expected three nodes");
     const host = ({ url }: { url: string }): string => new URL(url).host;
     nginx = await startFront(NGINX, { upstreams: [host(n1), host(n2), host(n3)] });
 

@@ -1,3 +1,4 @@
+// A driver connects the consistency tester, `kv test run`, to a store. This one must never touch a user's data.
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type { Target } from "../../../src/harness/driver/driver.ts";

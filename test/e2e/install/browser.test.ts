@@ -102,6 +102,7 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
   });
 
   it("a page cannot read or write through DNS rebinding", async () => {
+    // A TCP relay imitates the DNS change: it leads to the foreign server first, and then to the node.
     let targetPort = new URL(foreignOrigin).port;
     const sockets = new Set<Socket>();
     const name = createNetServer((socket) => {

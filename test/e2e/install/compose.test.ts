@@ -1,3 +1,4 @@
+// Checks the Compose files with `docker-compose config`. No container is started.
 import { spawnSync } from "node:child_process";
 import type { SpawnSyncReturns } from "node:child_process";
 import { cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -25,6 +26,7 @@ const PROFILES = {
   tracing: ["jaeger"],
 };
 
+/** Options that the Compose file sets for each node, and that users cannot override. */
 const FIXED = ["KV_ID", "KV_LISTEN", "KV_PEER_LISTEN", "KV_DATA"];
 const NODES = ["kv1", "kv2", "kv3"];
 
@@ -146,14 +148,14 @@ describe.skipIf(!HAS_COMPOSE)("node options under Compose", () => {
     for (const node of NODES) expect(services[node]?.environment).toMatchObject(values);
   });
 
-  test.for([[], ["--env-file", "prod.env"]])("no other variable reaches a node (%#)", (flags) => {
+  test.for([[], ["--env-file", "prod.env"]])("a variable that is not a node option, such as GRAFANA_PASSWORD, reaches no node (%#)", (flags) => {
     const files = { ".env": "GRAFANA_PASSWORD=a", "prod.env": "GRAFANA_PASSWORD=b" };
     const services = servicesIn(compose([...flags, ...CONFIG], SECRET, files));
     for (const node of NODES)
       expect(services[node]?.environment).not.toHaveProperty("GRAFANA_PASSWORD");
   });
 
-  test.each(FIXED)("%s in .env is an error that names it", (name) => {
+  test.each(FIXED)("setting the fixed option %s in .env fails with an error that names it", (name) => {
     const { status, stderr } = compose(CONFIG, SECRET, { ".env": `${name}=x` });
     expect(status).not.toBe(0);
     expect(stderr).toContain(`unset ${name},`);

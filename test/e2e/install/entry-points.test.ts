@@ -1,3 +1,5 @@
+// Importing and using the client must not alter the application's globals. process-probe.mjs runs a small program for
+// each entry point of the package, and reports what has changed.
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
@@ -36,7 +38,7 @@ const PROGRAMS = {
 
 const execute = promisify(execFile);
 
-test("there is a program for every entry point of the package", async () => {
+test("these tests cover every entry point in package.json", async () => {
   const { exports } = JSON.parse(await readFile(join(PROJECT, "package.json"), "utf8"));
   expect([...Object.keys(PROGRAMS), "./package.json"]).toEqual(Object.keys(exports));
 });
@@ -85,7 +87,7 @@ describe.skipIf(!needs("openssl"))("in a fresh process, over HTTP and HTTPS", ()
       ["bundled as ESM", "app.mjs", esm, "esm"],
       ["bundled as CommonJS", "app.cjs", cjs, "cjs"],
     ] as const)(
-      "%s changes no global state, and fetch still works",
+      "when %s, changes no global state and leaves fetch working",
       async (_, file, contents, format) => {
         const outfile = join(folder, file);
         const stdin = { contents, resolveDir: folder };

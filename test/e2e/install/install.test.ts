@@ -1,3 +1,4 @@
+// Packs both npm packages, installs them into a new project, and runs small programs there against `kv dev`.
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -90,7 +91,7 @@ describe("the package that npm pack builds", () => {
     await rm(packs, { recursive: true });
   });
 
-  test.each(PACKAGES)("%s works by import, and by require without require(esm)", async (name) => {
+  test.each(PACKAGES)("%s can be imported, and can be required on a Node.js without require(esm)", async (name) => {
     expect(await project.run(process.execPath, `${name}.mjs`, url)).toBe(PRINTED);
     const old = "--no-experimental-require-module";
     expect(await project.run(process.execPath, old, `${name}.cjs`, url)).toBe(PRINTED);
@@ -101,7 +102,7 @@ describe("the package that npm pack builds", () => {
     expect(await project.run(process.execPath, "-e", loaded)).toBe("true\n");
   });
 
-  test.each(PACKAGES)("the adapters of %s load alone, and share its client", async (name) => {
+  test.each(PACKAGES)("the adapters of %s load without their host libraries, and throw the package's own KvError", async (name) => {
     for (const file of [`${name}-adapters.mjs`, `${name}-adapters.cjs`]) {
       const old = "--no-experimental-require-module";
       expect(await project.run(process.execPath, old, file, url)).toBe(ADAPTERS_PRINTED);
@@ -144,14 +145,14 @@ describe("the package that npm pack builds", () => {
     },
   );
 
-  describe("runs without node_modules when bundled", () => {
+  describe("a program that uses the client", () => {
     const bundled = async (file: string): Promise<string> => {
       const alone = join(packs, file);
       await writeFile(alone, readFileSync(join(project.folder, "out", file)));
       return run(process.execPath, alone, url);
     };
 
-    test.each(["esm", "cjs"] as const)("by esbuild as %s", async (format) => {
+    test.each(["esm", "cjs"] as const)("runs without node_modules when esbuild bundles it as %s", async (format) => {
       const programs = [...PACKAGES, "quorate-client-adapters"];
       for (const source of programs.flatMap((name) => [`${name}.mjs`, `${name}.cjs`])) {
         const file = `${source}-as-${format}.${format === "esm" ? "mjs" : "cjs"}`;
@@ -166,7 +167,7 @@ describe("the package that npm pack builds", () => {
       }
     });
 
-    test("by Vite for a server", async () => {
+    test("runs without node_modules when Vite bundles it for a server", async () => {
       await vite({
         root: project.folder,
         configFile: false,

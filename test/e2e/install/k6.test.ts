@@ -1,3 +1,4 @@
+// Runs the k6 load test scripts in bench/k6, such as smoke, steady and outage.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -85,7 +86,7 @@ describe.skipIf(!HAS_K6)("k6 against three nodes", () => {
   });
   afterAll(() => cluster.stop());
 
-  test.each(SCRIPTS.filter((script) => script !== "outage"))("%s meets its thresholds", (script) =>
+  test.each(SCRIPTS.filter((script) => script !== "outage"))("the %s script meets its thresholds", (script) =>
     expectSuccess(bench(script, cluster.urls.join(","))),
   );
 
@@ -119,17 +120,17 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
   test.each([
     ["returns an older value than it acknowledged", { status: 200, body: "old" }],
     ["has lost what it acknowledged", { status: 404 }],
-  ])("smoke fails when it %s", async (_name, read) => {
+  ])("the smoke script fails when the server %s", async (_name, read) => {
     const url = await stubUrl(({ method }) => (method === "PUT" ? { status: 204 } : read));
     await expectCrossed(bench("smoke", url), "checks, kv_stale_reads");
   });
 
-  test("smoke fails when it responds to everything with 404", async () => {
+  test("the smoke script fails when the server responds to everything with 404", async () => {
     const url = await stubUrl(() => ({ status: 404 }));
     await expectCrossed(bench("smoke", url), "checks, kv_unavailable");
   });
 
-  test("smoke fails when no request is served, after one retry of each with the same write id", async () => {
+  test("the smoke script fails when no request is served, after one retry of each with the same write id", async () => {
     const tries = new Map<string, string[]>();
     const url = await stubUrl(({ headers }) => {
       const id = String(headers["kv-write-id"]);
@@ -140,7 +141,7 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
     expect([...tries.values()]).toEqual(Array.from({ length: 20 }, () => ["undefined", "2"]));
   });
 
-  test("steady accepts 500 ms of latency, unless KV_P99_MS is lower", async () => {
+  test("the steady script accepts 500 ms of latency, unless KV_P99_MS is lower", async () => {
     const url = await stubUrl(({ method }) => sleep(500, { status: method === "PUT" ? 204 : 404 }));
     await expectSuccess(bench("steady", url, ["--rate", "40"]));
     const strict = bench("steady", url, [], { KV_P99_MS: "400" });

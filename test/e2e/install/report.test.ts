@@ -13,7 +13,7 @@ import { checkRunFiles } from "../../unit/jepsen/support/run-folder.ts";
 const TEXT = `</td></script><img src="x" onerror='alert(1)'>`;
 
 test.skipIf(!needs("chromium"))(
-  "a run's HTML report loads no other resource, and escapes the strings from the run",
+  "the HTML report of kv test run loads no other resource, and escapes the strings from the run",
   async () => {
     const fields = { key: TEXT, node: TEXT, error: TEXT };
     const operations = [put(TEXT, 1, 2, fields), get(undefined, 3, 4, fields)];

@@ -47,13 +47,14 @@ test.each(["With systemd", "With Docker Compose"])(
     }
     expect(await shell.ended).toMatchObject({ exitCode: 0 });
 
+    // Stopping two of three members is never safe, so the script must exit before any restart.
     const refused = script.replace("--wait", "n1 n2 --wait");
     const { exitCode, stdout } = await kv(["-c", refused], { command: "sh", env });
     expect([exitCode, stdout.includes("restart")]).toEqual([4, false]);
   },
 );
 
-test("ok-to-stop says 'not now' rather than 'never' while a dead member is being removed", async () => {
+test("kv member ok-to-stop --wait waits for the removal of a dead member instead of failing", async () => {
   await using cluster = await startCluster({ nodes: 4 });
   const env = { KV_ENDPOINTS: cluster.node("n2").url };
   // A new cluster needs all members until it has decided a change after its finalisation.

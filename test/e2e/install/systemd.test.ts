@@ -28,7 +28,7 @@ const UNIT = readFileSync(join(PROJECT, "deploy/systemd/quorate.service"), "utf8
 );
 const ENVIRONMENT_FILE = readFileSync(join(PROJECT, "deploy/systemd/quorate.env"), "utf8");
 
-describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))("the unit", () => {
+describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))("the systemd unit", () => {
   test("passes systemd-analyze verify without a warning", () => {
     expect(analyze("verify", "--man=no")).toMatchObject({ status: 0, stderr: "" });
   });
@@ -39,7 +39,7 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))("the u
     expect({ status, stdout }).toMatchObject({ status: 0 });
   });
 
-  test("allows all that a node does to start, serve, salvage its database and stop", async () => {
+  test("allows every system call, socket family and path that a node uses to start, serve, salvage and stop", async () => {
     const folder = temporaryFolder();
     const env = await environment(folder);
     const crash = await traceNode(folder, env, "SIGKILL");

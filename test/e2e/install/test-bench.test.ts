@@ -1,3 +1,6 @@
+// Runs the consistency tester against `kv dev` while it injects faults. --as-if-strict checks a run against the
+// guarantees of R + W > N, whatever its quorums are.
+// Exit codes of kv: 9 = check failed.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -8,7 +11,7 @@ import { run } from "../../support/processes/run.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
-test("from the installed package, one command finds a stale read at R=W=1, and none at R=W=2", async () => {
+test("from the installed package, kv test run finds a stale read at R=W=1, and none at R=W=2", async () => {
   const packs = temporaryFolder();
   // The build is there already.
   run("npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", packs, PROJECT);

@@ -1,3 +1,5 @@
+// Evaluates the chart's alert rules with promtool on synthetic series. Only the release SHOP loses pods. Their peers
+// then report kv_peer_connected as 0, or as NaN after a decommission.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -37,7 +39,7 @@ function ruleFile({ name, namespace, job }: Release): string {
   return file;
 }
 
-/** A release's series, labelled as by the Prometheus Operator. The pods in `gone` vanish after 5 minutes. */
+/** A release's series, labelled as by the Prometheus Operator. The pods in `missingPods` vanish after 5 minutes. */
 function seriesOf(
   { name, namespace, job }: Release,
   gone: readonly number[],

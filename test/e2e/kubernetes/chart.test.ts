@@ -1,3 +1,4 @@
+// Installs the Helm chart on a real Kubernetes control plane without kubelets: pods are scheduled, but never run.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -52,6 +53,7 @@ describe.skipIf(!canRun)("a Helm release", () => {
     expect(await waitForScheduled(namespace, MEMBERS, 3)).toEqual(["w1", "w2", "w3"]);
     await waitForScheduled(namespace, COORDINATORS, 2);
     const generated = await secret();
+    // A secret of 64 characters, in base64.
     expect(generated).toEqual([expect.stringMatching(/^.{88}$/)]);
 
     await namespace.helm("upgrade", "quorate", CHART, ...ALL_FEATURES, "--set=image.tag=new");

@@ -1,3 +1,4 @@
+// Runs the Helm chart on a real Kubernetes control plane. A stand-in kubelet runs each pod as a local process.
 import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

@@ -1,3 +1,5 @@
+// Runs the manual's restart script on a real Kubernetes control plane. A stand-in kubelet runs each pod as a local
+// process.
 import { mkdtempSync, rmSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { needsConda } from "../../support/conda-tools.ts";

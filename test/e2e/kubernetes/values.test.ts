@@ -13,7 +13,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { ALERTS, rulesOf } from "../../unit/deploy/support.ts";
 import type { Rule } from "../../unit/deploy/support.ts";
 
-describe.skipIf(!needsConda("kubernetes-helm"))("the chart without a cluster", () => {
+describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () => {
   const render = (values: string): string =>
     run("helm", "template", "shop", CHART, `--set=${values}`);
 
@@ -50,6 +50,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the chart without a cluster", (
     const values =
       "mirrors.tokensSecret=tokens,mirrors.caSecret=ca,coordinators.enabled=true,backup.enabled=true";
     const rendered = run("helm", "template", "shop", CHART, `--set=${values}`);
+    // Two Secrets in each of two pod templates.
     for (const pattern of [/KV_MIRROR_/g, /mountPath: .*mirror-/g, /secretName: "(tokens|ca)"/g])
       expect(rendered.match(pattern)).toHaveLength(4);
     expect(run("helm", "template", "shop", CHART, "--set=mirrors=null")).not.toContain(

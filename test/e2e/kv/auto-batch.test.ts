@@ -1,3 +1,5 @@
+// The client coalesces concurrent calls into batch requests, unless `autoBatch` is false. Callers must see no
+// difference.
 import { expect, test } from "vitest";
 import { KvClient, KvError } from "../../../src/client/client.ts";
 import { FORMER, kvOfCommit, RELEASE_0_5_0 } from "../../support/former/release.ts";
@@ -61,9 +63,10 @@ test("coalesced calls return what single requests return, in every mode", async 
   await expectSameResults(undefined, ["siblings", "strong"]);
 });
 
+// bbc5f6d is release 0.1.0.
 for (const commit of [FORMER, RELEASE_0_5_0, "bbc5f6d"]) {
   test.runIf(needsCommit(commit))(
-    `coalesced calls return what single requests return on a node of ${commit}`,
+    `coalesced calls return what single requests return on a node built from the release commit ${commit}`,
     async () => {
       await expectSameResults(kvOfCommit(commit), ["siblings", "strong"]);
     },

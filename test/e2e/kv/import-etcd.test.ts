@@ -1,3 +1,5 @@
+// `kv import` cannot read an etcd snapshot, and prints a conversion script instead. These tests run it with a real
+// etcd.
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -28,8 +30,8 @@ async function followAdvice(file: string): Promise<string> {
   return cwd;
 }
 
-describe.skipIf(!needsConda("etcd"))("the advice for an etcd snapshot", () => {
-  test("leaves only a file that can be imported", async () => {
+describe.skipIf(!needsConda("etcd"))("the conversion script that kv import prints for an etcd snapshot", () => {
+  test("writes an importable keys.json, and leaves no other file", async () => {
     const source = temporaryFolder();
     runScript(SAVE_SNAPSHOT, source);
     const folder = await followAdvice(join(source, "my data"));
@@ -38,8 +40,9 @@ describe.skipIf(!needsConda("etcd"))("the advice for an etcd snapshot", () => {
     expect(readdirSync(folder)).toEqual(["keys.json"]);
   });
 
-  test("ends if the snapshot is damaged", async () => {
+  test("exits without writing keys.json if the snapshot is corrupt", async () => {
     const file = join(temporaryFolder(), "damaged");
+    // Only the magic number of a bbolt database, by which kv recognises a snapshot.
     writeFileSync(file, `${"\0".repeat(16)}\xed\xda\x0c\xed`, "latin1");
     expect(existsSync(join(await followAdvice(file), "keys.json"))).toBe(false);
   });

@@ -17,6 +17,7 @@ const STRINGS = [
   Buffer.from(Array.from({ length: 256 }, (_, byte) => byte)),
 ];
 
+/** Encodes a command as it appears in a Redis append-only file. */
 function command(...words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
 }

@@ -1,3 +1,4 @@
+// Under `kv dev`, the web console can kill, start, pause and resume nodes through POST /v1/dev/NODE on any node.
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
@@ -83,7 +84,7 @@ test("/v1/nodes reports whether each node's process is running, paused or ended"
     const { body } = await send({ port: dev.port, target: "/v1/nodes" });
     return (JSON.parse(body) as { readonly dev: object }).dev;
   };
-  await waitFor("both to be known", async () =>
+  await waitFor("the kill to be reported", async () =>
     JSON.stringify(await processStates()).includes("ended") ? true : undefined,
   );
   expect(await processStates()).toEqual([

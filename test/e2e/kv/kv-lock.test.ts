@@ -1,3 +1,6 @@
+// `kv lock NAME -- COMMAND` runs a command while it holds a lock, like `etcdctl lock`. Also covers kv elect and kv
+// discover.
+// Exit codes of kv: 2 = usage error, 3 = not found, 4 = conflict, 10 = lease lost, 130 = interrupted.
 import { readFileSync } from "node:fs";
 import process from "node:process";
 import { PassThrough } from "node:stream";
@@ -54,7 +57,7 @@ async function gone(pid: number): Promise<boolean> {
 }
 
 describe("kv lock", () => {
-  test("gives the command stdin and the token, exits with its code, and releases", async () => {
+  test("passes stdin and the fencing token to the command, exits with its exit code, and releases the lock", async () => {
     const script = 'cat; echo " $KV_FENCING_TOKEN"; exit 42';
     const ran = await start(["lock", "a", "--", "sh", "-c", script], { stdin: "in" }).ended;
     expect([ran.exitCode, ran.stderr]).toEqual([42, ""]);
@@ -146,7 +149,7 @@ describe("kv lock", () => {
   });
 
   test.skipIf(!needs("script"))(
-    "leaves the terminal to the command, and still stops its children",
+    "lets the command read from the terminal, and still kills its children when the lock is lost",
     async () => {
       const stdin = new PassThrough();
       const script = `echo asking; read word </dev/tty; echo "got $word"; trap "" HUP; ${STUBBORN}`;
@@ -168,7 +171,7 @@ describe("kv lock", () => {
     [["lock", "g", "-b", "new"], 3, "kv bucket create new --mode strong"],
     [["elect", "g", "--listen", "-b", "default"], 4, "kv bucket create locks --mode strong"],
     [["discover", "g", "-b", "quiet"], 4, "kv bucket set quiet --changes on"],
-  ] as const)("%j exits with %i, and holds nothing", async ([argv, exitCode, text]) => {
+  ] as const)("%j exits with %i, and leaves the lock free", async ([argv, exitCode, text]) => {
     expect(await start(argv).ended).toMatchObject({
       exitCode,
       stderr: expect.stringContaining(text),
@@ -177,7 +180,7 @@ describe("kv lock", () => {
   });
 });
 
-test("the write of an aborted lock() is refused if it arrives after the cleanup", async () => {
+test("a delayed acquire request cannot take the lock after its lock() call was aborted and cleaned up", async () => {
   const ids = ["delayed"];
   const mintWriteId = (): string => ids.pop() ?? crypto.randomUUID();
   const aborted = new KvClient({ endpoints: cluster.urls }, { mintWriteId });

@@ -1,3 +1,4 @@
+// Exit codes of kv: 2 = usage error, 3 = not found, 8 = unreachable, 130 = interrupted.
 import { readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";

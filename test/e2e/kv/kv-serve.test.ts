@@ -143,6 +143,7 @@ describe("kv serve", () => {
     argv.push("--peer-listen", `127.0.0.1:${peerPort}`, "--peers", `n1=127.0.0.1:${peerPort}`);
     const database = join(folder, "db");
     await mkdir(database);
+    // An unfinished compaction in LevelDB's log makes the node check the database in a child process.
     await writeFile(join(database, "LOG"), "Compacting 4@0 + 0@1 files\n");
     // The child locks the database, then blocks forever on this FIFO.
     run("mkfifo", join(database, "CURRENT"));

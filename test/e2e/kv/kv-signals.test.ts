@@ -41,8 +41,8 @@ test("SIGHUP does not end a command without a terminal, as under nohup; SIGTERM 
   expect(await run.ended).toMatchObject({ exitCode: 130, stderr: "kv: interrupted (SIGTERM)\n" });
 });
 
-describe.skipIf(!needs("script"))("a closed terminal", () => {
-  test("drains the node that runs in it", async () => {
+describe.skipIf(!needs("script"))("kv serve in a terminal", () => {
+  test("shuts down gracefully when the terminal is closed", async () => {
     const [port = 0, peerPort = 0] = await freePorts(2);
     const pidFile = join(folder, "pid");
     const log = join(folder, "log");

@@ -1,3 +1,5 @@
+// `kv test matrix` partitions a cluster and compares each combination of R and W with quorum theory. `kv test quorum`
+// compares the replicas of keys. Both exit with 9 if the check fails.
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -15,7 +17,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 const IDS = ["n1", "n2", "n3"];
 
 describe("kv test matrix on a temporary cluster", () => {
-  test("observes exactly what theory predicts, catches a mutant, and leaves no files", async () => {
+  test("matches the prediction for all 9 R/W combinations, fails on a build with a quorum bug, and leaves no files", async () => {
     const TMPDIR = temporaryFolder();
     const run = new RealKv(["test", "matrix", "-o", "json"], { env: { TMPDIR } });
     // At the same time, because both mostly wait for a lease to expire.
@@ -53,7 +55,8 @@ describe("on a running cluster without background repair (N=3)", () => {
     return { exitCode, text: stdout.toString() };
   }
 
-  test("kv test matrix heals and removes its buckets after Ctrl-C", async () => {
+  test("kv test matrix heals the network partition and removes its buckets after Ctrl-C", async () => {
+    // The nemesis commands call this server, which cuts or heals the links between the nodes.
     await using switchboard = await FakeNode.open(({ path }) => {
       const [, action, node = ""] = path.split("/");
       if (action === "heal") proxies.heal();
@@ -76,7 +79,7 @@ describe("on a running cluster without background repair (N=3)", () => {
     expect(buckets).toMatchObject([{ name: "default" }]);
   });
 
-  test("kv test quorum finds what replicas missed, and repairs none of it", async () => {
+  test("kv test quorum reports stale and missing replicas without repairing them", async () => {
     const succeeds = (...words: readonly string[]): Promise<true> =>
       waitFor(words.join(" "), async () => (await run(...words)).exitCode === 0 || undefined);
     for (const key of ["user/ada", "user/bob"]) {

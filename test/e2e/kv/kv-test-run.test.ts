@@ -1,4 +1,5 @@
 // How `kv test run` exits. The store is an in-memory driver, and a fault is active while the file `fault` exists.
+// Exit codes of kv: 2 = usage error, 9 = check failed, 130 = interrupted.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -82,7 +83,7 @@ test("warns when there is no nemesis, and names what to remove after a failed cl
   expect(stderr).toMatch(/no faults will be injected[^]*not removed \(read-only\).*kv-test-\w+/);
 });
 
-test("lost writes exit with 9, in JSON and in JUnit XML", async () => {
+test("a run that loses writes exits with 9, and reports the failure in JSON and JUnit XML", async () => {
   const { cwd } = workspace();
   const flags = ["--workload", "set", "--driver-option", "bug=loses", "--junit", "ci/junit.xml"];
   writeFileSync(join(cwd, "fault"), "");
@@ -91,7 +92,7 @@ test("lost writes exit with 9, in JSON and in JUnit XML", async () => {
   expect(readFileSync(join(cwd, "ci/junit.xml"), "utf8")).toContain("<failure");
 });
 
-test("SIGTERM heals, reports and cleans up", async () => {
+test("SIGTERM heals the fault, writes the report and removes the test data", async () => {
   const { cwd, appears, leftovers, results } = workspace();
   const run = new RealKv(LONG, { cwd });
   await appears("fault");
@@ -110,7 +111,7 @@ while not os.path.exists("fault"): time.sleep(0.05)
 os.close(terminal)
 os.waitpid(pid, 0)`;
 
-test.skipIf(!needs("python3"))("closing the terminal heals, reports and cleans up", async () => {
+test.skipIf(!needs("python3"))("closing the terminal heals the fault, writes the report and removes the test data", async () => {
   const { cwd, leftovers, results } = workspace();
   await kv(["-c", HANG_UP, KV, ...LONG], { cwd, command: "python3" });
   expect(results()).toMatchObject({ incomplete: "interrupted by SIGHUP" });
@@ -127,7 +128,7 @@ test("repeated Ctrl-C to the whole process group does not interrupt the heal com
   await appears("fault");
   for (const count of [1, 2, 3]) {
     process.kill(-Number(child.pid), "SIGINT");
-    await waitFor("its note", () => stderr.split("SIGINT: healing").length > count || undefined);
+    await waitFor("kv to report the signal", () => stderr.split("SIGINT: healing").length > count || undefined);
     await appears("healing");
   }
   writeFileSync(join(cwd, "proceed"), "");
@@ -159,7 +160,7 @@ test("a heal command that fails exits with 1, and names the command to try again
 test.for([
   ["throws", 9, []],
   ["exits", 7, ["namespace"]],
-] as const)("a driver that %s leaves no fault", async ([bug, exitCode, left]) => {
+] as const)("the fault is healed even if the driver %s during the run", async ([bug, exitCode, left]) => {
   const { cwd, leftovers } = workspace();
   const ended = await kv([...LONG, "--driver-option", `bug=${bug}`], { cwd });
   expect([ended.exitCode, leftovers()]).toEqual([exitCode, left]);
@@ -188,7 +189,7 @@ test.for([
   [["--r", "1"], "apply only to the driver quorate"],
   [["--driver-option", "x=1"], "has no option x; it takes:\n  bug: what goes wrong"],
   [["--workload", "lock"], "acquire"],
-] as const)("%j is refused, and leaves nothing", async ([flags, message]) => {
+] as const)("%j exits with 2, and leaves no fault or test data", async ([flags, message]) => {
   const { cwd, leftovers } = workspace();
   const { exitCode, stderr } = await kv([...SHORT, ...flags], { cwd });
   expect([exitCode, leftovers()]).toEqual([2, []]);

@@ -1,3 +1,4 @@
+// Exit codes of kv: 9 = check failed.
 import { randomBytes } from "node:crypto";
 import { readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -81,6 +82,7 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
     await waitConnected(cluster.node("n1"));
     const behind = await inspect();
     expect(relations(behind)).toEqual({ n1: "equal", n2: "equal", n3: "behind" });
+    // The possible results of a read at R=1, 2 and 3. Only at R=3 is there just one.
     expect(behind.reads.map(({ results }) => results.map(({ outcome }) => outcome))).toEqual([
       ["found", "found"],
       ["found", "found"],
@@ -121,7 +123,7 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
   });
 });
 
-describe("the launcher", () => {
+describe("the ./kv launcher script", () => {
   test("runs through symbolic links, from any folder", async () => {
     await symlink(KV, join(folder, "one"));
     await symlink("one", join(folder, "two"));

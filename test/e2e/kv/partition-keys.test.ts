@@ -1,3 +1,5 @@
+// With --partition-segments 2, the first two segments of a key (user/42) are its partition key, as in Cassandra. Each
+// bucket is named after its mode.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
@@ -38,7 +40,7 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
       await client.put(key, key.endsWith("d") ? LARGE : key, { bucket });
   });
 
-  test("is listed within bounds and in reverse, by kv ls and in a session", async () => {
+  test("kv ls and list() return a key range in reverse order", async () => {
     expect(await run(`ls -b ${bucket} --start user/42/b --end user/42/d --reverse`)).toBe(
       "user/42/c\nuser/42/b",
     );
@@ -57,7 +59,7 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
     expect(values).toEqual(["user/42/e", LARGE, "user/42/c"]);
   });
 
-  test("has its partition key named by kv key locate and kv top", async () => {
+  test("kv key locate and kv top show the partition key", async () => {
     expect(await run(`key locate -b ${bucket} user/42/z`)).toContain("partition key 'user/42'");
     const measured = new AbortController();
     const top = run("top --once --seconds 2").finally(() => measured.abort());
@@ -65,7 +67,7 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
     expect(await top).toMatch(new RegExp(`HOT PARTITION KEY\\n.* ${bucket}/user/42$`));
   });
 
-  test("is restored from an incremental backup with its own placement, or with that of a prepared bucket", async () => {
+  test("a restore uses the backup's partitionSegments, or that of the target bucket if it exists", async () => {
     const folder = temporaryFolder();
     await run(`backup create ${folder}/full.backup.gz`);
     await client.delete("user/42/a", { bucket });

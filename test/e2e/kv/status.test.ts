@@ -40,9 +40,9 @@ describe("kv status", () => {
   test("the availability that it reports matches what clients observe (N=3, one and two nodes killed, three buckets)", async () => {
     const all = cluster.urls.join(",");
     const env = { KV_ENDPOINTS: all, KV_TIMEOUT: "2000" };
-    await kv(["bucket", "create", "careful", "--r", "3", "--w", "1"], { env });
-    await kv(["bucket", "create", "kept", "--r", "1", "--w", "3"], { env });
-    const buckets = ["default", "careful", "kept"];
+    await kv(["bucket", "create", "read-all", "--r", "3", "--w", "1"], { env });
+    await kv(["bucket", "create", "write-all", "--r", "1", "--w", "3"], { env });
+    const buckets = ["default", "read-all", "write-all"];
     for (const bucket of buckets) {
       expect((await kv(["put", "k", "v", "-b", bucket], { env })).exitCode).toBe(0);
     }

@@ -1,3 +1,4 @@
+// A put with `ifAbsent` and `wait` blocks until the key has no value. This is how a lock is acquired.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
@@ -22,7 +23,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-test("a put with wait gets the key at its expiry, and reports no more than the time that it waited", async () => {
+test("a waiting put succeeds when the old value expires, with a higher fencing token and a waitedMs within the elapsed time", async () => {
   const held = await client.put("expiring", "old", { ...WAITING, ttlSeconds: 1 });
   const calledAt = performance.now();
   const { fencingToken, waitedMs } = await client.put("expiring", "new", WAITING);

@@ -1,3 +1,4 @@
+// The log pipeline in deploy/logs: a real rsyslog ships Docker log files to a stand-in for Elasticsearch's bulk API.
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -133,7 +134,7 @@ async function expectLines(receiver: BulkReceiver, count: number): Promise<void>
 }
 
 describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", () => {
-  test("ships every line of nodes and proxies with mapped fields, and the saved searches answer their questions", async () => {
+  test("ships every line of nodes and proxies with mapped fields, and Kibana's saved searches find a request, errors and slow operations", async () => {
     const logs = await realLogs();
     const [port = 0] = await freePorts(1);
     await using receiver = new BulkReceiver();

@@ -1,3 +1,5 @@
+// Runs the manual's failover and failback scripts on two local clusters. The script writes "first" before the outage,
+// "second" at the old source without replicating it, and "third" after the failover.
 import { symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

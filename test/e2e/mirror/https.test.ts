@@ -1,3 +1,4 @@
+// Two clusters (sites) replicate a bucket in both directions. Each has its own CA, users and TLS proxy.
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";

@@ -1,3 +1,4 @@
+// The HTTPS client with which a mirror calls the other cluster, against a server that echoes the request.
 import { expect, onTestFinished, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { messageOf } from "../../../src/core/errors.ts";

@@ -1,3 +1,5 @@
+// Two real clusters (sites) mirror buckets under random load while the link between them is down. A site's worker is
+// the member that runs the replication of a bucket. BucketModel predicts the final contents.
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -40,7 +42,7 @@ const SHORT_RETENTION: SiteOptions = {
 };
 
 test(
-  "when the link is cut and both workers are killed, no call fails and the other members converge",
+  "when the sites are partitioned and each one's replicating node is killed, no client call fails and the sites converge afterwards",
   TIMEOUT,
   async () => {
     await using sites = await startSites();
@@ -62,13 +64,14 @@ test(
 );
 
 test(
-  "when a cut outlasts the tombstone retention, only unmirrored tombstones are collected and no deleted key returns",
+  "when a partition between the sites outlasts the tombstone retention, only unmirrored tombstones are collected and no deleted key returns",
   TIMEOUT,
   async () => {
     await using sites = await startSites(SHORT_RETENTION);
     const both = [sites.a, sites.b];
     for (const { client } of both) await client.putBucket(UNMIRRORED, SHORT_FEED);
     const models = await mirrorBuckets(sites, SHORT_FEED);
+    // Keys that are deleted or expire during the partition. Their tombstones must be kept until they are replicated.
     const probes = models.flatMap((model) =>
       model.writers.flatMap((site, at) =>
         (["delete", "expire"] as const).map((op) => ({ model, site, op, key: `${op}-${at}` })),

@@ -1,3 +1,5 @@
+// Site a mirrors its buckets to the read-only site b. A promotion makes the target the writable source. After a forced
+// one, `kv mirror reseed` saves the old source's unreplicated writes and makes it a target.
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
@@ -80,7 +82,7 @@ class Writer {
 }
 
 describe("a target whose clocks are ten minutes behind", () => {
-  test("planned promotions there and back under load lose no acknowledged write, and fencing tokens grow", async () => {
+  test("a planned failover and failback under load lose no acknowledged write, and fencing tokens grow", async () => {
     await using sites = await startSites(SITE, SLOW_SITE);
     const { a, b } = sites;
     const writers = await mirrorBuckets(sites);
@@ -101,7 +103,7 @@ describe("a target whose clocks are ten minutes behind", () => {
     await expectComplete(sites, writers);
   });
 
-  test("after a forced promotion, every missing write is newer than the reported point and is saved at failback", async () => {
+  test("after a forced promotion, every missing write is newer than the reported recovery point and is saved at failback", async () => {
     await using sites = await startSites(SITE, SLOW_SITE);
     const { a, b, relay } = sites;
     const writers = await mirrorBuckets(sites);

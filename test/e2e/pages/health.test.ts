@@ -1,3 +1,4 @@
+// Drives the web console of `kv dev` in Chromium. The tests share one page, so each depends on those before it.
 import { gzipSync } from "node:zlib";
 import type { Browser, Page, Response } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

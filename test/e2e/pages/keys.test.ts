@@ -103,7 +103,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     expect(await accessibilityViolations(page)).toEqual([]);
   });
 
-  it("keeps the expiry of the overwritten value, not of the value that was opened", async () => {
+  it("when it overwrites a concurrent write, keeps that write's expiry instead of the original one", async () => {
     await otherClient.put("lease", "old", { ttlSeconds: 3_600 });
     await open("default/lease");
     await press("Edit");
@@ -115,7 +115,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     expect(await otherClient.get("lease")).toMatchObject({ kind: "value", expiresAt: undefined });
   });
 
-  it("does not reuse an expiry that passes during the edit", async () => {
+  it("saves without an expiry if the original value expires during the edit", async () => {
     await otherClient.put("brief", "old", { bucket: "carts", ttlSeconds: 3_600 });
     await page.clock.install();
     await open("carts/brief");

@@ -7,7 +7,7 @@ import { startCluster } from "../../support/processes/cluster.ts";
 const bucket = "locks";
 
 test.skipIf(!needs("chromium"))(
-  "the console takes a lock, shows its holder, and releases only the holder that it showed",
+  "the console takes a lock, shows its holder, and refuses a forced release if the holder has changed meanwhile",
   async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 60_000 });

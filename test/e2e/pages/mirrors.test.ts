@@ -48,7 +48,7 @@ describe("a mirror that is set up with the commands that kv dev --sites 2 prints
     expect(await secret("a")).not.toBe(await secret("b"));
   });
 
-  test("has its lag in the metrics, in kv status and in the debug bundle", async () => {
+  test("reports its replication lag in the metrics, in kv status and in the debug bundle", async () => {
     for (const url of [a, b])
       await expect
         .poll(() => get(`${url}/metrics`), WAIT)
@@ -81,7 +81,7 @@ describe("a mirror that is set up with the commands that kv dev --sites 2 prints
     },
   );
 
-  test("leaves site b ready while site a is killed, and catches up after its restart", async () => {
+  test("the target stays ready while the source is down, and catches up after the source restarts", async () => {
     await sh(suggested(/Kill site a: +(.*)/));
     await expect.poll(() => dev.stderr, WAIT).toContain("site a is down");
     await expect

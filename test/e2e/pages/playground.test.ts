@@ -1,3 +1,4 @@
+// The playground simulates a cluster in the browser, and guides the user through scenarios ("stories").
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { Server } from "node:http";
@@ -81,7 +82,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     expect(requested.filter((address) => !address.startsWith(url))).toEqual([]);
   };
 
-  it("the first story ends in a stale read, and its replay with R = W = 2 does not", async () => {
+  it("the first guided scenario ends in a stale read, and its replay with R = W = 2 does not", async () => {
     await open(url);
     await press("Start");
     await press("Next");

@@ -1,3 +1,4 @@
+// Real nodes export OpenTelemetry spans to a stub collector. A span is written as `ancestor > parent > span @node`.
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { LISTED_RECORD_BYTES_MAX } from "../../../src/core/listing/listed-values.ts";
@@ -142,14 +143,14 @@ async function traceBatch(
   return { request, operations: childrenOf(request.spanId) };
 }
 
-test("batch operations that run as a group share one span", async () => {
+test("100 reads of a batch that are coordinated together share one span", async () => {
   const { operations } = await traceBatch({ op: "get", bucket: "default" });
   expect(operations).toMatchObject([
     { name: "coordinate read", attributes: { "db.operation.batch.size": 100 } },
   ]);
 });
 
-test("a batch of 100 ungrouped operations reports the 36 spans above the limit of 64 as omitted", async () => {
+test("a batch of 100 separately coordinated writes gets 64 spans, and reports the other 36 as omitted", async () => {
   const { request } = await traceBatch({ op: "put", bucket: "siblings", value: SENSITIVE });
   expect(request.attributes).toMatchObject({
     "quorate.omitted_spans": 36,

@@ -1,9 +1,11 @@
+// While a bucket's R is being raised, the checkers do not know which R a write used, and must assume the worst.
 import { expect, test } from "vitest";
 import type { Operation } from "../../../src/checker/history.ts";
 import { queriesFrom } from "../../../src/checker/indexed/version-history.ts";
 import { weakestR } from "./weakest-r.ts";
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
+/** The smallest W of an earlier write that this write is certain to be ordered after. Higher is a weaker guarantee. */
 const assumed = (n: number, r: number, w: number): number => queriesFrom({ n, r, w } as Operation);
 
 test.for(upTo(7))(

@@ -15,10 +15,10 @@ export const CLOCKS: readonly Schedule[] = [
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(b, key, "for a second", { ttlSeconds: 1, w: 3 }));
       const early = await cluster.run(stage.get(a, key));
-      stage.expect(!early.expired && valueIn(early) !== undefined, "It is there at first.");
+      stage.expect(!early.expired && valueIn(early) !== undefined, "The value is readable before it expires.");
       await stage.advance(2_000);
       const late = await cluster.run(stage.get(a, key));
-      stage.expect(late.expired, "Another replica's clock tells A that it has expired.");
+      stage.expect(late.expired, "A sees from another replica's clock that the value has expired.");
       return stage.end();
     },
   },
@@ -32,10 +32,10 @@ export const CLOCKS: readonly Schedule[] = [
       const missed = stage.hold({ kind: "write", leg: "request", to: b.id });
       await cluster.run(stage.put(c, key, "for a second", { ttlSeconds: 1 }));
       missed.drop();
-      stage.expect(a.record(key) !== undefined, "A sends D its record.");
-      stage.expect(b.record(key) === undefined, "B has another one, which D has to fetch.");
+      stage.expect(a.record(key) !== undefined, "A stores the record.");
+      stage.expect(b.record(key) === undefined, "B missed the write, so D needs a second round.");
       const read = await cluster.run(stage.get(cluster.node(4), key));
-      stage.expect(read.expired, "By A's clock it has expired.");
+      stage.expect(read.expired, "The value has expired by A's clock.");
       return stage.end();
     },
   },
@@ -50,16 +50,16 @@ export const CLOCKS: readonly Schedule[] = [
       await stage.advance(MEASURED_MS);
       a.clock.wallOffsetMs = 400;
       const near = await cluster.run(stage.put(a, key, "by a clock that is nearly right"));
-      stage.expect(near.outcome === "ok", "400 ms are no reason to refuse.");
+      stage.expect(near.outcome === "ok", "A accepts writes with a clock offset of 400 ms.");
       a.clock.wallOffsetMs = 60_000;
       const refused = await cluster.run(stage.put(a, key, "by a wrong clock"));
-      stage.expect(refused.code === "clock-unsafe", "A knows at once that its clock is wrong.");
-      stage.expect(refused.outcome === "not-applied", "Nothing was sent.");
+      stage.expect(refused.code === "clock-unsafe", "A rejects the write with clock-unsafe.");
+      stage.expect(refused.outcome === "not-applied", "The rejected write is not applied.");
       const taken = await cluster.run(stage.put(b, key, "by a right clock", { w: 3 }));
-      stage.expect(taken.outcome === "ok", "As a replica A judges nobody's clock.");
+      stage.expect(taken.outcome === "ok", "A still acknowledges writes as a replica.");
       a.clock.wallOffsetMs = 0;
       const again = await cluster.run(stage.put(a, key, "by a clock that was set right"));
-      stage.expect(again.outcome === "ok", "A goes on as soon as its clock is right.");
+      stage.expect(again.outcome === "ok", "A coordinates again once its clock is corrected.");
       return stage.end();
     },
   },

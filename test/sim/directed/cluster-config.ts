@@ -48,7 +48,7 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       b.disk = new MemoryDisk();
       await cluster.run(b.start());
       const early = await changed(stage, c, { ttlSeconds: 7 });
-      stage.expect(early === undefined, "Only A knows what it has decided with B.");
+      stage.expect(early === undefined, "No change succeeds while A, which alone has the decision, is down.");
       await cluster.run(a.start());
       await retryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(rOf(c.clusterConfig) === 3, "R=3 was decided.");
@@ -64,7 +64,7 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       const { cluster, a, b, c } = stage;
       cluster.cut([a], [b, c]);
       const alone = await changed(stage, a, { ttlSeconds: 7 });
-      stage.expect(alone === undefined, "A majority has to accept a change.");
+      stage.expect(alone === undefined, "The isolated member's change fails.");
       await retryBucketChange(stage, b, { r: 3 });
       cluster.heal([a], [b, c]);
       await expectSameConfig(stage);
@@ -82,7 +82,7 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       await retryBucketChange(stage, b, { r: 2 });
       await retryBucketChange(stage, b, { w: 2 });
       const written = await cluster.run(stage.put(c, key, "new"));
-      stage.expect(written.outcome === "ok", "B and C are enough by now.");
+      stage.expect(written.outcome === "ok", "The write succeeds with W=2.");
       await stage.advance(1);
       await cluster.run(stage.get(a, key, { timeoutMs: 500 }));
       cluster.heal([a], [b, c]);
@@ -109,7 +109,7 @@ async function decideUnheard(stage: Stage): Promise<void> {
   stage.hold({ kind: "document", ask: "take", from: a.id }).drop();
   stage.hold({ kind: "document", ask: "accept", from: a.id, to: c.id }).drop();
   void a.change(put({ r: 3 })).catch(() => {});
-  await stage.until(() => rOf(a.clusterConfig) === 3, "Two of three voters are enough.");
+  await stage.until(() => rOf(a.clusterConfig) === 3, "A applies R=3 with the votes of A and B.");
   a.kill();
 }
 
@@ -140,7 +140,7 @@ export async function retryBucketChange(
     const clusterConfig = await changed(stage, node, given);
     if (clusterConfig !== undefined) return clusterConfig;
   }
-  stage.expect(false, `${JSON.stringify(given)} needs no more than two members.`);
+  stage.expect(false, `${JSON.stringify(given)} succeeds with two members.`);
   return undefined;
 }
 
@@ -149,7 +149,7 @@ async function expectSameConfig(stage: Stage): Promise<void> {
   const texts = stage.cluster.nodes.map(({ clusterConfig }) =>
     JSON.stringify(clusterConfigJson(clusterConfig)),
   );
-  stage.expect(new Set(texts).size === 1, "All members go by one document.");
+  stage.expect(new Set(texts).size === 1, "All members have the same configuration.");
 }
 
 function rOf(clusterConfig: ClusterConfig | undefined): number | undefined {

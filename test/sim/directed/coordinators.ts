@@ -44,7 +44,7 @@ export const COORDINATORS: readonly Schedule[] = [
       await retryBucketChange(stage, b, { w: 2 });
       stage.hold({ kind: "write", from: b.id, to: a.id }).drop();
       const written = await cluster.run(stage.put(b, key, "new"));
-      stage.expect(written.outcome === "ok", "B and C are enough by now.");
+      stage.expect(written.outcome === "ok", "The write succeeds with W=2.");
       await stage.advance(1);
       await cluster.run(stage.get(d, key, { timeoutMs: 500 }));
       return stage.end();

@@ -14,7 +14,7 @@ export const CRASHES: readonly Schedule[] = [
       const x = cluster.node(4);
       const toOthers = stage.hold({ kind: "write", leg: "request", to: [b.id, c.id] });
       const first = await cluster.run(stage.put(x, key, "first", { timeoutMs: 300 }));
-      stage.expect(first.outcome === "unknown", "A alone has it.");
+      stage.expect(first.outcome === "unknown", "The first write reaches only A.");
       const createdVersion = a.record(key)?.version;
       toOthers.drop();
       x.losePower();
@@ -25,14 +25,14 @@ export const CRASHES: readonly Schedule[] = [
       const toA = stage.hold({ kind: "write", leg: "request", to: a.id });
       const fromA = stage.hold({ kind: "learn", to: a.id });
       const second = await cluster.run(stage.put(x, key, "second"));
-      stage.expect(second.outcome === "ok", "B and C take the second.");
+      stage.expect(second.outcome === "ok", "B and C acknowledge the second write.");
       stage.expect(
         b.record(key)?.version.actor !== createdVersion?.actor,
-        `${x.id} lost power, so it mints as another actor.`,
+        `${x.id} lost power, so it uses a new actor id.`,
       );
       stage.expect(
         (second.stamp ?? 0) > (createdVersion?.stamp ?? Infinity),
-        `${x.id} mints above everything that it minted before.`,
+        `${x.id} assigns a higher timestamp than before the power loss.`,
       );
       toA.drop();
       fromA.release();
@@ -49,7 +49,7 @@ export const CRASHES: readonly Schedule[] = [
       await stage.advance(100);
       for (const { disk } of cluster.nodes) disk.fail("batch", { applied: true });
       const result = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
-      stage.expect(result.outcome === "unknown", "Nobody can tell whether 2 is on a disk.");
+      stage.expect(result.outcome === "unknown", "The write whose fsync failed has an unknown outcome.");
       for (const node of cluster.nodes) {
         node.kill();
         await cluster.run(node.start());
@@ -58,10 +58,10 @@ export const CRASHES: readonly Schedule[] = [
       await cluster.run(stage.get(b, key));
       stage.expect(
         valueIn(await cluster.run(stage.get(c, key))) === "2",
-        "It is there, and stays.",
+        "The write is readable after the restart.",
       );
       await cluster.run(stage.put(c, key, "3"));
-      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "3", "Writes go on.");
+      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "3", "A later write is readable.");
       return stage.end();
     },
   },
@@ -76,21 +76,21 @@ export const CRASHES: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "1"));
       for (const { disk } of [b, c]) disk.capacityBytes -= disk.freeBytes - 10;
       const result = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
-      stage.expect(result.outcome === "unknown", "Two disks had no room for it.");
+      stage.expect(result.outcome === "unknown", "The write to two full disks has an unknown outcome.");
       for (const { disk } of [b, c]) disk.capacityBytes += 2 ** 30;
       await stage.advance(5_000);
       const later = await cluster.run(stage.put(b, key, "3", { w: 3 }));
-      stage.expect(later.outcome === "ok", "There is room again.");
+      stage.expect(later.outcome === "ok", "A write succeeds once space is free.");
       stage.expect(
         a.record(key)?.version.actor !== b.actor,
-        `${b.id} may have forgotten what it minted, so it mints as another actor.`,
+        `${b.id} may have lost versions that it created, so it uses a new actor id.`,
       );
       a.kill();
       for (const node of [b, c]) node.losePower();
       for (const node of [b, c]) await cluster.run(node.start());
       await stage.advance(PEER_REPORTS_MS_MAX);
       const found = await cluster.run(stage.get(b, key));
-      stage.expect(valueIn(found) === "3", "Both nodes acknowledged it and lost nothing since.");
+      stage.expect(valueIn(found) === "3", "The acknowledged write survives the power loss.");
       await cluster.run(a.start());
       await cluster.untilConnected();
       return stage.end();

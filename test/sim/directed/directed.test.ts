@@ -1,3 +1,5 @@
+// A directed schedule is a scripted simulation that delays chosen messages or crashes a node at a chosen moment. It
+// must pass on the normal build, and fail on each mutant (a build with a deliberate bug) in its `catches` list.
 import { describe, expect, test } from "vitest";
 import { MUTANTS } from "../../support/mutants/table.ts";
 import { sim } from "../campaigns/sim-process.ts";
@@ -11,7 +13,7 @@ describe("directed schedules", () => {
     expect(violations).toEqual([]);
   });
 
-  test("every schedule lists a known mutant, and every mutant without seeds is listed by a schedule", () => {
+  test("every schedule lists a known mutant, and every mutant is covered by a schedule or by random seeds", () => {
     expect(SCHEDULES.filter(({ catches }) => catches.length === 0)).toEqual([]);
     expect(NAMED.filter((name) => !MUTANTS.has(name))).toEqual([]);
     const unnamed = [...MUTANTS].filter(

@@ -17,45 +17,45 @@ export interface MessageFilter {
 
 /** Messages that a schedule holds back until it releases or drops them. */
 export class Hold {
-  readonly #which: MessageFilter;
-  readonly #letGo: (() => void)[] = [];
-  #state: "holding" | "letting go" | "dropping" = "holding";
+  readonly #filter: MessageFilter;
+  readonly #pending: (() => void)[] = [];
+  #state: "holding" | "released" | "dropping" = "holding";
 
   constructor(which: MessageFilter) {
-    this.#which = which;
+    this.#filter = which;
   }
 
   /** How many are held back. */
   get count(): number {
-    return this.#letGo.length;
+    return this.#pending.length;
   }
 
   /** undefined if this hold does not affect the message. */
   arrivalsOf(message: Message): readonly Arrival[] | undefined {
-    if (this.#state === "letting go" || !this.#matches(message)) return undefined;
+    if (this.#state === "released" || !this.#matches(message)) return undefined;
     if (this.#state === "dropping") return [];
     return [
       new Promise((resolve) => {
-        this.#letGo.push(resolve);
+        this.#pending.push(resolve);
       }),
     ];
   }
 
   /** The messages held back arrive now, and later ones travel as usual. */
   release(): void {
-    this.#state = "letting go";
-    for (const letGo of this.#letGo.splice(0)) letGo();
+    this.#state = "released";
+    for (const letGo of this.#pending.splice(0)) letGo();
   }
 
   /** The messages held back never arrive, and neither do later ones that match, until {@link release}. */
   drop(): void {
     this.#state = "dropping";
-    this.#letGo.length = 0;
+    this.#pending.length = 0;
   }
 
   #matches({ leg, from, to, request }: Message): boolean {
     if (leg !== "request" && leg !== "answer") return false;
-    const which = this.#which;
+    const which = this.#filter;
     if (which.leg !== undefined && which.leg !== leg) return false;
     if (!isAmong(from, which.from) || !isAmong(to, which.to)) return false;
     const asked = decodeRequest(request).request;

@@ -19,7 +19,7 @@ export const LATE: readonly Schedule[] = [
       late.release();
       await cluster.run(older);
       stage.hold({ kind: ["read", "digest"], to: a.id });
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "newer", "C keeps the newer.");
+      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "newer", "C keeps the newer value.");
       return stage.end();
     },
   },
@@ -34,18 +34,18 @@ export const LATE: readonly Schedule[] = [
       const learned = stage.hold({ kind: "learn", leg: "answer", to: a.id });
       // Shorter than the clock lease, which would otherwise act as a second safeguard.
       const stale = stage.put(a, key, "stale", { timeoutMs: 40 });
-      await stage.until(() => learned.count > 0, "A is about to learn.");
+      await stage.until(() => learned.count > 0, "A response to A's timestamp query is in flight.");
       a.clock.pause();
       learned.release();
       await cluster.run(stage.put(b, key, "meanwhile", { w: 2 }));
       await stage.advance(40);
       a.clock.resume();
       const result = await cluster.run(stale);
-      stage.expect(result.outcome !== "ok", "Its deadline had passed before it came to write.");
+      stage.expect(result.outcome !== "ok", "The write fails, because its deadline has passed.");
       // Long enough for the write to arrive, if it was sent despite its deadline.
       await stage.advance(100);
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(valueIn(read) === "meanwhile", "What was acknowledged meanwhile stays.");
+      stage.expect(valueIn(read) === "meanwhile", "The write acknowledged during the pause is kept.");
       return stage.end();
     },
   },
@@ -67,13 +67,13 @@ export const LATE: readonly Schedule[] = [
       await stage.advance(50);
       cluster.silence([c]);
       const result = await cluster.run(stage.put(a, key, "too late", { timeoutMs: 300 }));
-      stage.expect(result.outcome === "unknown", "B may have done it, for all that A knows.");
+      stage.expect(result.outcome === "unknown", "The write times out with an unknown outcome.");
       await stage.advance(100);
       goOn();
       await stage.advance(1_000);
       stage.expect(
         b.record(key)?.version.writeId !== "too-late",
-        "Nobody waits for the write any more when B comes to it: B does not do it.",
+        "B does not apply the write after its deadline.",
       );
       cluster.unsilence([c]);
       await cluster.run(first);
@@ -109,7 +109,7 @@ export const LATE: readonly Schedule[] = [
       await stage.advance(500);
       ofA.release();
       const found = valueIn(await cluster.run(read));
-      stage.expect(found === "newer", "Of A and C, C has the newer one.");
+      stage.expect(found === "newer", "The read returns the newer value, from C.");
       return stage.end();
     },
   },

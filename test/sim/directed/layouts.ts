@@ -26,12 +26,12 @@ export const LAYOUTS: readonly Schedule[] = [
       const heartbeats = stage.hold({ kind: "heartbeat", from: joining.id });
       const writes = stage.hold({ kind: "write", leg: "request", from: leaving.id });
       const put = stage.put(leaving, key, "1", { timeoutMs: SOON_MS });
-      stage.expect((await cluster.run(put)).outcome !== "ok", "Only one replica has it.");
+      stage.expect((await cluster.run(put)).outcome !== "ok", "The write reaches only one replica.");
       writes.drop();
       const repairs = stage.hold({ kind: "repair", leg: "request", to: [two.id, joining.id] });
       await cluster.run(stage.get(leaving, key, { timeoutMs: SOON_MS }));
       repairs.drop();
-      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "All this was in time.");
+      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "The rebalance is still in progress.");
       heartbeats.release();
       await cluster.untilRebalanced();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: one.id }).drop();
@@ -52,7 +52,7 @@ export const LAYOUTS: readonly Schedule[] = [
       const writes = stage.hold({ kind: "write", leg: "request", to: [one.id, two.id] });
       await cluster.run(stage.put(leaving, key, "1", { timeoutMs: SOON_MS }));
       writes.drop();
-      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "All this was in time.");
+      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "The rebalance is still in progress.");
       heartbeats.release();
       await cluster.untilRebalanced();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: joining.id }).drop();
@@ -112,7 +112,7 @@ export const LAYOUTS: readonly Schedule[] = [
       await stage.advance(1_000);
       const writes = stage.hold({ kind: "write", leg: "request", from: d.id, to: [b.id, c.id] });
       const put = await cluster.run(stage.put(d, key, "2", { timeoutMs: 500 }));
-      stage.expect(put.outcome !== "ok", "Nobody whose layout is another one acknowledges it.");
+      stage.expect(put.outcome !== "ok", "Replicas with a different layout reject the write.");
       writes.drop();
       await stage.advance(100);
       stage.hold({ kind: ["read", "digest"], leg: "request", from: c.id, to: a.id });

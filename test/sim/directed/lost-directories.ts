@@ -21,9 +21,9 @@ async function putWithoutC(stage: Stage, value: string): Promise<void> {
 async function expectCopied(stage: Stage, value: string): Promise<void> {
   const { cluster, a, b, c, key } = stage;
   await cluster.untilConnected();
-  await stage.until(() => a.isInSync, "It is copied from both others.");
+  await stage.until(() => a.isInSync, "A resyncs from B and C.");
   cluster.cut([b], [a, c]);
-  stage.expect(valueIn(await cluster.run(stage.get(c, key))) === value, "A has it again.");
+  stage.expect(valueIn(await cluster.run(stage.get(c, key))) === value, "A has the value again.");
   cluster.heal([b], [a, c]);
   await cluster.untilConnected();
 }
@@ -46,11 +46,11 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.time.runUntil(() => a.isConnectedTo(c) && c.isConnectedTo(a));
       await stage.advance(2_000);
       const result = await cluster.run(stage.get(c, key));
-      stage.expect(result.outcome !== "ok", "Of those who answer nobody has to know of 2.");
+      stage.expect(result.outcome !== "ok", "The read fails, because neither A nor C has the last write.");
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
-      await stage.until(() => a.isInSync, "Everybody is there, so A becomes whole by itself.");
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "2 is found.");
+      await stage.until(() => a.isInSync, "A resyncs once all nodes are reachable.");
+      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "A read returns 2.");
       return stage.end();
     },
   },
@@ -104,7 +104,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       a.disk = new MemoryDisk();
       const [from, to] = [await damaged.open(), await a.disk.open()];
       const { damaged: lost } = await cluster.run(salvageDatabase({ from, to }));
-      stage.expect(lost === 1, "The record of the write is beyond rescue.");
+      stage.expect(lost === 1, "The salvage drops the corrupt record.");
       await Promise.all([from.close(), to.close()]);
       await cluster.run(a.start());
       await expectCopied(stage, "1");
@@ -129,10 +129,10 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await stage.advance(100);
       cluster.cut([c], [a, b]);
       const read = await cluster.run(stage.get(a, key));
-      stage.expect(read.outcome !== "ok", "B vouches for nothing, and A alone is no quorum.");
+      stage.expect(read.outcome !== "ok", "The read fails, because B's record is quarantined.");
       cluster.heal([c], [a, b]);
       await cluster.untilConnected();
-      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "newer", "C has it.");
+      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "newer", "A read returns the newer value, from C.");
       await stage.advance(40_000);
       return stage.end();
     },
@@ -156,12 +156,12 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(a.start());
       await stage.advance(5_000);
       const result = await cluster.run(stage.get(a, key));
-      stage.expect(result.outcome !== "ok", "C may know that A lacks something, and does.");
+      stage.expect(result.outcome !== "ok", "The read fails, because C has not verified A's data directory.");
       cluster.network.heal(c.id, a.id);
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
-      await stage.until(() => a.isInSync, "It is copied from both others.");
-      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "2", "2 is found.");
+      await stage.until(() => a.isInSync, "A resyncs from B and C.");
+      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "2", "A read returns 2.");
       return stage.end();
     },
   },
@@ -178,20 +178,20 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
           ? new Promise((resolve) => void cluster.time.after(1_000, () => resolve()))
           : Promise.resolve();
       const writing = stage.put(b, key, "2");
-      await stage.until(() => a.record(key)?.version.writeId === "2", "A has 2 and says so.");
+      await stage.until(() => a.record(key)?.version.writeId === "2", "A stores 2.");
       await stage.advance(10);
       a.corruptRecord(key);
       await cluster.run(stage.get(c, key, { r: 3, timeoutMs: 300 }));
       const result = await cluster.run(writing);
-      stage.expect(result.outcome === "ok", "A had acknowledged it, and now B has.");
+      stage.expect(result.outcome === "ok", "A and B acknowledge the write.");
       b.disk.pause = () => Promise.resolve();
       toC.drop();
       cluster.cut([b], [a, c]);
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(read.outcome !== "ok", "A vouches for nothing, and C alone is no quorum.");
+      stage.expect(read.outcome !== "ok", "The read fails, because A's record is quarantined.");
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "2 is found.");
+      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "A read returns 2.");
       await stage.advance(40_000);
       return stage.end();
     },
@@ -210,10 +210,10 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(stage.get(a, key, { r: 1, timeoutMs: 300 }));
       await stage.advance(5_000);
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(read.outcome !== "ok", "C alone does not know what A had acknowledged.");
+      stage.expect(read.outcome !== "ok", "The read fails, because A cannot be repaired from C alone.");
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "B knows it.");
+      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "A read returns 2, from B.");
       await stage.advance(10_000);
       return stage.end();
     },

@@ -29,14 +29,14 @@ export const PLANS: readonly Schedule[] = [
       await make(stage, a, { sizes: new Map([[DEFAULT_BUCKET, { n: 2 }]]) });
       stage.expect(
         cluster.replicaIdsOf(key).join() === [b.id, c.id].join(),
-        "A has left the replicas.",
+        "A is no longer a replica of the key.",
       );
       await cluster.run(stage.get(b, key));
       return stage.end();
     },
   },
   {
-    name: "a dead member is removed, and nobody waits for it",
+    name: "the removal of a dead member completes without waiting for its data",
     catches: ["dead-members-copied-from"],
     play: async () => {
       const stage = await openWithVoters({ nodes: 4 });
@@ -45,7 +45,7 @@ export const PLANS: readonly Schedule[] = [
       c.kill();
       await make(stage, a, { dead: [c.id] });
       await cluster.run(stage.get(b, key));
-      stage.expect(!cluster.replicaIdsOf(key).includes(c.id), "Another member holds it now.");
+      stage.expect(!cluster.replicaIdsOf(key).includes(c.id), "C is no longer a replica of the key.");
       return stage.end();
     },
   },
@@ -58,7 +58,7 @@ async function make(stage: Stage, node: VirtualNode, plan: Partial<PlanChange>):
   for (let ms = 0; ms < TRANSFER_MS_MAX && node.clusterConfig.layout.transfer; ms += LOOK_MS) {
     await stage.advance(LOOK_MS);
   }
-  stage.expect(node.clusterConfig.layout.transfer === undefined, "The transfer comes to its end.");
+  stage.expect(node.clusterConfig.layout.transfer === undefined, "The transfer completes.");
 }
 
 /** The default of `requestTimeoutMaxMs`. */
@@ -73,7 +73,7 @@ const CATCH_UP_MS = 1_000;
 /** Schedules in which a write with the quorum of an earlier layout is still running when a member joins. */
 export const DRAINS: readonly Schedule[] = [
   {
-    name: "a transfer waits for a write that a member reports as running",
+    name: "a rebalance does not copy data while a member reports a write in flight under the old layout",
     catches: ["running-operations-ignored"],
     play: async () => {
       const stage = await openWithVoters({ nodes: 4 });
@@ -81,7 +81,7 @@ export const DRAINS: readonly Schedule[] = [
     },
   },
   {
-    name: "a transfer waits out the timeout for a member that does not respond",
+    name: "a rebalance waits for the maximum request timeout if a member does not respond",
     catches: ["silent-member-not-waited-for"],
     play: async () => {
       const stage = await openWithVoters({ nodes: 4 });
@@ -101,7 +101,7 @@ export const DRAINS: readonly Schedule[] = [
     },
   },
   {
-    name: "a member that has left gets no write acknowledged once the next transfer has begun",
+    name: "a write coordinated by a removed member cannot be acknowledged and then lost in the next rebalance",
     catches: ["removed-member-still-heard"],
     play: async () => {
       const stage = await openWithVoters({ nodes: 4 });

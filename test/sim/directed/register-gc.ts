@@ -12,7 +12,7 @@ function open(nodes = 3): Promise<Stage> {
 function untilCollected(stage: Stage): Promise<void> {
   const { cluster, key } = stage;
   const isCollected = (): boolean => cluster.nodes.every((node) => !node.register(key));
-  return stage.until(isCollected, "All replicas were alike, so the register is collected.");
+  return stage.until(isCollected, "Every replica garbage-collects the register.");
 }
 
 /** A restarts on a disk from before the delete, after all replicas have collected the register. */
@@ -33,7 +33,7 @@ async function playRollback(
   a.disk = older;
   await cluster.run(a.start());
   await stage.until(() => !a.isInSync, "The rollback is detected.");
-  await stage.until(() => a.isInSync, "It is copied from the others.");
+  await stage.until(() => a.isInSync, "A resyncs from the others.");
   await stage.advance(5_000);
   await expectGone(stage);
   return stage.end();
@@ -52,12 +52,12 @@ export const REGISTER_GC: readonly Schedule[] = [
       // D forwards the delete to B, so A still has the value and its next ballot in memory.
       cluster.cut([d], [a]);
       await stage.advance(100);
-      stage.expect((await cluster.run(stage.delete(d, key))).outcome === "ok", "B decides.");
+      stage.expect((await cluster.run(stage.delete(d, key))).outcome === "ok", "The delete succeeds through B.");
       cluster.heal([d], [a]);
       await cluster.untilConnected();
       await untilCollected(stage);
       const late = await cluster.run(stage.replace(a, key, { value: "value", by: "late", stamp }));
-      stage.expect(late.code === "condition-unmet", "The value is gone.");
+      stage.expect(late.code === "condition-unmet", "A write conditional on the deleted value fails.");
       return stage.end();
     },
   },
@@ -106,12 +106,12 @@ export const REGISTER_GC: readonly Schedule[] = [
     },
   },
   {
-    name: "a directory from before a delete does not bring back a collected register",
+    name: "a rolled-back data directory does not resurrect a strong key after tombstone GC",
     catches: ["resync-keeps-collected-register"],
     play: () => playRollback(),
   },
   {
-    name: "a directory from before a delete does not bring back a register that its sources have since promised",
+    name: "a rolled-back data directory does not resurrect a collected strong key for which its peers hold only a Paxos promise",
     catches: ["promise-hides-collected-register"],
     play: () =>
       playRollback(async (stage) => {
@@ -122,7 +122,7 @@ export const REGISTER_GC: readonly Schedule[] = [
         await stage.advance(3_000);
         promises.release();
         const hasPromised = [b, c].some((node) => node.register(key) !== undefined);
-        stage.expect(hasPromised, "The key exists again.");
+        stage.expect(hasPromised, "B or C stores a promise for the key.");
       }),
   },
 ];

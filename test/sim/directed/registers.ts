@@ -41,10 +41,10 @@ async function playTwoThatFollow(
   await stage.advance(50);
   await between(stage);
   const byB = stage.replace(b, key, { value: "first", by: "b", stamp }, request);
-  stage.expect((await cluster.run(byB)).outcome === "ok", "B and C decide.");
+  stage.expect((await cluster.run(byB)).outcome === "ok", "B's write succeeds with C's vote.");
   open();
   a.disk.pause = () => Promise.resolve();
-  stage.expect((await cluster.run(byA)).code === "condition-unmet", "A comes too late.");
+  stage.expect((await cluster.run(byA)).code === "condition-unmet", "A's write fails its condition.");
   cluster.heal([a], [b]);
   await cluster.untilConnected();
   return stage.end();
@@ -82,7 +82,7 @@ export const REGISTERS: readonly Schedule[] = [
       await stage.advance(100);
       cluster.cut([b], [a, c]);
       const second = stage.replace(a, key, { value: "first", by: "second", stamp });
-      stage.expect((await cluster.run(second)).outcome === "ok", "A and C decide.");
+      stage.expect((await cluster.run(second)).outcome === "ok", "A's write succeeds with C's vote.");
       cluster.cut([a], [c]);
       c.kill();
       c.disk = new MemoryDisk();
@@ -91,7 +91,7 @@ export const REGISTERS: readonly Schedule[] = [
       await stage.until(() => b.isConnectedTo(c) && c.isConnectedTo(b), "B and C see each other.");
       await stage.advance(3_000);
       const third = stage.replace(b, key, { value: "first", by: "third", stamp });
-      stage.expect((await cluster.run(third)).outcome !== "ok", "B does not know of the second.");
+      stage.expect((await cluster.run(third)).outcome !== "ok", "B's write fails, because the wiped C cannot vote.");
       cluster.heal([a], [b, c]);
       await cluster.untilConnected();
       await cluster.untilInSync();

@@ -53,7 +53,7 @@ export const REPAIR: readonly Schedule[] = [
       acks.release();
       stage.expect(
         valueIn(await cluster.run(first)) === "2",
-        "Then it returns what it wrote back.",
+        "The read returns the repaired value.",
       );
       return stage.end();
     },
@@ -78,7 +78,7 @@ export const REPAIR: readonly Schedule[] = [
       const first = await cluster.run(stage.get(a, key));
       stage.expect(first.stamp !== undefined, "The first get finds the tombstone.");
       const second = await cluster.run(stage.get(c, key));
-      stage.expect(second.stamp === first.stamp, "So does the second, through C.");
+      stage.expect(second.stamp === first.stamp, "The second get, through C, also finds the tombstone.");
       return stage.end();
     },
   },

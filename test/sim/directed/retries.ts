@@ -31,7 +31,7 @@ export const RETRIES: readonly Schedule[] = [
       held.release();
       await stage.advance(100);
       stage.hold({ kind: ["read", "digest"], to: a.id });
-      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "after", "It is superseded.");
+      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "after", "The later write is kept.");
       return stage.end();
     },
   },
@@ -46,10 +46,10 @@ export const RETRIES: readonly Schedule[] = [
       const again = await cluster.run(stage.put(c, key, "first", { attempt: 2 }));
       stage.expect(
         again.stamp === first.stamp,
-        "The retry is told the stamp of the first attempt.",
+        "The retry returns the timestamp of the first attempt.",
       );
       const read = await cluster.run(stage.get(b, key));
-      stage.expect(valueIn(read) === "second", "What superseded it stays.");
+      stage.expect(valueIn(read) === "second", "The later write is kept.");
       return stage.end();
     },
   },
@@ -77,9 +77,9 @@ export const RETRIES: readonly Schedule[] = [
       const result = await cluster.run(again);
       stage.expect(
         result.outcome === "ok" && result.stamp === first.stamp,
-        "It is the same version.",
+        "The retry succeeds with the version of the first attempt.",
       );
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "again", "Now W hold it.");
+      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "again", "A read returns the retried write.");
       return stage.end();
     },
   },
@@ -92,14 +92,14 @@ export const RETRIES: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "first"));
       const writeId = writeIdOf("first");
       const other = await cluster.run(stage.put(b, key, "other content", { writeId }));
-      stage.expect(other.code === "write-id-reused", "The id names another write.");
-      stage.expect(other.outcome === "not-applied", "Nothing was done.");
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "first", "It is as before.");
+      stage.expect(other.code === "write-id-reused", "The write fails with write-id-reused.");
+      stage.expect(other.outcome === "not-applied", "The write is not applied.");
+      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "first", "The value is unchanged.");
       return stage.end();
     },
   },
   {
-    name: "a key that the replicas refuse fails alone in its group, and a retry of the batch applies it",
+    name: "if the replicas reject one key of a batch, only that key fails, and a retry of the batch writes it",
     catches: ["group-write-counts-messages"],
     play: async () => {
       // Each replica has room for the first key of the group only.

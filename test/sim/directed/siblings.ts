@@ -25,17 +25,17 @@ async function writeThenLosePower(stage: Stage, value: string): Promise<void> {
   await cluster.run(stage.put(a, `${key} of another batch`, "before"));
   a.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
   const result = await cluster.run(stage.put(a, key, value));
-  stage.expect(result.outcome === "ok", "B and C acknowledge it.");
+  stage.expect(result.outcome === "ok", "B and C acknowledge the write.");
   stage.expect(
     [b, c].every((node) => node.siblings(key)?.siblings.length === 1),
-    "They have it.",
+    "B and C store the version.",
   );
   a.losePower(() => 0);
   a.disk.pause = () => Promise.resolve();
   await cluster.run(a.start());
   await cluster.untilConnected();
   await cluster.untilInSync();
-  stage.expect(a.siblings(key) === undefined, "A does not.");
+  stage.expect(a.siblings(key) === undefined, "A has lost the version.");
 }
 
 /** Schedules of buckets that keep siblings. */
@@ -51,10 +51,10 @@ export const SIBLINGS: readonly Schedule[] = [
       await writeThenLosePower(stage, "bob");
       await cluster.run(stage.put(a, key, "jon"));
       const own = await cluster.run(stage.get(a, key, { r: 1 }));
-      stage.expect(valuesIn(own) === "jon", "All that A holds is its own.");
+      stage.expect(valuesIn(own) === "jon", "A stores only its new version.");
       await cluster.run(stage.put(b, key, "phil", { context: own.context }));
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(valuesIn(read) === "bob,phil", "Nobody who wrote has seen bob.");
+      stage.expect(valuesIn(read) === "bob,phil", "bob survives, because no writer had read it.");
       return stage.end();
     },
   },
@@ -70,7 +70,7 @@ export const SIBLINGS: readonly Schedule[] = [
       const jon = stage.put(b, key, "jon", { timeoutMs: 5_000 });
       const fromA = stage.hold({ kind: "write", leg: "request", from: a.id });
       const phil = stage.put(a, key, "phil", { timeoutMs: 5_000 });
-      await stage.until(() => fromA.count === 2 && fromB.count === 2, "Both are under way.");
+      await stage.until(() => fromA.count === 2 && fromB.count === 2, "Both writes are in flight.");
       fromA.release();
       await cluster.run(phil);
       await stage.advance(100);
@@ -96,14 +96,14 @@ export const SIBLINGS: readonly Schedule[] = [
       };
       const bob = await cluster.run(stage.put(a, key, "bob"));
       cluster.deliveryPolicy = usual;
-      stage.expect(bob.outcome === "ok", "B and C acknowledge it.");
+      stage.expect(bob.outcome === "ok", "B and C acknowledge the write.");
       await stage.advance(50);
-      stage.expect(a.siblings(key) === undefined, "The disk of A has failed at it.");
+      stage.expect(a.siblings(key) === undefined, "A has failed to store the version.");
       await cluster.run(stage.put(a, key, "jon"));
       const own = await cluster.run(stage.get(a, key, { r: 1 }));
       await cluster.run(stage.put(b, key, "phil", { context: own.context }));
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(valuesIn(read) === "bob,phil", "Nobody who wrote has seen bob.");
+      stage.expect(valuesIn(read) === "bob,phil", "bob survives, because no writer had read it.");
       return stage.end();
     },
   },
@@ -143,13 +143,13 @@ export const SIBLINGS: readonly Schedule[] = [
       toB.release();
       await cluster.run(stage.put(a, key, "2", { w: 3 }));
       const read = await cluster.run(stage.get(b, key, { r: 1 }));
-      stage.expect(valuesIn(read) === "1,2", "The record came whole.");
+      stage.expect(valuesIn(read) === "1,2", "B has received both versions.");
       await cluster.run(stage.put(c, key, "3", { context: read.context }));
       return stage.end();
     },
   },
   {
-    name: "siblings: a retry that became a second dot is read as one version, and hides no other",
+    name: "siblings: a write and its retry that were stored as two versions are read as one, and supersede no other sibling",
     catches: ["fold-discards"],
     play: async () => {
       const stage = await open(BESIDE);
@@ -162,12 +162,12 @@ export const SIBLINGS: readonly Schedule[] = [
       // A knows the first attempt, so it must not be queried.
       const away = stage.hold({ kind: "learn", to: a.id });
       const again = await cluster.run(stage.put(b, key, "twice", { writeId, attempt: 2 }));
-      stage.expect(again.outcome === "ok", "It is minted by B.");
+      stage.expect(again.outcome === "ok", "The retry succeeds through B.");
       away.release();
       writes.release();
       const read = await cluster.run(stage.get(c, key, { r: 3 }));
-      stage.expect(a.siblings(key)?.siblings.length === 3, "It has two dots.");
-      stage.expect(valuesIn(read) === "other,twice", "It is one version.");
+      stage.expect(a.siblings(key)?.siblings.length === 3, "A stores both attempts and the other write.");
+      stage.expect(valuesIn(read) === "other,twice", "A read returns the two attempts as one version.");
       return stage.end();
     },
   },
@@ -183,11 +183,11 @@ export const SIBLINGS: readonly Schedule[] = [
       // A knows the write id, so it must not be queried.
       const away = stage.hold({ kind: "learn", to: a.id });
       const again = await cluster.run(stage.put(b, key, "another", { writeId }));
-      stage.expect(again.outcome === "ok", "Nobody who was asked knew the id.");
+      stage.expect(again.outcome === "ok", "The write succeeds, because no queried replica knows its id.");
       away.release();
       writes.release();
       const read = await cluster.run(stage.get(c, key, { r: 3 }));
-      stage.expect(valuesIn(read) === "another,one", "They are two versions.");
+      stage.expect(valuesIn(read) === "another,one", "A read returns both versions.");
       return stage.end();
     },
   },
@@ -200,9 +200,9 @@ export const SIBLINGS: readonly Schedule[] = [
       const first = await cluster.run(stage.put(a, key, "first"));
       await cluster.run(stage.put(b, key, "second"));
       const again = await cluster.run(stage.put(c, key, "first", { attempt: 2 }));
-      stage.expect(again.stamp === first.stamp, "It is told the stamp of the first attempt.");
+      stage.expect(again.stamp === first.stamp, "The retry returns the timestamp of the first attempt.");
       const read = await cluster.run(stage.get(b, key));
-      stage.expect(valuesIn(read) === "second", "What superseded it stays.");
+      stage.expect(valuesIn(read) === "second", "The later write is kept.");
       return stage.end();
     },
   },
@@ -218,7 +218,7 @@ export const SIBLINGS: readonly Schedule[] = [
       await stage.advance(100);
       await cluster.run(stage.put(c, key, "second"));
       const read = await cluster.run(stage.get(b, key));
-      stage.expect(valuesIn(read) === "second", "They did not overlap.");
+      stage.expect(valuesIn(read) === "second", "The second write supersedes the first.");
       return stage.end();
     },
   },
@@ -231,7 +231,7 @@ export const SIBLINGS: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "here"));
       const there = await cluster.run(stage.put(a, `${key} another`, "there"));
       const result = await cluster.run(stage.put(b, key, "mixed up", { context: there.context }));
-      stage.expect(result.code === "context-invalid", "It is no context of the key.");
+      stage.expect(result.code === "context-invalid", "The write fails with context-invalid.");
       return stage.end();
     },
   },
@@ -245,7 +245,7 @@ export const SIBLINGS: readonly Schedule[] = [
       const mine = await cluster.run(stage.put(a, key, "mine"));
       await cluster.run(stage.put(a, key, "again", { context: mine.context }));
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(valuesIn(read).includes("theirs"), "Nobody has seen theirs.");
+      stage.expect(valuesIn(read).includes("theirs"), "The sibling that no writer had read survives.");
       return stage.end();
     },
   },
@@ -257,10 +257,10 @@ export const SIBLINGS: readonly Schedule[] = [
       const { cluster, a, b, key } = stage;
       for (const value of ["1", "2"]) await cluster.run(stage.put(a, key, value, { w: 3 }));
       const over = await cluster.run(stage.put(b, key, "3"));
-      stage.expect(over.code === "too-many-siblings", "Two are enough.");
+      stage.expect(over.code === "too-many-siblings", "A third sibling is rejected.");
       const { context } = await cluster.run(stage.get(b, key));
       const merged = await cluster.run(stage.put(b, key, "all", { context }));
-      stage.expect(merged.outcome === "ok", "It makes room.");
+      stage.expect(merged.outcome === "ok", "A write that merges the siblings succeeds.");
       return stage.end();
     },
   },
@@ -274,9 +274,9 @@ export const SIBLINGS: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "2"));
       await cluster.run(stage.delete(c, key, { context }));
       const left = await cluster.run(stage.get(a, key));
-      stage.expect(valuesIn(left) === "2", "Its writer has seen the first alone.");
+      stage.expect(valuesIn(left) === "2", "The delete removes only the first version.");
       await cluster.run(stage.delete(b, key, { context: left.context }));
-      stage.expect(valuesIn(await cluster.run(stage.get(c, key))) === "", "All were seen.");
+      stage.expect(valuesIn(await cluster.run(stage.get(c, key))) === "", "The second delete removes the rest.");
       return stage.end();
     },
   },
@@ -298,7 +298,7 @@ export const SIBLINGS: readonly Schedule[] = [
         most = Math.max(most, read.siblings?.length ?? 0);
         stage.expect(valuesIn(read).split(",").includes(value), "A client reads what it wrote.");
       }
-      stage.expect(most <= 2, `There were ${most} siblings.`);
+      stage.expect(most <= 2, `There are at most 2 siblings (found ${most}).`);
       return stage.end();
     },
   },
@@ -336,8 +336,8 @@ export const SIBLINGS: readonly Schedule[] = [
       const last = await cluster.run(stage.get(b, key, { r: 3 }));
       const kept = new Set(valuesIn(last).split(/[, ]/));
       const lost = acknowledged.filter((element) => !kept.has(element));
-      stage.expect(acknowledged.length > 80, `${acknowledged.length} were acknowledged.`);
-      stage.expect(lost.length === 0, `Lost: ${lost.join()}.`);
+      stage.expect(acknowledged.length > 80, `Over 80 writes succeed (found ${acknowledged.length}).`);
+      stage.expect(lost.length === 0, `No element is lost (lost: ${lost.join()}).`);
       return stage.end();
     },
   },

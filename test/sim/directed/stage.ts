@@ -160,7 +160,7 @@ export class Stage {
 
   expect(condition: boolean, sentence: string): void {
     this.#expectations.examine();
-    if (!condition) this.#expectations.violation("", [], () => sentence);
+    if (!condition) this.#expectations.violation("", [], () => `Expectation failed: ${sentence}`);
   }
 
   /** Releases everything that is held back, reads every key at R = N through every node, and returns the verdicts. */

@@ -17,13 +17,13 @@ export async function deleteAndCollect(stage: Stage): Promise<void> {
   await cluster.run(stage.delete(c, key, { w: 3 }));
   const isCollected = (): boolean =>
     cluster.nodes.every(({ disk }) => disk.get(addressOf(key)) === undefined);
-  await stage.until(isCollected, "All replicas were alike, so the delete is dropped.");
+  await stage.until(isCollected, "Every replica garbage-collects the tombstone.");
 }
 
 export async function expectGone(stage: Stage): Promise<void> {
   const { cluster, b, key } = stage;
   const read = await cluster.run(stage.get(b, key));
-  stage.expect(valueIn(read) === undefined, "What was deleted is not back.");
+  stage.expect(valueIn(read) === undefined, "The deleted key is not resurrected.");
 }
 
 /** Schedules in which an older version could be resurrected after tombstone garbage collection. */
@@ -38,8 +38,8 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
       await deleteAndCollect(stage);
       c.clock.wallOffsetMs -= 3_600_000;
       const result = await cluster.run(stage.put(c, key, "recreated"));
-      stage.expect(result.outcome === "ok", "Nothing newer is known to anybody.");
-      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "recreated", "It is there.");
+      stage.expect(result.outcome === "ok", "The write succeeds.");
+      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "recreated", "A read returns the new value.");
       return stage.end();
     },
   },
@@ -58,7 +58,7 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
       a.disk = older;
       await cluster.run(a.start());
       await cluster.untilConnected();
-      await stage.until(() => a.isInSync, "It is copied from the others.");
+      await stage.until(() => a.isInSync, "The node resyncs from the others.");
       await expectGone(stage);
       return stage.end();
     },
@@ -82,8 +82,8 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
         node.kill();
         node.disk = disk;
         await cluster.run(node.start());
-        await stage.until(() => !node.isInSync, "It is found out.");
-        await stage.until(() => node.isInSync, "It is copied from the others.");
+        await stage.until(() => !node.isInSync, "The data loss is detected.");
+        await stage.until(() => node.isInSync, "The node resyncs from the others.");
       }
       await expectGone(stage);
       return stage.end();

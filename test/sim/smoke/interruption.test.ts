@@ -1,3 +1,5 @@
+// An interrupted simulator must report the seeds that it has completed. A campaign runs many seeds in worker processes;
+// a mutant, which is a build with a deliberate bug, provides failing seeds.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

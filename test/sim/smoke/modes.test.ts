@@ -1,3 +1,4 @@
+// A few simulations for each bucket mode. A mutant is a build with a deliberate bug, which the checkers must detect.
 import { describe, expect, test } from "vitest";
 import { hunt, playable } from "../campaigns/mutants.ts";
 import { sim } from "../campaigns/sim-process.ts";
@@ -20,6 +21,7 @@ describe("simulated clusters on virtual time", () => {
   test.concurrent.for(["increment", "lock"])(
     `${COORDINATION_SEEDS} seeds of the %s workload violate no guarantee, also across tombstone collection`,
     async (workload, { expect }) => {
+      // These seeds include a run that reuses a key after tombstone GC.
       const from = workload === "increment" ? "5" : "3";
       const seeds = ["--from", from, "--seeds", `${COORDINATION_SEEDS}`];
       const { status, output } = await sim([...seeds, "--workload", workload]);
@@ -29,15 +31,15 @@ describe("simulated clusters on virtual time", () => {
   );
 });
 
-describe("the simulator catches the quick mutants", () => {
+describe("the simulator", () => {
   const quick = playable().filter(([name]) => QUICK_MUTANTS.includes(name));
 
-  test.concurrent.for(quick)("%s", async ([name, mutant], { expect }) => {
+  test.concurrent.for(quick)("detects the mutant %s", async ([name, mutant], { expect }) => {
     const { caught, output } = await hunt(name, mutant);
     expect(caught, output).toBe(true);
   });
 
-  test("the quick mutants cover every mode", () => {
+  test("QUICK_MUTANTS has a mutant for every bucket mode", () => {
     const modes = new Set(quick.map(([, { mode = "lww" }]) => mode));
     expect(modes).toEqual(new Set(["lww", "siblings", "strong"]));
   });

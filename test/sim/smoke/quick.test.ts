@@ -7,6 +7,7 @@ test("three simulated clusters under random faults violate no guarantee", async 
   expect(output).toContain("3 of 3 seeds");
 });
 
+// The simulator prints the events that a run covered. Each workload must cover the one beside it.
 test.for([
   ["increment", "a retried increment returned its result again"],
   ["lock", "a lock was acquired after waiting"],

@@ -1,3 +1,5 @@
+// The simulator counts events ("states"), and fails if one is too rare: "fault kill" must occur once per seed on
+// average.
 import { expect, test } from "vitest";
 import { belowFloors } from "./minimum-counts.ts";
 

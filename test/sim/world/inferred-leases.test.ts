@@ -1,3 +1,5 @@
+// A conditional write with a short TTL is treated as a lease even if it did not request one ("inferred"). Replicas time
+// it from when they store it, so it may outlive its TTL. InferredLeases tells the expiry checker by how much.
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
@@ -25,18 +27,19 @@ function stored(kind: LeaseKind) {
   return { leases, bytes, read: { version: identityOf(version), stamp: 1, end: 10_000 } };
 }
 
-test.each(["plain", "requested"] as const)("a %s lease gets no extra time", (kind) => {
+test.each(["plain", "requested"] as const)("a lease of kind '%s' is not allowed to outlive its TTL", (kind) => {
   const { leases, read } = stored(kind);
   expect(leases.limitsOf(read)).toBeUndefined();
 });
 
 test.each([
-  ["on 0.6.0 after the expiry", { id: "n2", isFormer: true, now: 3_000 }, 5_500],
-  ["on an upgraded replica before the expiry", { id: "n2", isFormer: false, now: 1_000 }, 3_500],
-  ["on an upgraded replica after the expiry", { id: "n2", isFormer: false, now: 3_000 }, 2_500],
-  ["that the replica already has", { id: "n1", isFormer: true, now: 3_000 }, 2_500],
-  ["after the read", { id: "n2", isFormer: true, now: 11_000 }, 2_500],
-])("computes the latest end of an inferred lease, given a copy %s", (_, replica, timersEndAt) => {
+  // The expected end is the last start of a timer, plus the TTL of 2,000 ms, plus 500 ms for message delays.
+  ["restarts when a 0.6.0 replica stores it after its expiry", { id: "n2", isFormer: true, now: 3_000 }, 5_500],
+  ["restarts when an upgraded replica stores it before its expiry", { id: "n2", isFormer: false, now: 1_000 }, 3_500],
+  ["does not restart when an upgraded replica stores it after its expiry", { id: "n2", isFormer: false, now: 3_000 }, 2_500],
+  ["does not restart when the same replica stores it again", { id: "n1", isFormer: true, now: 3_000 }, 2_500],
+  ["ignores a copy that is stored after the read", { id: "n2", isFormer: true, now: 11_000 }, 2_500],
+])("the timer of an inferred lease %s", (_, replica, timersEndAt) => {
   const { leases, bytes, read } = stored("inferred");
   leases.noteStored({ ...replica, wallMs: replica.now }, KEY, bytes);
   expect(leases.limitsOf(read)).toEqual({ marginMs: 1_000, timersEndAt });

@@ -1,3 +1,5 @@
+// SeenConfigs collects the cluster configurations that the simulator's agreement checker compares. Until majority
+// voting begins, a configuration may legitimately be lost with the only disks that have it, so it is left out.
 import { describe, expect, test } from "vitest";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
@@ -11,7 +13,7 @@ const SEQUENCED = { ...firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")), v
 const FINALISING = { ...SEQUENCED, voters: new Map(IDS.map((id) => [id, id])), votedSince: 2 };
 const VOTED = { ...FINALISING, version: 3 };
 
-/** Whether the history includes a configuration that `held` nodes applied, `lost` of which then lost their disks. */
+/** Whether the history includes a configuration that `appliedBy` nodes applied, `disksLost` of which then lost their disks. */
 function isConfigChecked(
   clusterConfig: ClusterConfig,
   { held, lost }: { held: number; lost: number },
@@ -32,16 +34,16 @@ describe.for([
   ["from before majority voting", SEQUENCED],
   ["that names the first voters", FINALISING],
 ] as const)("a cluster configuration %s", ([, clusterConfig]) => {
-  test("is not checked if it was lost before all members had it", () => {
+  test("is left out of the history if it was lost before all members had it", () => {
     expect(isConfigChecked(clusterConfig, { held: 1, lost: 1 })).toBe(false);
   });
 
-  test("is checked if a disk still has it, or if all members had it", () => {
+  test("stays in the history if a disk still has it, or if all members had it", () => {
     expect(isConfigChecked(clusterConfig, { held: 2, lost: 1 })).toBe(true);
     expect(isConfigChecked(clusterConfig, { held: 3, lost: 3 })).toBe(true);
   });
 });
 
-test("a configuration chosen by a majority is checked even if every disk that had it is lost", () => {
+test("a configuration chosen by a majority stays in the history even if every disk that had it is lost", () => {
   expect(isConfigChecked(VOTED, { held: 1, lost: 1 })).toBe(true);
 });

@@ -27,8 +27,10 @@ export type Behaviour = (request: SeenRequest) => Answered | Promise<Answered>;
 type Answered = Reply | "reset" | "hang";
 
 const QUORUM = { "kv-quorum": "needed=2, acked=3, epoch=1" };
+/** The response to a successful write. */
 export const WRITTEN: Reply = { status: 204, headers: { ...QUORUM, etag: '"e1"' } };
 
+/** The response to a read that finds this value. */
 export function found(
   body: string | Uint8Array,
   headers: Readonly<Record<string, string>> = {},
@@ -45,6 +47,7 @@ export function siblings(context: string, items: readonly unknown[]): Reply {
   };
 }
 
+/** An error response: the problem document for this error code. */
 export function problem(code: ErrorCode, fields: Readonly<Record<string, unknown>> = {}): Reply {
   const { status, outcome, retry } = ERRORS[code];
   const { title } = ERROR_DOCS[code];

@@ -83,10 +83,10 @@ async function startOn(port: number, front: FrontProgram, options: FrontOptions)
   await once(log, "listening");
   const configWith = (changes: Partial<FrontOptions>): string =>
     frontConfig(front, { listen: `127.0.0.1:${port}`, ...options, ...changes }, log.address().port);
-  const directory = await mkdtemp(join(tmpdir(), "quorate-front-"));
+  const directory = await mkdtemp(join(tmpdir(), "quorate-proxy-"));
   await chmod(directory, 0o755); // workers of a root master run as nobody and keep bodies here
-  await writeFile(join(directory, "front.conf"), configWith({}));
-  const child = spawn(program, args(directory, "front.conf"), {
+  await writeFile(join(directory, "proxy.conf"), configWith({}));
+  const child = spawn(program, args(directory, "proxy.conf"), {
     stdio: ["ignore", "ignore", "pipe"],
   });
   let ended = false;
@@ -127,7 +127,7 @@ async function startOn(port: number, front: FrontProgram, options: FrontOptions)
     },
     output: async () => (await logged()) + words,
     reload: async (changes) => {
-      await writeFile(join(directory, "front.conf"), configWith(changes));
+      await writeFile(join(directory, "proxy.conf"), configWith(changes));
       child.kill("SIGHUP");
     },
     accessLog: async (count) => {

@@ -27,7 +27,7 @@ export interface FrontedStubs {
   readonly deliveries: readonly Delivery[];
 }
 
-/** `nth` counts the deliveries of one request: 1 is the first attempt, 2 the second. */
+/** `nth` counts how often the proxy has forwarded this request: 1 is the first attempt, 2 the second. */
 export type StubHandler = (delivery: Delivery, nth: number) => Behaviour;
 
 /** Runs the real proxy in front of stub nodes that use `behave`, until the test ends. */

@@ -37,7 +37,7 @@ export class KeepAliveConnection {
 
   /** Resolves when the server, or {@link close}, has closed the connection. */
   async closed(): Promise<void> {
-    while (!this.#socket.closed) await this.#somethingHappens();
+    while (!this.#socket.closed) await this.#nextSocketEvent();
   }
 
   send(bytes: string): void {
@@ -51,7 +51,7 @@ export class KeepAliveConnection {
     while (!this.#received.includes(" 100 Continue")) {
       if (this.#socket.closed)
         throw new Error("the connection was closed before the request began");
-      await this.#somethingHappens();
+      await this.#nextSocketEvent();
     }
   }
 
@@ -66,10 +66,10 @@ export class KeepAliveConnection {
       const answer = parseCompleteResponse(this.#received);
       if (answer !== undefined) return answer;
       if (this.#socket.closed) break;
-      await this.#somethingHappens();
+      await this.#nextSocketEvent();
     }
     if (this.#received === "") return undefined;
-    throw new Error(`the connection was closed within an answer: ${this.#received}`);
+    throw new Error(`the connection was closed in the middle of a response: ${this.#received}`);
   }
 
   request(bytes: string): Promise<KeepAliveResponse | undefined> {
@@ -95,7 +95,7 @@ export class KeepAliveConnection {
     this.#socket.destroy();
   }
 
-  #somethingHappens(): Promise<void> {
+  #nextSocketEvent(): Promise<void> {
     return new Promise((resolve) => (this.#wake = resolve));
   }
 }

@@ -183,11 +183,11 @@ export async function membersOf({ url }: ClusterNode): Promise<readonly MemberVi
 
 /** Where other nodes reach this one, which may still be starting. */
 export async function peerAddressOf(node: ClusterNode): Promise<string> {
-  const known = await waitFor(`${node.id} to say where it is`, () =>
+  const known = await waitFor(`${node.id} to report its peer address`, () =>
     membersOf(node).catch(() => undefined),
   );
   const own = known.find(({ id }) => id === node.id);
-  if (own === undefined) throw new Error(`${node.id} does not know itself`);
+  if (own === undefined) throw new Error(`${node.id} is missing from its own member list`);
   return own.peerAddress;
 }
 

@@ -30,7 +30,7 @@ process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
 });
 
-/** Runs `kv` in a child process, whose output can be read while it runs. */
+/** Runs `kv`, or `options.command`, in a child process, whose output can be read while it runs. */
 export class RealKv {
   readonly child: ChildProcessWithoutNullStreams;
   readonly ended: Promise<ProcessResult>;
@@ -82,11 +82,12 @@ export class RealKv {
   }
 }
 
+/** Runs `kv`, or `options.command`, in a child process until it exits. */
 export function kv(argv: readonly string[], options: StartOptions = {}): Promise<ProcessResult> {
   return new RealKv(argv, options).ended;
 }
 
-/** Polls a condition, with a timeout. */
+/** Polls until `poll` returns anything but undefined, and returns that. @throws after a timeout */
 export async function waitFor<T>(
   what: string,
   poll: () => Promise<T | undefined> | T | undefined,
@@ -95,7 +96,7 @@ export async function waitFor<T>(
   for (;;) {
     const value = await poll();
     if (value !== undefined) return value;
-    if (performance.now() > deadline) throw new Error(`waited in vain for ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting for ${what}`);
     await sleep(POLL_MS);
   }
 }

@@ -19,7 +19,7 @@ export class FeedSubscriber {
   async follow(nodes: readonly VirtualNode[], options: ChangesOptions = {}): Promise<void> {
     for (let pages = 0; ; pages++) {
       const node = nodes[pages % nodes.length];
-      if (node === undefined || pages > 1_000) throw new Error("the changes do not end");
+      if (node === undefined || pages > 1_000) throw new Error("the change feed never caught up");
       const request = { ...options, since: this.cursor, withValues: true };
       const result = await this.#cluster.run(node.changes(request));
       this.take(result);

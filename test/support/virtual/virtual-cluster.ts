@@ -98,7 +98,7 @@ export class VirtualCluster {
     this.#options = options;
     this.#mirrorLink = opts.mirrorLink;
     this.rng = new SeededRng(seed);
-    this.network.fate = (message) => this.#carry(message);
+    this.network.fate = (message) => this.#deliver(message);
     this.nodes = ids.map((id) => this.#machine(id, this.clusterConfig));
     for (const [i, node] of this.nodes.entries()) {
       node.program = programs[i + 1] ?? node.program;
@@ -299,7 +299,7 @@ export class VirtualCluster {
     });
   }
 
-  #carry(message: Message): readonly Arrival[] {
+  #deliver(message: Message): readonly Arrival[] {
     if (message.leg === "request") {
       const { request, envelope } = decodeRequest(message.payload);
       const { from, to } = message;

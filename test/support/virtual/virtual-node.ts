@@ -91,7 +91,7 @@ export class VirtualNode extends Machine {
           ...equipment,
           ...(this.#mirrorLink && { mirrorLink: this.#mirrorLink(equipment.clock) }),
           clusterConfig: this.initialConfig,
-          transport: this.#disguised(transport),
+          transport: this.#withFakedHandshake(transport),
           onStorageError: (error) => this.storageErrors.push(error),
         },
       ),
@@ -99,7 +99,7 @@ export class VirtualNode extends Machine {
   }
 
   /** Wraps the transport so that the node sends the faked introduction. */
-  #disguised(transport: Transport): Transport {
+  #withFakedHandshake(transport: Transport): Transport {
     const open = transport.open.bind(transport);
     transport.open = ({ introduction, ...events }) => {
       const handshake = introduction && {
@@ -270,14 +270,14 @@ export class VirtualNode extends Machine {
   /** Like `record`, for a siblings bucket. */
   siblings(key: string): SiblingsRecord | undefined {
     const record = this.#record(key);
-    if (record !== undefined && record.mode !== "siblings") throw new Error("it keeps no siblings");
+    if (record !== undefined && record.mode !== "siblings") throw new Error("the bucket's mode is not siblings");
     return record;
   }
 
   /** Like `record`, for a strong bucket. */
   register(key: string): StrongRecord | undefined {
     const record = this.#record(key);
-    if (record !== undefined && record.mode !== "strong") throw new Error("it is no register");
+    if (record !== undefined && record.mode !== "strong") throw new Error("the bucket's mode is not strong");
     return record;
   }
 
@@ -304,7 +304,7 @@ export class VirtualNode extends Machine {
   }
 
   get #running(): ServedNode {
-    if (this.node === undefined) throw new Error(`${this.id} does not run`);
+    if (this.node === undefined) throw new Error(`${this.id} is not running`);
     return this.node;
   }
 
