@@ -103,6 +103,5 @@ const page = readFileSync(join(root, "docs", "reference", "client.md"), "utf8");
 writeFileSync(
   join(outdir, "README.md"),
   page
-    .replaceAll(/\[([^\]]+)\]\((?!https?:)[^)]*\)/g, "$1")
-    .replaceAll('from "quorate"', 'from "quorate-client"'),
+    .replaceAll(/\[([^\]]+)\]\((?!https?:)[^)]*\)/g, "$1"),
 );

@@ -1,7 +1,7 @@
 // The two steps that make a checkout runnable. Each runs only if its inputs have changed.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 
@@ -42,7 +42,12 @@ const BUILD = {
 };
 
 export const install = () => once(INSTALL);
-export const build = () => once(BUILD);
+export function build() {
+  once(BUILD);
+  // Lets the examples import `quorate-client` in a checkout. npm removes the link whenever it installs.
+  const link = join(root, "node_modules/quorate-client");
+  if (!lstatSync(link, { throwIfNoEntry: false })) symlinkSync("../dist/client", link, "junction");
+}
 /** Marks the install step as done, for callers that know that npm has just run it. */
 export const noteInstalled = () => note(INSTALL, hashOf(INSTALL.inputs()));
 

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { KvClient, KvError } from "../../src/client/client.ts";
-import type { Written } from "../../src/client/client.ts";
+import type { WriteResult } from "../../src/client/client.ts";
 import type { Application } from "./application.ts";
 import type { Acknowledged, CountedKey, Found, Write } from "./key.ts";
 
@@ -33,8 +33,8 @@ export class ClientApplication implements Application, AsyncDisposable {
 
   async put({ bucket, name }: CountedKey, { conditions, body }: Write): Promise<Acknowledged> {
     const options = { ...conditions, bucket, writeId: randomUUID() };
-    const put = (repeats: boolean): Promise<Written> =>
-      this.#client.put(name, body, { ...options, repeats });
+    const put = (isRetry: boolean): Promise<WriteResult> =>
+      this.#client.put(name, body, { ...options, isRetry });
     let isInDoubt = false;
     const written = await put(false)
       .catch((error: unknown) => {

@@ -1,9 +1,9 @@
-import { hasCode, KvClient } from "quorate";
+import { hasCode, KvClient } from "quorate-client";
 
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "flags";
-await kv.putBucket(bucket, { changes: "on" });
+await kv.admin.putBucket(bucket, { changes: "on" });
 
 /**
  * The application reads this copy: a lookup costs no request, and works while the cluster is down.
@@ -39,7 +39,7 @@ async function subscribe() {
 }
 
 /**
- * @param {import("quorate").ChangedValue} change
+ * @param {import("quorate-client").ChangedValue} change
  * @param {Map<string, string>} copy
  */
 function apply(change, copy) {

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { hasCode, KvClient, KvError } from "quorate";
+import { hasCode, KvClient, KvError } from "quorate-client";
 
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "job-queue";
 // A queue is one partition key, so polling it is a single range read. Claims and results spread over all nodes.
-await kv.putBucket(bucket, { mode: "strong", partitionSegments: 2 });
+await kv.admin.putBucket(bucket, { mode: "strong", partitionSegments: 2 });
 const queue = "pending/default/";
 
 const [command, ...words] = process.argv.slice(2);

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { KvClient } from "quorate";
+import { KvClient } from "quorate-client";
 
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "elections";
-await kv.putBucket(bucket, { mode: "strong" });
+await kv.admin.putBucket(bucket, { mode: "strong" });
 
 const name = process.argv[2] ?? `process-${process.pid}`;
 const stopping = new AbortController();
@@ -48,7 +48,7 @@ async function lead() {
  * @param {AbortSignal} signal
  */
 async function writeReport(token, signal) {
-  /** @type {import("quorate").Merge<object>} */
+  /** @type {import("quorate-client").Merge<object>} */
   const fenced = ([stored]) => {
     const report = /** @type {{ token: number } | undefined} */ (stored?.json());
     if (report !== undefined && report.token > token) throw new Error("there is a newer leader");

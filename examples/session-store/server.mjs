@@ -1,13 +1,13 @@
 import { promisify } from "node:util";
 import express from "express";
 import session from "express-session";
-import { KvClient } from "quorate";
-import { createSessionStore } from "quorate/express-session";
+import { KvClient } from "quorate-client";
+import { createSessionStore } from "quorate-client/express-session";
 
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "sessions";
-await kv.putBucket(bucket, { mode: "strong" });
+await kv.admin.putBucket(bucket, { mode: "strong" });
 
 const app = express();
 app.use(

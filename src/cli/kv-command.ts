@@ -2,6 +2,13 @@ import { Command } from "commander";
 import type { ParseOptionsResult } from "commander";
 import { withBareFlags } from "./settings/boolean-flags.ts";
 
+/** A command that is named by one of these verbs also accepts its synonyms. */
+const SYNONYMS = [
+  ["rm", "del"],
+  ["create", "add"],
+  ["ls", "list"],
+];
+
 /** A command with examples, which appear in its help and in docs/kv.md, and which a test runs. */
 export class KvCommand extends Command {
   #examples: readonly string[] = [];
@@ -22,7 +29,8 @@ export class KvCommand extends Command {
     return super.parseOptions(withBareFlags(args, this));
   }
 
-  override createCommand(name?: string): KvCommand {
-    return new KvCommand(name);
+  override createCommand(name = ""): KvCommand {
+    const synonyms = SYNONYMS.find((verbs) => verbs.includes(name)) ?? [];
+    return new KvCommand(name).aliases(synonyms.filter((verb) => verb !== name));
   }
 }

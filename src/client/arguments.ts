@@ -49,6 +49,7 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["metadata", FLAG],
   ["durability", TEXT],
   ["writeId", TEXT_OR_NONE],
+  ["isRetry", FLAG],
   ["repeats", FLAG],
   ["context", TEXT],
   ["ifMatch", TEXT],
@@ -65,6 +66,8 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
 ]);
 
 const NAMES: readonly string[] = [...KINDS.keys()];
+/** Accepted, but never suggested. */
+const DEPRECATED: readonly string[] = ["repeats", "answerBytesMax"];
 const NONE: readonly string[] = [];
 
 /** A write that ignored one of these would do something else than its caller expects. */
@@ -119,7 +122,8 @@ function checkObject(given: unknown): asserts given is Readonly<Record<string, u
   }
 }
 
-function unknownOption(name: string, known: readonly string[]): TypeError {
+function unknownOption(name: string, accepted: readonly string[]): TypeError {
+  const known = accepted.filter((candidate) => !DEPRECATED.includes(candidate));
   const meant = known.find((candidate) => isAlike(candidate, name));
   const advice =
     meant === undefined ? `the options are ${known.join(", ")}` : `did you mean ${meant}?`;
@@ -140,8 +144,13 @@ export function shown(value: unknown): string {
   if (typeof value === "number" || typeof value === "boolean")
     return `the ${typeof value} ${value}`;
   if (typeof value !== "object") return `a ${typeof value}`;
-  const tag = Object.prototype.toString.call(value).slice(8, -1);
+  const tag = tagOf(value);
   return tag === "Object" ? "an object" : `an object of type ${tag}`;
+}
+
+/** The built-in type of a value, such as `Array` or `Map`. */
+export function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
 }
 
 export function isTextOrBytes(value: unknown): boolean {

@@ -23,10 +23,11 @@ import type {
 } from "./calls/call-options.ts";
 import { contentOf } from "./calls/content.ts";
 import type { Value } from "./calls/content.ts";
-import type { Reading } from "./responses/reading.ts";
-import type { Counted, Limited, Touched, Written } from "./responses/results.ts";
+import type { ReadResult } from "./responses/reading.ts";
+import type { Counted, Limited, Touched, WriteResult } from "./responses/results.ts";
 import type { BeginIncrement } from "./calls/increment-history.ts";
 import { limitedOf } from "./calls/increment-call.ts";
+import { isRetryOf } from "./calls/call-options.ts";
 import { touchTtlOf } from "./calls/touch-call.ts";
 import { unsupported } from "./responses/update-refusal.ts";
 import { keyBytes } from "./calls/target.ts";
@@ -43,7 +44,9 @@ interface Writing extends Keyed {
   readonly durability?: Durability | undefined;
   /** The idempotency key: writes with the same id and content count as one write. Generated if omitted. */
   readonly writeId?: string | undefined;
-  /** Set this if an earlier batch or call with this `writeId` may have reached a node. See `DeleteOptions.repeats`. */
+  /** Set this if an earlier batch or call with this `writeId` may have reached a node. See `DeleteOptions.isRetry`. */
+  readonly isRetry?: boolean | undefined;
+  /** @deprecated Use `isRetry`. */
   readonly repeats?: boolean | undefined;
   /** The causal context from an earlier response for this key. The write supersedes exactly the versions seen there. */
   readonly context?: string | undefined;
@@ -85,9 +88,9 @@ interface Failed {
 
 /** The result of one operation. Operations succeed or fail independently. */
 export type BatchResult =
-  | Reading
+  | ReadResult
   /** `attempts` counts the attempts of the whole batch. */
-  | ({ readonly kind: "written" } & Written)
+  | ({ readonly kind: "written" } & WriteResult)
   | Failed;
 
 /** One operation in its wire format. */
@@ -107,7 +110,7 @@ interface BatchBodies {
   /** The total size of the encoded values. */
   readonly bytes: number;
   /** Whether an earlier call may have sent one of the writes. */
-  readonly repeats: boolean;
+  readonly isRetry: boolean;
 }
 
 interface BatchModules {
@@ -116,12 +119,12 @@ interface BatchModules {
 }
 
 type ReceivedWrite =
-  | ({ readonly kind: "written" } & Omit<Written, "attempts">)
+  | ({ readonly kind: "written" } & Omit<WriteResult, "attempts">)
   | Omit<Touched, "attempts">
   | Omit<Counted, "attempts">;
 
 /** A result as the node sends it, without the number of attempts, which only the client knows. */
-type ReceivedResult = Reading | ReceivedWrite | Limited | Failed;
+type ReceivedResult = ReadResult | ReceivedWrite | Limited | Failed;
 
 export function isWritten(result: ReceivedResult): result is ReceivedWrite {
   return result.kind === "written" || result.kind === "touched" || result.kind === "counted";
@@ -138,7 +141,7 @@ export function batchBodies(operations: readonly Operation[], modules: BatchModu
   if (operations.length > BATCH_ITEMS_MAX) throw tooLarge(`${BATCH_ITEMS_MAX} operations`);
   const items = operations.map((operation) => {
     const item = itemOf(operation, modules);
-    return { item, earlier: item.attempt === 2 || isRepeat(operation) ? 1 : 0 };
+    return { item, earlier: item.attempt === 2 || isMarkedRetry(operation) ? 1 : 0 };
   });
   const bodyOf = (attempt: number): Uint8Array => {
     for (const { item, earlier } of items) if ("writeId" in item) item.attempt = earlier + attempt;
@@ -147,11 +150,11 @@ export function batchBodies(operations: readonly Operation[], modules: BatchModu
     return body;
   };
   const bytes = items.reduce((sum, { item }) => sum + (item.value64?.length ?? 0), 0);
-  return { bodyOf, bytes, repeats: items.some(({ earlier }) => earlier > 0) };
+  return { bodyOf, bytes, isRetry: items.some(({ earlier }) => earlier > 0) };
 }
 
-function isRepeat(operation: Operation): boolean {
-  return operation.op !== "get" && operation.repeats === true;
+function isMarkedRetry(operation: Operation): boolean {
+  return operation.op !== "get" && isRetryOf(operation) === true;
 }
 
 /** Checked locally: a node rejects an oversized body before reading all of it, and that response can get lost. */
@@ -198,8 +201,8 @@ function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModu
     return { op, bucket, key, key64, writeId, ifMatch, ttl: touchTtlOf(operation) };
   if (op === "increment") {
     const ttl = operation.ttlSeconds;
-    const { after, repeats } = beginIncrement(operation, writeId);
-    const attempt = repeats ? 2 : 1;
+    const { after, isRetry } = beginIncrement(operation, writeId);
+    const attempt = isRetry ? 2 : 1;
     // JSON would turn NaN and Infinity into null, which hides them from the error message.
     const [by, min, max] = [operation.by, operation.min, operation.max].map((n) => n?.toString());
     return { op, bucket, key, key64, writeId, ifMatch, by, min, max, ttl, after, attempt };

@@ -5,6 +5,9 @@ import type { Call } from "./sending/call.ts";
 import { CallRunner } from "./sending/call-runner.ts";
 import type { ReadBody } from "./sending/call-runner.ts";
 import { KeyQueue } from "./sending/key-queue.ts";
+import { Admin } from "./admin.ts";
+import { JsonBucket } from "./json-bucket.ts";
+import type { JsonBucketOptions, JsonChange, JsonEntry } from "./json-bucket.ts";
 import { ADAPTER_HOST } from "./adapter-host.ts";
 import type { AdapterHost } from "./adapter-host.ts";
 import {
@@ -24,6 +27,7 @@ import type {
   DeleteOptions,
   GetOptions,
   IncrementOptions,
+  ListEntriesOptions,
   ListOptions,
   Merge,
   Merged,
@@ -36,16 +40,9 @@ import type {
 } from "./calls/call-options.ts";
 import { batchBodies, interpretBatch, isWritten } from "./batch.ts";
 import type { BatchOperation, BatchResult, BatchUpdate, BatchUpdateResult } from "./batch.ts";
-import {
-  LIST_BUCKETS,
-  putBucketCall,
-  removeBucketCall,
-  showBucketCall,
-} from "./calls/bucket-calls.ts";
-import type { Bucket, BucketExpectation, BucketGiven, BucketList } from "./calls/bucket-calls.ts";
+import type { Bucket, BucketExpectation, BucketSettings, BucketList } from "./calls/bucket-calls.ts";
 import { changesCall } from "./calls/changes-page.ts";
 import type { Change, ChangedValue, ChangesPage } from "./calls/changes-page.ts";
-import { clusterStatusOf } from "./calls/cluster-status.ts";
 import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
 import { isStream, streamBytes } from "./calls/content.ts";
 import type { Value } from "./calls/content.ts";
@@ -76,26 +73,13 @@ import type {
   Absent,
   Conflict,
   Found,
-  Reading,
+  ReadResult,
   Sibling,
   SiblingContent,
 } from "./responses/reading.ts";
-import {
-  addMemberCall,
-  finaliseUpgradeCall,
-  LIST_MEMBERS,
-  removeMemberCall,
-} from "./calls/member-calls.ts";
-import type { Member, MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
-import {
-  CANCEL_PLAN,
-  makePlanCall,
-  setTransferLimitCall,
-  SHOW_PLAN,
-  SHOW_TRANSFER_LIMIT,
-} from "./calls/plan-calls.ts";
-import type { Plan, PlanGiven, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
-import { interpretReady, interpretRepair, writtenResult } from "./responses/results.ts";
+import type { Member, MemberList, MemberPlace } from "./calls/member-calls.ts";
+import type { Plan, PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
+import { interpretRepair, writtenResult } from "./responses/results.ts";
 import type {
   Counted,
   IncrementResult,
@@ -103,12 +87,12 @@ import type {
   Readiness,
   Touched,
   TouchResult,
-  Written,
+  WriteResult,
 } from "./responses/results.ts";
 import { Session } from "./session.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
 import { subscribe } from "./updating/subscribe.ts";
-import type { Followed } from "./updating/subscribe.ts";
+import type { ChangeEvent } from "./updating/subscribe.ts";
 import { update } from "./updating/update.ts";
 import { RETURNED_MS, ShownVersions, WATCH_MIN_MS, WATCH_MS, watchCall } from "./updating/watch.ts";
 import { deleteCall, putCall } from "./calls/write-call.ts";
@@ -116,9 +100,7 @@ import type { Identity, WriteCall } from "./calls/write-call.ts";
 import { IncrementHistory } from "./calls/increment-history.ts";
 import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";
-import { interpretRepairStatus, SHOW_REPAIR, START_REPAIR } from "./calls/repair-calls.ts";
 import type { RepairStatus } from "../core/convergence.ts";
-import { interpretUsage, SHOW_USAGE } from "./calls/usage-call.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 
 export { hasCode, KvError } from "../core/errors.ts";
@@ -139,14 +121,14 @@ export type {
 export type { Counted, IncrementOptions, IncrementResult, Limited, RefundOptions };
 export type { Touched, TouchOptions, TouchResult };
 export type { Merge, Merged, Value };
-export type { Absent, Conflict, Found, Reading, Sibling, SiblingContent };
-export type { ClientModules, ClientOptions, ClientSettings, Readiness, Written };
-export type { Change, ChangedValue, ChangesPage, Followed };
+export type { Absent, Conflict, Found, ReadResult, Sibling, SiblingContent };
+export type { ClientModules, ClientOptions, ClientSettings, Readiness, WriteResult };
+export type { Change, ChangedValue, ChangesPage, ChangeEvent };
 export type { ClusterStatus, ClusterUsage, RepairStatus, UpgradeStatus };
-export type { Bucket, BucketExpectation, BucketGiven, BucketList };
+export type { Bucket, BucketExpectation, BucketSettings, BucketList };
 export type { Member, MemberList, MemberPlace };
 export type { Instance, Leader, Lease, LeaseOptions, LockOptions, ObserveOptions, Registration };
-export type { Plan, PlanGiven, PlanStatus, TransferLimit };
+export type { Plan, PlanRequest, PlanStatus, TransferLimit };
 export type {
   BatchOperation,
   BatchResult,
@@ -156,6 +138,18 @@ export type {
   KeyPlacement,
 };
 export type { KeyMetadata, KeyValue, ListPage, MetadataPage, ValuesPage };
+export type { Admin, JsonBucket, JsonBucketOptions, JsonChange, JsonEntry, ListEntriesOptions };
+
+/** @deprecated Use {@link ReadResult}. */
+export type Reading = ReadResult;
+/** @deprecated Use {@link WriteResult}. */
+export type Written = WriteResult;
+/** @deprecated Use {@link BucketSettings}. */
+export type BucketGiven = BucketSettings;
+/** @deprecated Use {@link PlanRequest}. */
+export type PlanGiven = PlanRequest;
+/** @deprecated Use {@link ChangeEvent}. */
+export type Followed<Item extends Change> = ChangeEvent<Item>;
 
 type WithValues = { readonly values: true };
 type WithMetadata = { readonly metadata: true };
@@ -176,6 +170,10 @@ export class KvClient implements AsyncDisposable {
   readonly #updates: KeyUpdates;
   readonly #leases: Leases;
   readonly #increments: IncrementHistory;
+  readonly #admin = new Admin(
+    (call, options) => this[IDEMPOTENT](call, options),
+    (...args) => this.#runner.requestOnce(...args),
+  );
   /** Aborted by `close`, which ends watches and the waits for locks. */
   readonly #closing = new AbortController();
   readonly #adapterOperations = new Set<Promise<unknown>>();
@@ -201,8 +199,24 @@ export class KvClient implements AsyncDisposable {
     });
   }
 
+  /** Buckets, members, rebalances, repair and upgrades. */
+  get admin(): Admin {
+    return this.#admin;
+  }
+
+  // Programs written before this property existed may assign their own.
+  set admin(value: Admin) {
+    const own = { value, configurable: true, enumerable: true, writable: true };
+    Object.defineProperty(this, "admin", own);
+  }
+
+  /** Returns a handle for an existing bucket whose values are JSON of type `T`. It sends no request. */
+  jsonBucket<T = unknown>(name: string, options: JsonBucketOptions<T> = {}): JsonBucket<T> {
+    return new JsonBucket(name, options, this);
+  }
+
   /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */
-  async get(key: string | Uint8Array, options: GetOptions = {}): Promise<Reading> {
+  async get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
     const { bucket, r, version } = options;
     const target = targetOf(key, bucket, { r, version });
     checkOptions(options);
@@ -231,7 +245,7 @@ export class KvClient implements AsyncDisposable {
   async *watch(
     key: string | Uint8Array,
     options: WatchOptions = {},
-  ): AsyncGenerator<Reading, never, undefined> {
+  ): AsyncGenerator<ReadResult, never, undefined> {
     const { bucket, r, timeoutMs = WATCH_MS } = options;
     const signal = this.#untilClosed(options.signal);
     const waiting = { timeoutMs: Math.max(timeoutMs, WATCH_MIN_MS), signal };
@@ -244,7 +258,7 @@ export class KvClient implements AsyncDisposable {
       }
       yield reading;
       const call = watchCall(targetOf(key, bucket, { r, wait: "" }), reading);
-      let next: Reading | undefined;
+      let next: ReadResult | undefined;
       while (next === undefined) next = await this[IDEMPOTENT](call, waiting);
       reading = next;
     }
@@ -272,7 +286,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Writes a key. Do not modify the value's bytes until the promise settles, because a retry sends them again. */
-  async put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<Written> {
+  async put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<WriteResult> {
     checkOptions(options, INCREMENT_ONLY);
     const runner = this.#runner;
     const readBody = isStream(value) ? () => streamBytes(value) : undefined;
@@ -285,7 +299,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
-  async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<Written> {
+  async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<WriteResult> {
     checkOptions(options, UNFIT_FOR_DELETE);
     const call = deleteCall(key, this.#writing(options));
     return writtenResult(await this.#write(key, options, call), call.writeId);
@@ -342,9 +356,10 @@ export class KvClient implements AsyncDisposable {
     key: string | Uint8Array,
     merge: Merge<Value>,
     options: UpdateOptions = {},
-  ): Promise<Written | undefined> {
+  ): Promise<WriteResult | undefined> {
     checkOptions(options, [
       "writeId",
+      "isRetry",
       "repeats",
       "context",
       "ifMatch",
@@ -453,7 +468,7 @@ export class KvClient implements AsyncDisposable {
     const { mintWriteId } = this.#modules;
     const { value, attempts } = await this.#increments.track(
       (beginIncrement) => {
-        const { bodyOf, bytes, repeats } = batchBodies(operations, { mintWriteId, beginIncrement });
+        const { bodyOf, bytes, isRetry } = batchBodies(operations, { mintWriteId, beginIncrement });
         const writes = operations.some(({ op }) => op !== "get");
         return this.#runner.perform({
           method: "POST",
@@ -461,7 +476,7 @@ export class KvClient implements AsyncDisposable {
           headers: { "content-type": "application/json" },
           ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
           writeId: undefined,
-          repeats,
+          isRetry,
           timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
           signal: options.signal,
           interpret: (response) => interpretBatch(response, operations),
@@ -493,6 +508,18 @@ export class KvClient implements AsyncDisposable {
     } while (next !== undefined && (limit ?? 1) > 0);
   }
 
+  /** Like {@link list}, but yields one key at a time. */
+  async *listKeys(options: ListEntriesOptions = {}): AsyncGenerator<string | Uint8Array, void> {
+    checkOptions(options, ["values", "metadata"]);
+    for await (const page of this.list(options)) yield* page.keys;
+  }
+
+  /** Like {@link list}, but yields one key at a time, with its value or siblings. */
+  async *listEntries(options: ListEntriesOptions = {}): AsyncGenerator<KeyValue, void> {
+    checkOptions(options, ["metadata"]);
+    for await (const page of this.list({ ...options, values: true })) yield* page.entries;
+  }
+
   /** Returns one page of a bucket's keys, starting at `cursor`. */
   listPage(options: ListOptions & WithValues): Promise<ValuesPage>;
   listPage(options: ListOptions & WithMetadata): Promise<MetadataPage>;
@@ -516,15 +543,15 @@ export class KvClient implements AsyncDisposable {
   changes(
     bucket: string,
     options: ChangesOptions & { readonly values: true },
-  ): AsyncGenerator<Followed<ChangedValue>, never, undefined>;
+  ): AsyncGenerator<ChangeEvent<ChangedValue>, never, undefined>;
   changes(
     bucket: string,
     options?: ChangesOptions,
-  ): AsyncGenerator<Followed<Change>, never, undefined>;
+  ): AsyncGenerator<ChangeEvent<Change>, never, undefined>;
   changes(
     bucket: string,
     options: ChangesOptions = {},
-  ): AsyncGenerator<Followed<Change>, never, undefined> {
+  ): AsyncGenerator<ChangeEvent<Change>, never, undefined> {
     const indefinitely = { timeoutMs: Infinity, signal: this.#untilClosed(options.signal) };
     return subscribe(options, (query) =>
       this[IDEMPOTENT](changesCall(bucket, query), indefinitely),
@@ -544,147 +571,94 @@ export class KvClient implements AsyncDisposable {
     return this[IDEMPOTENT](call, { timeoutMs: timeoutMs + waitMs, signal });
   }
 
-  /** Lists all buckets. The supplied proxies do not forward this call, so the endpoints must be nodes. */
-  async buckets(options: RequestOptions = {}): Promise<BucketList> {
-    return this[IDEMPOTENT](LIST_BUCKETS, options);
+  /** @deprecated Use `admin.buckets`. */
+  buckets(...args: Parameters<Admin["buckets"]>): Promise<BucketList> {
+    return this.#admin.buckets(...args);
   }
 
-  /**
-   * Returns a bucket's properties.
-   * @throws KvError `bucket-not-found`
-   */
-  async bucket(name: string, options: RequestOptions = {}): Promise<Bucket> {
-    return this[IDEMPOTENT](showBucketCall(name), options);
+  /** @deprecated Use `admin.bucket`. */
+  bucket(...args: Parameters<Admin["bucket"]>): Promise<Bucket> {
+    return this.#admin.bucket(...args);
   }
 
-  /**
-   * Creates a bucket, or changes the given properties. Idempotent. Requires a majority of the members (otherwise
-   * `members-missing`). `mode` cannot be changed. A new `n` takes effect after a rebalance, whose progress `plan`
-   * shows.
-   */
-  async putBucket(
-    name: string,
-    given: BucketGiven,
-    { expect, ...options }: RequestOptions & { readonly expect?: BucketExpectation } = {},
-  ): Promise<Bucket> {
-    return this[IDEMPOTENT](putBucketCall(name, given, expect), options);
+  /** @deprecated Use `admin.putBucket`. */
+  putBucket(...args: Parameters<Admin["putBucket"]>): Promise<Bucket> {
+    return this.#admin.putBucket(...args);
   }
 
-  /** Permanently removes a bucket and its keys. The name can be reused once the data is deleted from all disks. */
-  async removeBucket(name: string, options: RequestOptions = {}): Promise<void> {
-    await this[IDEMPOTENT](removeBucketCall(name), options);
+  /** @deprecated Use `admin.removeBucket`. */
+  removeBucket(...args: Parameters<Admin["removeBucket"]>): Promise<void> {
+    return this.#admin.removeBucket(...args);
   }
 
-  /** Lists all members. The supplied proxies do not forward this call, so the endpoints must be nodes. */
-  async members(options: RequestOptions = {}): Promise<MemberList> {
-    return this[IDEMPOTENT](LIST_MEMBERS, options);
+  /** @deprecated Use `admin.members`. */
+  members(...args: Parameters<Admin["members"]>): Promise<MemberList> {
+    return this.#admin.members(...args);
   }
 
-  /**
-   * Starts adding a member, whose node must already be running. The rebalance continues in the background. Adding a
-   * leaving member again at the same place cancels its decommission.
-   */
-  async addMember(
-    id: string,
-    place: MemberPlace,
-    options: RequestOptions = {},
-  ): Promise<MemberList> {
-    return this[IDEMPOTENT](addMemberCall(id, place), options);
+  /** @deprecated Use `admin.addMember`. */
+  addMember(...args: Parameters<Admin["addMember"]>): Promise<MemberList> {
+    return this.#admin.addMember(...args);
   }
 
-  /** Starts removing a member, which serves requests until it has left. For a joining member, cancels the join. */
-  async removeMember(
-    id: string,
-    { acceptDataLoss, dead, ...options }: RequestOptions & Removal = {},
-  ): Promise<MemberList> {
-    return this[IDEMPOTENT](removeMemberCall(id, { acceptDataLoss, dead }), options);
+  /** @deprecated Use `admin.removeMember`. */
+  removeMember(...args: Parameters<Admin["removeMember"]>): Promise<MemberList> {
+    return this.#admin.removeMember(...args);
   }
 
-  /** Returns the rebalance in progress. Requires the role `operator`, as do `makePlan` and `cancelPlan`. */
-  async plan(options: RequestOptions = {}): Promise<PlanStatus> {
-    return this[IDEMPOTENT](SHOW_PLAN, options);
+  /** @deprecated Use `admin.plan`. */
+  plan(...args: Parameters<Admin["plan"]>): Promise<PlanStatus> {
+    return this.#admin.plan(...args);
   }
 
-  /**
-   * Starts a rebalance, which continues in the background. The changes are merged into any rebalance in progress. With
-   * `dryRun`, it only returns what each member would own.
-   */
-  async makePlan(given: PlanGiven, options: RequestOptions = {}): Promise<PlanStatus> {
-    return this[IDEMPOTENT](makePlanCall(given), options);
+  /** @deprecated Use `admin.makePlan`. */
+  makePlan(...args: Parameters<Admin["makePlan"]>): Promise<PlanStatus> {
+    return this.#admin.makePlan(...args);
   }
 
-  /** Cancels the rebalance in progress. The previous replicas keep all keys until a rebalance completes. */
-  async cancelPlan(options: RequestOptions = {}): Promise<PlanStatus> {
-    return this[IDEMPOTENT](CANCEL_PLAN, options);
+  /** @deprecated Use `admin.cancelPlan`. */
+  cancelPlan(...args: Parameters<Admin["cancelPlan"]>): Promise<PlanStatus> {
+    return this.#admin.cancelPlan(...args);
   }
 
-  /** Returns the cluster's rate limit for rebalances and resyncs. */
-  async transferLimit(options: RequestOptions = {}): Promise<TransferLimit> {
-    return this[IDEMPOTENT](SHOW_TRANSFER_LIMIT, options);
+  /** @deprecated Use `admin.transferLimit`. */
+  transferLimit(...args: Parameters<Admin["transferLimit"]>): Promise<TransferLimit> {
+    return this.#admin.transferLimit(...args);
   }
 
-  /** Sets that limit, also for transfers in progress; null restores each member's option. Requires the role `operator`. */
-  async setTransferLimit(
-    bytesPerSecond: number | null,
-    options: RequestOptions = {},
-  ): Promise<TransferLimit> {
-    return this[IDEMPOTENT](setTransferLimitCall(bytesPerSecond), options);
+  /** @deprecated Use `admin.setTransferLimit`. */
+  setTransferLimit(...args: Parameters<Admin["setTransferLimit"]>): Promise<TransferLimit> {
+    return this.#admin.setTransferLimit(...args);
   }
 
-  /**
-   * Finalises the upgrade to a release (`upgrade.release` in the result of `cluster`). Afterwards no member can roll
-   * back. All members must run the release (otherwise `upgrade-incomplete`).
-   */
-  async finaliseUpgrade(release: string, options: RequestOptions = {}): Promise<UpgradeStatus> {
-    return this[IDEMPOTENT](finaliseUpgradeCall(release), options);
+  /** @deprecated Use `admin.finaliseUpgrade`. */
+  finaliseUpgrade(...args: Parameters<Admin["finaliseUpgrade"]>): Promise<UpgradeStatus> {
+    return this.#admin.finaliseUpgrade(...args);
   }
 
-  /** Returns the cluster status as the node at this endpoint sees it. Not retried. */
-  cluster(endpoint: string, options: RequestOptions = {}): Promise<ClusterStatus> {
-    return this.#runner.requestOnce(endpoint, "/v1/cluster", options, (response) => {
-      const status = response.status === 200 ? clusterStatusOf(response.body) : undefined;
-      if (status === undefined) throw refusalOf(response).error;
-      return status;
-    });
+  /** @deprecated Use `admin.cluster`. */
+  cluster(...args: Parameters<Admin["cluster"]>): Promise<ClusterStatus> {
+    return this.#admin.cluster(...args);
   }
 
-  /**
-   * Estimates the keys, bytes and tombstones of each bucket and member. The supplied proxies do not forward this call.
-   * With `endpoint`, only that node is queried, and the call is not retried.
-   */
-  async usage({
-    endpoint,
-    ...options
-  }: RequestOptions & { readonly endpoint?: string } = {}): Promise<ClusterUsage> {
-    if (endpoint === undefined) return this[IDEMPOTENT](SHOW_USAGE, options);
-    return this.#runner.requestOnce(endpoint, SHOW_USAGE.target, options, (response) => {
-      const interpreted = interpretUsage(response);
-      if ("error" in interpreted) throw interpreted.error;
-      return interpreted.value;
-    });
+  /** @deprecated Use `admin.usage`. */
+  usage(...args: Parameters<Admin["usage"]>): Promise<ClusterUsage> {
+    return this.#admin.usage(...args);
   }
 
-  /** Makes all members fetch missed writes in the background. It does not detect bit rot. `repair` repairs a single key. */
-  async startRepair(options: RequestOptions = {}): Promise<RepairStatus> {
-    return this[IDEMPOTENT](START_REPAIR, options);
+  /** @deprecated Use `admin.startRepair`. */
+  startRepair(...args: Parameters<Admin["startRepair"]>): Promise<RepairStatus> {
+    return this.#admin.startRepair(...args);
   }
 
-  /** Reports which members are behind, and when each was last verified. `endpoint` works as in `usage`. */
-  async repairStatus({
-    endpoint,
-    ...options
-  }: RequestOptions & { readonly endpoint?: string } = {}): Promise<RepairStatus> {
-    if (endpoint === undefined) return this[IDEMPOTENT](SHOW_REPAIR, options);
-    return this.#runner.requestOnce(endpoint, SHOW_REPAIR.target, options, (response) => {
-      const interpreted = interpretRepairStatus(response);
-      if ("error" in interpreted) throw interpreted.error;
-      return interpreted.value;
-    });
+  /** @deprecated Use `admin.repairStatus`. */
+  repairStatus(...args: Parameters<Admin["repairStatus"]>): Promise<RepairStatus> {
+    return this.#admin.repairStatus(...args);
   }
 
-  /** Checks whether the node at this endpoint is ready for requests. Not retried. */
-  ready(endpoint: string, options: RequestOptions = {}): Promise<Readiness> {
-    return this.#runner.requestOnce(endpoint, "/readyz", options, interpretReady);
+  /** @deprecated Use `admin.ready`. */
+  ready(...args: Parameters<Admin["ready"]>): Promise<Readiness> {
+    return this.#admin.ready(...args);
   }
 
   /** Internal: the body of a path at this endpoint. Not retried. */
@@ -774,7 +748,7 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Its first long poll is sent even if the client closes meanwhile. Later ones are new calls, which closing rejects. */
-  async #waitingPut(call: WriteCall, readBody: ReadBody | undefined): Promise<Written> {
+  async #waitingPut(call: WriteCall, readBody: ReadBody | undefined): Promise<WriteResult> {
     const body = readBody ? await this.#runner.bodyOf(call, readBody) : call.body;
     let polls = 0;
     const perform = <T>(poll: Call<T>) =>

@@ -52,7 +52,7 @@ export interface ClientOptions {
   readonly ordered?: boolean | undefined;
   /**
    * Declares that no other client or earlier process has sent the `writeId` of an increment, unless the call says
-   * `repeats: true`. By default any such id may be a retry, of which a counter accepts only 1,024 an hour.
+   * `isRetry: true`. By default any such id may be a retry, of which a counter accepts only 1,024 an hour.
    */
   readonly exclusiveWriteIds?: boolean | undefined;
   /**
@@ -73,6 +73,8 @@ export interface ClientOptions {
   /** Maximum concurrent watches per endpoint, and separately lock waiters. Each uses a connection. Default 1,000. */
   readonly watchesMax?: number;
   /** Maximum size of a response body. Default 64 MiB. */
+  readonly responseBytesMax?: number;
+  /** @deprecated Use `responseBytesMax`. */
   readonly answerBytesMax?: number;
 }
 
@@ -93,7 +95,7 @@ const FLAGS = {
 };
 type Flags = Readonly<typeof FLAGS>;
 
-type Unlimited = "endpoints" | "attemptTimeoutMs" | keyof Flags | keyof ClientCredentials;
+type Unlimited = "endpoints" | "attemptTimeoutMs" | "answerBytesMax" | keyof Flags | keyof ClientCredentials;
 export type ClientLimits = Required<Omit<ClientOptions, Unlimited>> &
   Flags & {
     readonly attemptTimeoutMs: number | undefined;
@@ -117,7 +119,7 @@ const LIMITS: Required<Omit<ClientOptions, Unlimited>> = {
   bytesInFlightMax: 8 * MiB,
   waitingMax: 250_000,
   watchesMax: 1_000,
-  answerBytesMax: 64 * MiB,
+  responseBytesMax: 64 * MiB,
 };
 const NAMES = [
   "endpoints",
@@ -126,6 +128,7 @@ const NAMES = [
   "key",
   "token",
   "attemptTimeoutMs",
+  "answerBytesMax",
   ...Object.keys(FLAGS),
   ...Object.keys(LIMITS),
 ];
@@ -133,9 +136,10 @@ const NAMES = [
 /** @throws TypeError if an option is unknown, or a limit is not a number */
 export function limitsOf(options: ClientSettings): ClientLimits {
   checkNames(options, NAMES);
-  const given: ReadonlyMap<string, unknown> = new Map(Object.entries(options));
+  const values = new Map<string, unknown>(Object.entries(options));
+  values.set("responseBytesMax", options.responseBytesMax ?? options.answerBytesMax);
   const limits = Object.entries({ ...LIMITS, attemptTimeoutMs: undefined }).map(([name, usual]) => {
-    const value = given.get(name) ?? usual;
+    const value = values.get(name) ?? usual;
     // Settings often come from the environment.
     const number = typeof value === "string" && value.trim() !== "" ? Number(value) : value;
     if (number === usual || (typeof number === "number" && !Number.isNaN(number))) {
@@ -151,7 +155,7 @@ export function limitsOf(options: ClientSettings): ClientLimits {
     ]),
   ) as Flags;
   // A response limit that suits single values may be too low for the results of a batch.
-  const autoBatch = flags.autoBatch && numbers.answerBytesMax >= MiB;
+  const autoBatch = flags.autoBatch && numbers.responseBytesMax >= MiB;
   // A program that sets `connectionsMax` relies on it to limit its concurrent calls.
   const isLimited = !autoBatch || (options.connectionsMax ?? undefined) !== undefined;
   const callsMax = isLimited ? numbers.connectionsMax : COALESCED_CALLS_MAX;

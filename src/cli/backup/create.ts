@@ -15,7 +15,7 @@ import type { Manifest, Needed, TokenFloor } from "./manifest.ts";
 import type { NodeTime } from "./node-time.ts";
 
 export interface CreateModules {
-  readonly client: Pick<KvClient, "buckets" | "list" | "changesPage">;
+  readonly client: Pick<KvClient, "admin" | "list" | "changesPage">;
   readonly sink: Pick<Sink, "append">;
   readonly time: Pick<NodeTime, "before" | "after">;
   readonly tokenFloor: () => Promise<TokenFloor>;
@@ -89,7 +89,7 @@ class Copying {
     const { client, signal, time } = this.#modules;
     for (;;) {
       const listedMs = await time.before();
-      const { buckets } = await client.buckets({ timeoutMs: ROW_TIMEOUT_MS, signal });
+      const { buckets } = await client.admin.buckets({ timeoutMs: ROW_TIMEOUT_MS, signal });
       this.#buckets = buckets;
       const added = buckets.filter(({ name }) => !this.#copiers.has(name));
       if (added.length === 0) return listedMs;

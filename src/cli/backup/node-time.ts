@@ -6,12 +6,12 @@ const MARGIN_MS = 2_000;
 
 /** Provides times that are safely before or after now by the clocks of all nodes. */
 export class NodeTime {
-  readonly #client: Pick<KvClient, "ready">;
+  readonly #client: Pick<KvClient, "admin">;
   readonly #endpoints: readonly string[];
   readonly #signal: AbortSignal;
 
   constructor(
-    client: Pick<KvClient, "ready">,
+    client: Pick<KvClient, "admin">,
     { endpoints, signal }: { endpoints: readonly string[]; signal: AbortSignal },
   ) {
     this.#client = client;
@@ -30,7 +30,7 @@ export class NodeTime {
   async #now(): Promise<number> {
     for (const endpoint of this.#endpoints) {
       const options = { timeoutMs: 1_000, signal: this.#signal };
-      const response = await this.#client.ready(endpoint, options).catch(() => undefined);
+      const response = await this.#client.admin.ready(endpoint, options).catch(() => undefined);
       this.#signal.throwIfAborted();
       if (response?.date !== undefined) return new NodeClock(response.date).now();
     }

@@ -58,7 +58,7 @@ function addList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
     wrapAction(async (output, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<ChangeFlags>();
       await using client = await openClient(flags);
-      const list = await client.members({ timeoutMs: flags.timeout, signal: shell.signal });
+      const list = await client.admin.members({ timeoutMs: flags.timeout, signal: shell.signal });
       await showMembers(output, list);
       return EXIT.ok;
     }),

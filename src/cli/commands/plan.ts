@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { PlanGiven } from "../../client/client.ts";
+import type { PlanRequest } from "../../client/client.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
@@ -20,7 +20,7 @@ import { plannedText } from "../../health/plans/planned-text.ts";
 import { progressOf } from "../../health/progress.ts";
 
 interface MakeFlags extends PlanFlags {
-  readonly add?: PlanGiven["join"];
+  readonly add?: PlanRequest["join"];
   readonly rm?: readonly string[];
   readonly dead?: readonly string[];
   readonly zone?: Pairs<string | null>;
@@ -47,6 +47,7 @@ export function addPlanCommands(program: KvCommand, shell: Shell, wrapAction: Ac
 function addMake(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("make")
+    .aliases(["create", "add"])
     .summary("start a rebalance that combines several changes")
     .description(
       "Shows what each member stores now and afterwards, then starts the rebalance. A rebalance that is already in " +
@@ -76,7 +77,7 @@ function addMake(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
   );
 }
 
-function givenBy(flags: MakeFlags): PlanGiven {
+function givenBy(flags: MakeFlags): PlanRequest {
   const { acceptDataLoss, add = [], dead, n = new Map(), rm, weight = new Map() } = flags;
   const zone = flags.zone ?? new Map<string, string | null>();
   const placeOf = (id: string) => ({
@@ -88,7 +89,7 @@ function givenBy(flags: MakeFlags): PlanGiven {
   const adjusted = [...new Set([...zone.keys(), ...weight.keys()])].filter(
     (id) => !joining.has(id),
   );
-  const given: PlanGiven = {
+  const given: PlanRequest = {
     ...(add.length > 0 && { join: add.map((member) => ({ ...member, ...placeOf(member.id) })) }),
     ...(rm && { leave: rm }),
     ...(dead && { dead }),
@@ -116,7 +117,7 @@ function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
       const flags = planFlags<PlanFlags>(self);
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      const status = await requirePlanSupport(() => client.plan(options));
+      const status = await requirePlanSupport(() => client.admin.plan(options));
       const statuses = await queryProgress(client, endpointsOf(flags), shell.signal);
       const progress = status.plan === null ? null : (progressOf(statuses)?.standing ?? null);
       await showPlan(output, status, { progress });
@@ -144,8 +145,8 @@ function addCancel(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
       const flags = planFlags<PlanFlags>(self);
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
-      const { plan } = await requirePlanSupport(() => client.plan(options));
-      const status = await sentChange(client.cancelPlan(options), "kv plan show");
+      const { plan } = await requirePlanSupport(() => client.admin.plan(options));
+      const status = await sentChange(client.admin.cancelPlan(options), "kv plan show");
       await showPlan(output, status);
       await output.note(
         plan === null ? "no rebalance was in progress" : `cancelled: ${plannedText(plan)}`,

@@ -38,6 +38,7 @@ export function addProfileCommands(
 function addSave(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
   const command = group
     .command("save <NAME>")
+    .aliases(["create", "add"])
     .summary("save the given flags under a name")
     .description(
       "Saves the flags that are given here under a name, and replaces any profile of that name.",

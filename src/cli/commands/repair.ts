@@ -46,7 +46,7 @@ export function addRepair(program: KvCommand, shell: Shell, wrapAction: ActionWr
         await using client = await openClient({ ...flags, endpoints: endpoints.join() });
         if (flags.wait === true) {
           await showResult(output, await repairAndWait(client, output, { deadline, signal }));
-        } else await showStart(output, await client.startRepair({ signal, timeoutMs }));
+        } else await showStart(output, await client.admin.startRepair({ signal, timeoutMs }));
         return EXIT.ok;
       }),
     );

@@ -68,7 +68,7 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
             ? []
             : await Promise.all([
                 usageIfAvailable(client, { ...options, endpoint }),
-                ifAvailable(client.repairStatus({ ...options, endpoint }), options),
+                ifAvailable(client.admin.repairStatus({ ...options, endpoint }), options),
               ]);
         await output.list(
           {

@@ -83,7 +83,7 @@ function addFinalise(group: KvCommand, shell: Shell, wrapAction: ActionWrapper):
       // The other endpoints may run a release that does not have this route.
       await using client = await openClient({ ...flags, endpoints: endpoint });
       const options = { timeoutMs: givenTimeout(self), signal: shell.signal };
-      await sentChange(client.finaliseUpgrade(release, options), "kv upgrade status");
+      await sentChange(client.admin.finaliseUpgrade(release, options), "kv upgrade status");
       await output.note(`the upgrade to ${release} is final`);
       return EXIT.ok;
     }),

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
-import type { Reading } from "../../client/responses/reading.ts";
+import type { ReadResult } from "../../client/responses/reading.ts";
 import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { hasSiblings } from "../output/has-siblings.ts";
@@ -100,10 +100,10 @@ async function watchKey(
 
 /** Restarts the watch after a transient failure. A failure before the first reading, or a permanent one, is thrown. */
 async function* withRetries(
-  watch: () => AsyncIterable<Reading>,
+  watch: () => AsyncIterable<ReadResult>,
   { output, signal }: { readonly output: Output; readonly signal: AbortSignal },
-): AsyncGenerator<Reading, void> {
-  let last: Reading | undefined;
+): AsyncGenerator<ReadResult, void> {
+  let last: ReadResult | undefined;
   for (;;) {
     try {
       for await (const reading of watch()) {
@@ -120,12 +120,12 @@ async function* withRetries(
   }
 }
 
-function isSame(one: Reading, other: Reading): boolean {
+function isSame(one: ReadResult, other: ReadResult): boolean {
   if (one.kind === "absent" || other.kind === "absent") return one.kind === other.kind;
   return one.etag === other.etag;
 }
 
-async function print(reading: Reading, name: string, output: Output): Promise<void> {
+async function print(reading: ReadResult, name: string, output: Output): Promise<void> {
   if (reading.kind === "absent") return output.note(`${name} has no value`);
   if (reading.kind === "siblings") throw hasSiblings(reading);
   await output.piece(reading.value);

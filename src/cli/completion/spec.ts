@@ -27,38 +27,41 @@ export interface CommandSpec {
   readonly commands: readonly CommandSpec[];
 }
 
-export function specOf(command: Command, parentPath = ""): CommandSpec {
+export function specOf(command: Command, parentPath = "", name = command.name()): CommandSpec {
   const help = command.createHelp();
-  const path = `${parentPath} ${command.name()}`.trim();
+  const path = `${parentPath} ${name}`.trim();
   const commands = help.visibleCommands(command);
   return {
     path,
-    name: command.name(),
+    name,
     doc: help.subcommandDescription(command),
     options: [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)].map(optionOf),
     argument: argumentOf(command),
     // The `help` command, which commander adds itself, has no parent.
-    commands: commands.map((one) =>
-      one.parent === null ? explaining(one, path, command) : specOf(one, path),
+    commands: commands.flatMap((one) =>
+      one.parent === null ? explaining(one, path, command) : verbsOf(one).map((verb) => specOf(one, path, verb)),
     ),
   };
 }
 
 /** The `help` command. It is followed by the names of the commands that it explains, and of those below them. */
-function explaining(word: Command, parentPath: string, explained: Command): CommandSpec {
+function explaining(word: Command, parentPath: string, explained: Command): CommandSpec[] {
   const help = explained.createHelp();
-  const path = `${parentPath} ${word.name()}`;
-  return {
-    path,
-    name: word.name(),
+  return verbsOf(word).map((name) => ({
+    path: `${parentPath} ${name}`,
+    name,
     doc: help.subcommandDescription(word),
     options: [],
     argument: { values: [], files: false },
     commands: help
       .visibleCommands(explained)
       .filter(({ parent }) => parent !== null)
-      .map((one) => explaining(one, path, one)),
-  };
+      .flatMap((one) => explaining(one, `${parentPath} ${name}`, one)),
+  }));
+}
+
+function verbsOf(command: Command): readonly string[] {
+  return [command.name(), ...command.aliases()];
 }
 
 /** The command and all below it. */

@@ -68,7 +68,7 @@ async function collectNode(target: Target): Promise<Collected> {
   ]);
   const files = new Map<string, Uint8Array | string>();
   if (status !== undefined) {
-    const readiness = await client.ready(endpoint, options).catch(failed);
+    const readiness = await client.admin.ready(endpoint, options).catch(failed);
     files.set("status.json", jsonText({ readiness, ...status }));
   }
   if (metrics !== undefined) files.set("metrics.txt", metrics);

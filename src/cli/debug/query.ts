@@ -18,7 +18,7 @@ export async function queryBytes(target: Target, path: string): Promise<Uint8Arr
     return await client[GET_ONCE](endpoint, path, options);
   } catch (error) {
     if (!hasCode(error, "route-not-found")) throw error;
-    const status = await client.cluster(endpoint, options).catch(() => undefined);
+    const status = await client.admin.cluster(endpoint, options).catch(() => undefined);
     throw new CliError(
       EXIT.usage,
       status === undefined

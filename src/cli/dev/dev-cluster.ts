@@ -80,8 +80,8 @@ async function isReady(
   signal: AbortSignal,
 ): Promise<boolean> {
   try {
-    const { ready } = await client.ready(url, { signal, timeoutMs: POLL_TIMEOUT_MS });
-    const { members } = await client.cluster(url, { signal, timeoutMs: POLL_TIMEOUT_MS });
+    const { ready } = await client.admin.ready(url, { signal, timeoutMs: POLL_TIMEOUT_MS });
+    const { members } = await client.admin.cluster(url, { signal, timeoutMs: POLL_TIMEOUT_MS });
     return ready && members.every(({ state }) => state !== "unreachable");
   } catch (error) {
     if (error instanceof KvError) return false;

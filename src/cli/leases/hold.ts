@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { InvalidArgumentError } from "commander";
 import type { Command } from "commander";
-import type { KvClient, Reading } from "../../client/client.ts";
+import type { KvClient, ReadResult } from "../../client/client.ts";
 import { isTemporary } from "../../client/leases/lease-errors.ts";
 import { LEASE_SECONDS } from "../../client/leases/lease-options.ts";
 import type { Lease } from "../../client/leases/lease.ts";
@@ -149,7 +149,7 @@ async function readHolder(
   name: string,
   { bucket, wait }: HoldFlags,
   { client, shell: { signal }, output }: Modules & { readonly client: KvClient },
-): Promise<Reading | undefined> {
+): Promise<ReadResult | undefined> {
   const timeoutMs = wait ? Math.min(Math.ceil(wait * 1000), HOLDER_READ_MS) : undefined;
   try {
     return await client.get(name, { bucket, signal, timeoutMs });

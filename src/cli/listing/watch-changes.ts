@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Change, ChangedValue, ChangesPage, KvClient } from "../../client/client.ts";
 import type { ChangesPageOptions } from "../../client/calls/call-options.ts";
 import { subscribe } from "../../client/updating/subscribe.ts";
-import type { Followed } from "../../client/updating/subscribe.ts";
+import type { ChangeEvent } from "../../client/updating/subscribe.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
 import { isTransient } from "../exit-code.ts";
@@ -105,7 +105,7 @@ function withRetries(
   };
 }
 
-function changeJson(change: Followed<Change | ChangedValue>): object {
+function changeJson(change: ChangeEvent<Change | ChangedValue>): object {
   const { key, etag = null, writeId = null, lastModified = null, deleted, expired } = change;
   return {
     ...keyFields(typeof key === "string" ? utf8(key) : key),

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { KvClient, MemberList, PlanGiven, PlanStatus } from "../../client/client.ts";
+import type { KvClient, MemberList, PlanRequest, PlanStatus } from "../../client/client.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { addressText } from "../../core/address.ts";
@@ -51,7 +51,7 @@ export async function changeMembers(
     if (newest === undefined) {
       throw new CliError(EXIT.unreachable, "no node responded", "`kv status` shows why.");
     }
-    const preview = () => client.makePlan({ ...planOf(requested), dryRun: true }, { signal });
+    const preview = () => client.admin.makePlan({ ...planOf(requested), dryRun: true }, { signal });
     await showMoves(output, requested, newest, supportsPlans(newest) ? await preview() : undefined);
     return EXIT.ok;
   }
@@ -103,9 +103,9 @@ function make(
   requested: RequestedChange,
   options: RequestOptions,
 ): Promise<MemberList> {
-  if (requested.kind === "remove-member") return client.removeMember(requested.id, options);
+  if (requested.kind === "remove-member") return client.admin.removeMember(requested.id, options);
   const { address, id, weight, zone } = requested.member;
-  return client.addMember(id, { address: addressText(address), zone, weight }, options);
+  return client.admin.addMember(id, { address: addressText(address), zone, weight }, options);
 }
 
 /** The member list from a status in which no rebalance is in progress. */
@@ -125,7 +125,7 @@ function stateText({ members }: MemberList, id: string): string {
   return state === "member" ? `${id} is a member` : `${id} is ${state}`;
 }
 
-function planOf(requested: RequestedChange): PlanGiven {
+function planOf(requested: RequestedChange): PlanRequest {
   return requested.kind === "remove-member"
     ? { leave: [requested.id] }
     : { join: [givenMember(requested.member)] };

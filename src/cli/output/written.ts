@@ -1,4 +1,4 @@
-import type { Written } from "../../client/responses/results.ts";
+import type { WriteResult } from "../../client/responses/results.ts";
 import { Interrupted } from "../exit-code.ts";
 import { keyFields } from "./json-bytes.ts";
 import type { Output } from "./output.ts";
@@ -6,11 +6,11 @@ import type { Output } from "./output.ts";
 /** Chooses the write id before the write is sent, so that a user who interrupts it can be shown how to retry it. */
 export async function withWriteId<T>(
   { writeId: given, newWriteId }: { readonly writeId?: string; readonly newWriteId?: string },
-  write: (identity: { writeId: string; repeats: boolean }) => Promise<T>,
+  write: (identity: { writeId: string; isRetry: boolean }) => Promise<T>,
 ): Promise<T> {
   const writeId = given ?? newWriteId ?? crypto.randomUUID();
   try {
-    return await write({ writeId, repeats: given !== undefined });
+    return await write({ writeId, isRetry: given !== undefined });
   } catch (error) {
     throw error instanceof Interrupted ? new Interrupted(error.message, { writeId }) : error;
   }
@@ -19,7 +19,7 @@ export async function withWriteId<T>(
 interface Report {
   readonly bucket: string;
   readonly key: Uint8Array;
-  readonly written: Omit<Written, "context"> & Partial<Pick<Written, "context">>;
+  readonly written: Omit<WriteResult, "context"> & Partial<Pick<WriteResult, "context">>;
   /** For people. */
   readonly note?: string;
   /** For programs, in addition to the fields of every write. */

@@ -36,9 +36,9 @@ export function addLimit(group: KvCommand, shell: Shell, wrapAction: ActionWrapp
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal };
       const request =
         rate === undefined
-          ? client.transferLimit({ timeoutMs: flags.timeout, signal })
+          ? client.admin.transferLimit({ timeoutMs: flags.timeout, signal })
           : sentChange(
-              client.setTransferLimit(rate === "default" ? null : rate, options),
+              client.admin.setTransferLimit(rate === "default" ? null : rate, options),
               "kv plan limit",
             );
       const limit = await request.catch(explainOlderRelease);

@@ -1,5 +1,5 @@
 import type { RequestOptions } from "../../client/calls/call-options.ts";
-import type { KvClient, Plan, PlanGiven, PlanStatus } from "../../client/client.ts";
+import type { KvClient, Plan, PlanRequest, PlanStatus } from "../../client/client.ts";
 import { hasCode } from "../../core/errors.ts";
 import { toConfirm } from "../../health/plans/confirming.ts";
 import { weakenedBuckets } from "../../health/plans/lost-guarantees.ts";
@@ -30,14 +30,14 @@ export interface PlanContext {
 
 /** Previews a plan, checks that it is confirmed, and applies it. @returns the exit code */
 export async function makePlan(
-  given: PlanGiven,
+  given: PlanRequest,
   { flags, output, shell }: PlanContext,
 ): Promise<number> {
   const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
   const deadline = performance.now() + (flags.timeout ?? Infinity);
   await using client = await openClient(flags);
   const preview = await requirePlanSupport(() =>
-    client.makePlan({ ...given, dryRun: true }, options),
+    client.admin.makePlan({ ...given, dryRun: true }, options),
   );
   const isDry = flags.dryRun === true;
   // JSON output has only one document: the preview or the applied plan.
@@ -49,7 +49,7 @@ export async function makePlan(
     return EXIT.ok;
   }
   checkConfirmed(given, flags);
-  const begun = await sentChange(client.makePlan(given, options), "kv plan show");
+  const begun = await sentChange(client.admin.makePlan(given, options), "kv plan show");
   if (output.forPrograms) await showPlan(output, begun);
   if (begun.plan === null) {
     await output.note("the cluster is already in that state, and no rebalance is in progress");
@@ -97,13 +97,13 @@ export async function warnOfLowerN(
   { plan, ...options }: { readonly plan: Plan | null } & RequestOptions,
 ): Promise<void> {
   if (plan === null || !plan.holdings.some(({ n, nextN }) => nextN < n)) return;
-  const { buckets } = await client.buckets(options);
+  const { buckets } = await client.admin.buckets(options);
   for (const { name, lost } of weakenedBuckets(plan, buckets)) {
     await output.warn(`this weakens bucket '${name}'. ${lost.join(" ")}`);
   }
 }
 
-function checkConfirmed(given: PlanGiven, { yes = false }: PlanFlags): void {
+function checkConfirmed(given: PlanRequest, { yes = false }: PlanFlags): void {
   const confirmed = yes ? undefined : toConfirm(given);
   if (confirmed === undefined) return;
   const { advice, what } = confirmed;

@@ -1,4 +1,4 @@
-import type { BucketGiven, KvClient } from "../../client/client.ts";
+import type { BucketSettings, KvClient } from "../../client/client.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { Output } from "../output/output.ts";
@@ -8,7 +8,7 @@ import { printPlan } from "./show.ts";
 
 interface Resized {
   readonly name: string;
-  readonly given: BucketGiven;
+  readonly given: BucketSettings;
 }
 
 /** Shows what another N of a bucket would move, and changes nothing. @returns the exit code */
@@ -24,7 +24,7 @@ export async function previewResize(
 ): Promise<void> {
   if (given.n === undefined || output.forPrograms) return;
   try {
-    const { plan } = await client.makePlan({ sizes: sizesOf(name, given), dryRun: true }, options);
+    const { plan } = await client.admin.makePlan({ sizes: sizesOf(name, given), dryRun: true }, options);
     await printPlan(output, plan);
     if (plan !== null) await output.data("\n");
     await warnOfLowerN(client, output, { plan, ...options });
@@ -33,6 +33,6 @@ export async function previewResize(
   }
 }
 
-function sizesOf(name: string, { n = Number.NaN, r, w }: BucketGiven) {
+function sizesOf(name: string, { n = Number.NaN, r, w }: BucketSettings) {
   return { [name]: { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) } };
 }

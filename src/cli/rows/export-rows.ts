@@ -1,5 +1,5 @@
 import { contentsOf } from "../../client/responses/reading.ts";
-import type { Reading } from "../../client/responses/reading.ts";
+import type { ReadResult } from "../../client/responses/reading.ts";
 import { exitCodeOf } from "../exit-code.ts";
 import { ordered } from "./ordered.ts";
 import { Outage } from "./outage.ts";
@@ -81,7 +81,7 @@ async function prefetch(
     const { key, bucket: own } = parseKeyRow(entry.fields());
     const bucket = buckets.of(own);
     const get = await client.prefetch(key, { bucket, r, timeoutMs });
-    const readOf = (reading: Reading): Read => {
+    const readOf = (reading: ReadResult): Read => {
       const contents = contentsOf(reading).toReversed();
       return { entry, row: contents.length === 0 ? undefined : { bucket, key, contents } };
     };

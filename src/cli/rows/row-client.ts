@@ -1,8 +1,8 @@
 import type { GetOptions, PutOptions } from "../../client/calls/call-options.ts";
 import type { BatchOperation, BatchResult, KvClient } from "../../client/client.ts";
 import { contentsOf } from "../../client/responses/reading.ts";
-import type { Reading } from "../../client/responses/reading.ts";
-import type { Written } from "../../client/responses/results.ts";
+import type { ReadResult } from "../../client/responses/reading.ts";
+import type { WriteResult } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import { openClient } from "../open-client.ts";
@@ -37,7 +37,7 @@ const HELD_BYTES_MAX = 32 * 1024 * 1024;
 /** Every call says how long it may take, retries included. */
 type Timed<Options> = Omit<Options, "timeoutMs" | "signal"> & { readonly timeoutMs: number };
 export type RowGetOptions = Timed<Pick<GetOptions, "bucket" | "r">>;
-export type RowPutOptions = Timed<Omit<PutOptions, "session" | "repeats">>;
+export type RowPutOptions = Timed<Omit<PutOptions, "session" | "isRetry" | "repeats">>;
 
 interface Call {
   readonly operation: BatchOperation;
@@ -94,7 +94,7 @@ export class RowClient implements AsyncDisposable {
     );
     const options = { signal, timeoutMs: REACH_TIMEOUT_MS };
     try {
-      const requests = endpointsOf(flags).map((endpoint) => client.ready(endpoint, options));
+      const requests = endpointsOf(flags).map((endpoint) => client.admin.ready(endpoint, options));
       const ready = requests.map(async (response) => {
         if ((await response).ready) return response;
         throw new Error("not ready");
@@ -108,7 +108,7 @@ export class RowClient implements AsyncDisposable {
     }
   }
 
-  async get(key: Uint8Array, options: RowGetOptions): Promise<Reading> {
+  async get(key: Uint8Array, options: RowGetOptions): Promise<ReadResult> {
     return (await this.prefetch(key, options))();
   }
 
@@ -121,7 +121,7 @@ export class RowClient implements AsyncDisposable {
   async prefetch(
     key: Uint8Array,
     { bucket, r, timeoutMs }: RowGetOptions,
-  ): Promise<() => Promise<Reading>> {
+  ): Promise<() => Promise<ReadResult>> {
     const deadline = this.timeouts.now() + timeoutMs;
     const call = { operation: { op: "get", key, bucket, r }, deadline } as const;
     const result = this.#isBatched(this.#bytesRead)
@@ -140,7 +140,7 @@ export class RowClient implements AsyncDisposable {
   }
 
   /** @param value null: deletes the key */
-  async put(key: Uint8Array, value: Uint8Array | null, given: RowPutOptions): Promise<Written> {
+  async put(key: Uint8Array, value: Uint8Array | null, given: RowPutOptions): Promise<WriteResult> {
     const { timeoutMs, writeId = crypto.randomUUID(), ...options } = given;
     const deadline = this.timeouts.now() + timeoutMs;
     const operation: BatchOperation =
@@ -152,8 +152,8 @@ export class RowClient implements AsyncDisposable {
       ? await this.#writes.add({ operation, deadline }, key.length + bytes)
       : undefined;
     if (result?.kind === "written") return result;
-    const repeats = result?.kind === "failed" && result.error.outcome === "unknown";
-    const again = { ...options, writeId, repeats, ...this.#limits(deadline) };
+    const isRetry = result?.kind === "failed" && result.error.outcome === "unknown";
+    const again = { ...options, writeId, isRetry, ...this.#limits(deadline) };
     const written = await (value === null
       ? this.#client.delete(key, again)
       : this.#client.put(key, value, again));

@@ -1,5 +1,5 @@
 import type { PutOptions } from "../../client/calls/call-options.ts";
-import type { Written } from "../../client/responses/results.ts";
+import type { WriteResult } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
 import type { RowClient, RowPutOptions } from "./row-client.ts";
 import type { Content, Row } from "./row.ts";
@@ -92,7 +92,7 @@ export class RowWriter {
     { key, bucket }: BucketRow,
     { value, contentType, contentEncoding, expiresAt, ttlSeconds }: Content,
     sent: Guard & Pick<RowPutOptions, "timeoutMs">,
-  ): Promise<Written> {
+  ): Promise<WriteResult> {
     const { w, durability, newWriteId } = this.#options;
     const writeId = newWriteId?.();
     const ttl = expiresAt === undefined ? ttlSeconds : this.#secondsUntil(expiresAt);

@@ -14,8 +14,8 @@ export async function examine(
   try {
     // Concurrently, so that a slow node costs only one timeout.
     const [{ ready, detail }, status] = await Promise.all([
-      client.ready(endpoint, options),
-      client.cluster(endpoint, options),
+      client.admin.ready(endpoint, options),
+      client.admin.cluster(endpoint, options),
     ]);
     return {
       endpoint,

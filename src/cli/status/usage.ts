@@ -24,7 +24,7 @@ export function usageIfAvailable(
   client: KvClient,
   options: RequestOptions & { readonly endpoint?: string },
 ): Promise<ClusterUsage | undefined> {
-  return ifAvailable(client.usage(options), options);
+  return ifAvailable(client.admin.usage(options), options);
 }
 
 /** For figures that only supplement a command's output: a failure, such as an earlier release's 404, leaves them out. */

@@ -59,7 +59,7 @@ async function repairOnce(
   output: Output,
   { deadline, signal }: WaitOptions,
 ): Promise<RepairStatus> {
-  let { members } = await client.startRepair({ signal });
+  let { members } = await client.admin.startRepair({ signal });
   const accepted = members.filter(({ repair }) => repair !== null);
   const reportedAt = new Map(accepted.map(({ node }) => [node, performance.now()]));
   // The first result counts: later reports describe the background rounds that follow the repair.
@@ -82,7 +82,7 @@ async function repairOnce(
     if (message !== noted) await output.note(message);
     noted = message;
     await sleep(Math.min(pollMs, deadline - now), undefined, { signal });
-    ({ members } = await client.repairStatus({ signal }));
+    ({ members } = await client.admin.repairStatus({ signal }));
   }
 }
 

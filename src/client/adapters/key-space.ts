@@ -1,7 +1,7 @@
 import { TTL_SECONDS_MAX } from "../../core/version/version.ts";
 import { checkNames, shown } from "../arguments.ts";
 import { KvClient } from "../client.ts";
-import type { ClientSettings, KeyValue, PutOptions, Reading, Value, Written } from "../client.ts";
+import type { ClientSettings, KeyValue, PutOptions, ReadResult, Value, WriteResult } from "../client.ts";
 import { ADAPTER_HOST } from "../adapter-host.ts";
 import { OperationOrder } from "./operation-order.ts";
 
@@ -17,10 +17,10 @@ export interface AdapterOptions {
 
 /** Requests on one key, for an operation that has reached the front of that key's queue. */
 export interface KeyRequests {
-  get(): Promise<Reading>;
-  put(value: Value, options: PutOptions): Promise<Written>;
+  get(): Promise<ReadResult>;
+  put(value: Value, options: PutOptions): Promise<WriteResult>;
   touch(ttlSeconds: number, ifMatch: string | undefined): Promise<unknown>;
-  delete(): Promise<Written>;
+  delete(): Promise<WriteResult>;
 }
 
 /**
@@ -51,7 +51,7 @@ export class KeySpace {
     this.#order = new OperationOrder(KvClient[ADAPTER_HOST](this.client));
   }
 
-  get(key: string): Promise<Reading> {
+  get(key: string): Promise<ReadResult> {
     return this.#order.run(idOf(key), "read", () => this.#requests(key).get());
   }
 

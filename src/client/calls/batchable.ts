@@ -1,6 +1,6 @@
 import { base64, base64url } from "../../core/encoding/bytes.ts";
 import { quorumIn, readingOf, writtenOf } from "../responses/batch-results.ts";
-import type { Reading } from "../responses/reading.ts";
+import type { ReadResult } from "../responses/reading.ts";
 import type { JsonObject } from "../responses/response.ts";
 import type { Batchable } from "../sending/call.ts";
 import { SHARED_START } from "./call-options.ts";
@@ -25,7 +25,7 @@ export function batchableRead(
   given: Key,
   options: GetOptions,
   timeoutMs: number,
-): Batchable<Reading> | undefined {
+): Batchable<ReadResult> | undefined {
   if (!isIndependent(options, timeoutMs) || options.version !== undefined) return undefined;
   const { bucket, r } = options;
   const key = typeof given === "string" ? given : undefined;
@@ -45,11 +45,11 @@ export function batchableWrite(
   options: PutOptions,
   { method, headers, body, writeId, timeoutMs }: WriteCall,
 ): WriteCall["batchable"] {
-  const { bucket, w, durability, context, ifMatch, ifAbsent, lease, repeats } = options;
+  const { bucket, w, durability, context, ifMatch, ifAbsent, lease } = options;
   const contentType = headers["content-type"];
   const contentEncoding = headers["content-encoding"];
   const size = body?.length ?? 0;
-  const isPlain = ifMatch === undefined && ifAbsent !== true && lease !== true && repeats !== true;
+  const isPlain = ifMatch === undefined && ifAbsent !== true && lease !== true && call.isRetry !== true;
   if (!isPlain || !isIndependent(options, timeoutMs) || size > VALUE_BYTES_MAX) return undefined;
   if (!isVerbatim(contentType) || !isVerbatim(contentEncoding) || !isVerbatim(context)) {
     return undefined;
@@ -91,7 +91,7 @@ function isVerbatim(header: unknown): boolean {
 }
 
 /** As from a single request, the value is a Buffer, and its time is in whole seconds and not after the response's. */
-function readingIn(result: JsonObject, date: string | undefined): Reading | undefined {
+function readingIn(result: JsonObject, date: string | undefined): ReadResult | undefined {
   return readingOf(result, {
     bytesOf: textBytes,
     timeOf: (iso) =>

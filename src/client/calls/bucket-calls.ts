@@ -34,7 +34,7 @@ export interface BucketList {
 }
 
 /** The properties to set when creating or changing a bucket. `ttlSeconds: null` removes the time to live. */
-export type BucketGiven = Partial<Omit<Bucket, "name">>;
+export type BucketSettings = Partial<Omit<Bucket, "name">>;
 
 /** `absent`: only create the bucket. `present`: only change an existing one. If omitted, do either. */
 export type BucketExpectation = "absent" | "present";
@@ -59,7 +59,7 @@ export function showBucketCall(name: string): ConfigCall<Bucket> {
 
 export function putBucketCall(
   name: string,
-  given: BucketGiven,
+  given: BucketSettings,
   expect: BucketExpectation | undefined,
 ): ConfigCall<Bucket> {
   if (typeof given !== "object") {

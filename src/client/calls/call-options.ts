@@ -73,6 +73,9 @@ export interface ListOptions extends CallOptions, InSession {
   readonly metadata?: boolean | undefined;
 }
 
+/** The options of `listKeys` and `listEntries`. */
+export type ListEntriesOptions = Omit<ListOptions, "values" | "metadata">;
+
 export interface ChangesOptions extends RequestOptions {
   /** Only keys that start with this string or these bytes. */
   readonly prefix?: string | Uint8Array | undefined;
@@ -101,6 +104,8 @@ export interface DeleteOptions extends CallOptions, InSession {
    * Set this if an earlier call with this `writeId` may have reached a node. A failure then has the outcome `unknown`
    * instead of `not-applied`, because the earlier call may have been applied.
    */
+  readonly isRetry?: boolean | undefined;
+  /** @deprecated Use `isRetry`. */
   readonly repeats?: boolean | undefined;
   /** The causal context from an earlier response for this key. The write supersedes exactly the versions seen there. */
   readonly context?: string | undefined;
@@ -109,6 +114,11 @@ export interface DeleteOptions extends CallOptions, InSession {
    * are atomic. On a mismatch the error is `condition-unmet`, with the current ETag in `data.etag`. Mode `strong` only.
    */
   readonly ifMatch?: string | undefined;
+}
+
+/** If the option and its deprecated alias disagree, true wins: it is always safe to treat a write as a retry. */
+export function isRetryOf({ isRetry, repeats }: DeleteOptions): boolean | undefined {
+  return repeats === true || (isRetry ?? repeats);
 }
 
 export interface PutOptions extends DeleteOptions {
@@ -149,7 +159,7 @@ export interface IncrementOptions extends StrongWriteOptions {
    * which is always safe, but fails with `increment-unknown` once the counter has had 1,024 increments within an hour.
    * Pass false with a new id, or set the client's option `exclusiveWriteIds`.
    */
-  readonly repeats?: boolean | undefined;
+  readonly isRetry?: boolean | undefined;
 }
 
 export interface RefundOptions extends Omit<IncrementOptions, "min" | "max" | "ttlSeconds"> {
@@ -171,7 +181,7 @@ export type Merge<V extends Value = string | Uint8Array> = (
   siblings: readonly SiblingContent[],
 ) => Merged<V> | Promise<Merged<V>>;
 
-type SetByUpdate = "writeId" | "repeats" | "context" | "ifMatch" | "ifAbsent" | "wait" | "lease";
+type SetByUpdate = "writeId" | "isRetry" | "repeats" | "context" | "ifMatch" | "ifAbsent" | "wait" | "lease";
 
 export interface UpdateOptions extends Omit<PutOptions, SetByUpdate> {
   readonly r?: QuorumChoice | undefined;

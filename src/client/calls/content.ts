@@ -1,7 +1,7 @@
 import { VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { concatBytes, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { shown } from "../arguments.ts";
+import { shown, tagOf } from "../arguments.ts";
 
 /**
  * A value to store: a string, bytes, or an object or array, which is stored as JSON. Strings and JSON get a default
@@ -20,7 +20,7 @@ interface ContentOptions {
 }
 
 const TEXT_TYPE = "text/plain; charset=utf-8";
-const JSON_TYPE = "application/json";
+export const JSON_TYPE = "application/json";
 
 /**
  * A string written with a caller-supplied `writeId` gets no default content type. An older client may have sent the
@@ -74,7 +74,7 @@ function bytesOf(value: unknown): Uint8Array | undefined {
 
 /** Accepts objects and arrays only. A Map or a Promise would be serialised as `{}`, losing its content. */
 function jsonText(value: unknown): string {
-  const tag = Object.prototype.toString.call(value).slice(8, -1);
+  const tag = tagOf(value);
   const hasJson =
     typeof value === "object" &&
     value !== null &&
@@ -88,6 +88,31 @@ function jsonText(value: unknown): string {
   if (json !== undefined) return json;
   const detail = `a value must be a string, bytes, or an object or array (stored as JSON), not ${shown(value)}`;
   throw new TypeError(value === null ? `${detail}; use delete() to remove a key` : detail);
+}
+
+/** @throws TypeError for a value that would not read back as the same type, such as NaN, a Map or a Date */
+export function strictJsonText(value: unknown): string {
+  if (value === null) throw new TypeError("a value must not be null; use delete() to remove a key");
+  const text: string | undefined = JSON.stringify(value, checkedField);
+  if (text === undefined) throw new TypeError("JSON cannot represent undefined");
+  return text;
+}
+
+/** A replacer for `JSON.stringify`. It also checks the original, because `toJSON` has already converted `field`. */
+function checkedField(this: Record<string, unknown>, name: string, field: unknown): unknown {
+  for (const value of [this[name], field]) {
+    // An undefined property is omitted, and so reads back the same. In an array it would become null.
+    if (value === undefined ? !Array.isArray(this) : isJsonType(value)) continue;
+    const place = name === "" ? "" : ` (at '${name}')`;
+    const advice = "convert it to a string, finite number, array or plain object";
+    throw new TypeError(`JSON cannot represent ${shown(value)}${place}: ${advice}`);
+  }
+  return field;
+}
+
+function isJsonType(value: unknown): boolean {
+  if (typeof value === "object") return ["Object", "Array", "Null"].includes(tagOf(value));
+  return typeof value === "string" || typeof value === "boolean" || Number.isFinite(value);
 }
 
 function checkedText(text: string): string {

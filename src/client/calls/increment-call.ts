@@ -16,7 +16,7 @@ type Received = Omit<Counted, "writeId" | "attempts"> | Limited;
 export function incrementCall(
   key: string | Uint8Array,
   { options, ...identity }: Identity & { readonly options: IncrementOptions },
-  { repeats, after }: EarlierAttempts,
+  { isRetry, after }: EarlierAttempts,
 ): Call<Received> & Identity {
   const { by = 1, min, max, ttlSeconds: ttl } = options;
   const call = writeCall(key, { options, ...identity }, { increment: by, min, max, ttl });
@@ -29,7 +29,7 @@ export function incrementCall(
       "kv-attempt": "1",
       ...(after !== undefined && { "kv-after": after }),
     },
-    repeats,
+    isRetry,
     interpret: interpretIncrement,
   };
 }

@@ -1,5 +1,6 @@
 import { KvError } from "../../core/errors.ts";
 import type { Outcome } from "../../core/errors.ts";
+import { isRetryOf } from "./call-options.ts";
 import { targetOf } from "./target.ts";
 
 /** A forgotten counter only makes a retry more likely to fail as `unknown`. */
@@ -12,12 +13,13 @@ interface Increment {
   readonly key: string | Uint8Array;
   readonly bucket?: string | undefined;
   readonly writeId?: string | undefined;
+  readonly isRetry?: boolean | undefined;
   readonly repeats?: boolean | undefined;
 }
 
 /** What an increment tells the node about its earlier attempts. */
 export interface EarlierAttempts {
-  readonly repeats: boolean;
+  readonly isRetry: boolean;
   /** `KV-After`: an ETag from before the first attempt. A later one would hide that attempt. */
   readonly after: string | undefined;
 }
@@ -70,7 +72,7 @@ export class IncrementHistory {
       const sent = await send((increment, writeId) => {
         const entry = this.#begin(increment, writeId);
         entries.push(entry);
-        return { repeats: increment.repeats ?? entry.hasSeveralCalls, after: entry.after };
+        return { isRetry: isRetryOf(increment) ?? entry.hasSeveralCalls, after: entry.after };
       });
       const results = resultsOf(sent);
       for (const [at, entry] of entries.entries()) this.#end(entry, results[at]);
@@ -85,14 +87,14 @@ export class IncrementHistory {
 
   #begin(increment: Increment, writeId: string): Entry {
     const mayBeShared = typeof increment.writeId === "string" && !this.#exclusiveWriteIds;
-    const repeats = increment.repeats ?? mayBeShared;
+    const isRetry = isRetryOf(increment) ?? mayBeShared;
     const counter = targetOf(increment.key, increment.bucket, {});
     const id = `${counter} ${writeId}`;
     const known = this.#unresolved.get(id) ?? this.#acknowledged.get(id);
     // Another client may have made the first attempt before any version that this one has seen.
-    const after = repeats ? undefined : this.#etags.get(counter);
+    const after = isRetry ? undefined : this.#etags.get(counter);
     const entry = known ?? { counter, id, after, hasSeveralCalls: false };
-    entry.hasSeveralCalls = known !== undefined || repeats;
+    entry.hasSeveralCalls = known !== undefined || isRetry;
     setNewest(this.#unresolved, [id, entry], UNRESOLVED_MAX);
     return entry;
   }

@@ -12,7 +12,7 @@ interface Sizes {
 }
 
 /** The changes to make in one rebalance. */
-export interface PlanGiven {
+export interface PlanRequest {
   /** Nodes to add as members. They must already be running. */
   readonly join?: readonly (MemberPlace & { readonly id: string })[] | undefined;
   /** Members to decommission. They leave after their partitions have been copied. */
@@ -91,7 +91,7 @@ export const SHOW_PLAN: ConfigCall<PlanStatus> = {
 
 export const CANCEL_PLAN: ConfigCall<PlanStatus> = { ...SHOW_PLAN, method: "DELETE" };
 
-export function makePlanCall(given: PlanGiven): ConfigCall<PlanStatus> {
+export function makePlanCall(given: PlanRequest): ConfigCall<PlanStatus> {
   if (typeof given !== "object" || given === null) {
     throw new TypeError(`a plan must be an object, not ${shown(given)}`);
   }

@@ -1,13 +1,13 @@
 import type { WriteId } from "../../core/ids.ts";
 import type { Call } from "../sending/call.ts";
-import { SHARED_START } from "./call-options.ts";
+import { isRetryOf, SHARED_START } from "./call-options.ts";
 import type { DeleteOptions, PutOptions } from "./call-options.ts";
 import { contentOf } from "./content.ts";
 import { interpretWrite } from "../responses/results.ts";
-import type { Written } from "../responses/results.ts";
+import type { WriteResult } from "../responses/results.ts";
 import { targetOf } from "./target.ts";
 
-export type WriteCall = Call<Omit<Written, "attempts" | "writeId">> & Identity;
+export type WriteCall = Call<Omit<WriteResult, "attempts" | "writeId">> & Identity;
 type Key = string | Uint8Array;
 
 export interface Identity {
@@ -49,7 +49,7 @@ export function writeCall(
   { options, writeId, timeoutMs }: Writing<DeleteOptions>,
   query: Readonly<Record<string, number | string | undefined>>,
 ): Draft {
-  const { bucket, w, durability, context, ifMatch, repeats, signal, session } = options;
+  const { bucket, w, durability, context, ifMatch, signal, session } = options;
   const headers: Record<string, string> = {};
   if (context !== undefined) headers["kv-context"] = context;
   if (ifMatch !== undefined) headers["if-match"] = ifMatch;
@@ -59,7 +59,7 @@ export function writeCall(
     headers,
     body: undefined,
     writeId,
-    repeats,
+    isRetry: isRetryOf(options),
     timeoutMs,
     signal,
     sharedStart: options[SHARED_START],

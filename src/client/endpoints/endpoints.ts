@@ -204,7 +204,7 @@ export class EndpointSet {
   #open(url: string): Endpoint {
     const { token, ...credentials } = this.#credentials;
     const options: Pool.Options = {
-      maxResponseSize: this.#limits.answerBytesMax,
+      maxResponseSize: this.#limits.responseBytesMax,
       connect: { ...credentials, timeout: CONNECT_TIMEOUT_MS },
       // undici's own timeouts are off by up to a second, so each attempt has a timer of its own.
       headersTimeout: 0,

@@ -116,9 +116,9 @@ class Acquisition {
 
   /** A node that recognises a repeated write does not say when it was applied, so the lease counts from the first. */
   async #write(): Promise<Grant> {
-    const repeats = this.#unknownSince !== undefined;
+    const isRetry = this.#unknownSince !== undefined;
     const sentAt = (this.#unknownSince ??= instant(this.#modules));
-    const { etag, waitedMs = 0 } = await this.#send(repeats);
+    const { etag, waitedMs = 0 } = await this.#send(isRetry);
     const token = this.#granted?.token ?? timestampOfEtag(etag);
     if (token === undefined) throw new KvError("answer-invalid", `${etag} is not a node's ETag`);
     const begunAt = {
@@ -129,13 +129,13 @@ class Acquisition {
     return { token, etag, begunAt };
   }
 
-  #send(repeats: boolean): Promise<Version> {
+  #send(isRetry: boolean): Promise<Version> {
     const { ifHeld, signal } = this.#attempt;
     const remainingMs = this.remainingMs();
     const usualMs = Math.max(this.#modules.limits.timeoutMs, REQUEST_MS_MIN);
     const limitMs = remainingMs + OVERRUN_MS;
     const timeoutMs = Math.min(usualMs, limitMs);
-    const sending: Sending = { writeId: this.#writeId, repeats, timeoutMs, signal };
+    const sending: Sending = { writeId: this.#writeId, isRetry, timeoutMs, signal };
     if (this.#granted !== undefined) return this.#key.renew(sending, this.#granted);
     if (this.#replaces !== undefined) return this.#key.replace(sending, this.#replaces);
     if (ifHeld !== "wait" || !this.#canQueue) return this.#key.create(sending, 0);

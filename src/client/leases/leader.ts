@@ -1,7 +1,7 @@
 import { equalBytes } from "../../core/encoding/bytes.ts";
 import { readable } from "../responses/readable.ts";
 import type { HasValue } from "../responses/readable.ts";
-import type { Reading } from "../responses/reading.ts";
+import type { ReadResult } from "../responses/reading.ts";
 import { tokenOf } from "../../core/version/strong/lease-label.ts";
 
 /** The holder of a leadership or a lock. */
@@ -11,7 +11,7 @@ export interface Leader extends HasValue {
   readonly token: number | undefined;
 }
 
-export function leaderOf(reading: Reading): Leader | undefined {
+export function leaderOf(reading: ReadResult): Leader | undefined {
   if (reading.kind !== "value") return undefined;
   return readable<Leader>({ value: reading.value, token: tokenOf(reading) });
 }

@@ -26,7 +26,7 @@ export interface LeaseModules extends ClientModules {
 /** One write, which may be sent several times. */
 export interface Sending {
   readonly writeId: WriteId;
-  readonly repeats: boolean;
+  readonly isRetry: boolean;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }

@@ -173,7 +173,7 @@ export class HeldLease implements Lease {
     const writeId = this.#key.newWriteId();
     const sentAt = instant(this.#modules);
     for (let timeoutMs = this.remainingMs(); timeoutMs > 0; timeoutMs = this.remainingMs()) {
-      const sending = { writeId, repeats: this.#unconfirmed !== undefined, timeoutMs, signal };
+      const sending = { writeId, isRetry: this.#unconfirmed !== undefined, timeoutMs, signal };
       this.#unconfirmed = writeId;
       try {
         const { etag } = await this.#key.renew(sending, { etag: this.#etag, token });

@@ -7,7 +7,7 @@ import type { ChangedValue, ChangesPage } from "../calls/changes-page.ts";
 import type { ClientModules } from "../options.ts";
 import { readable } from "../responses/readable.ts";
 import type { HasValue } from "../responses/readable.ts";
-import type { Reading } from "../responses/reading.ts";
+import type { ReadResult } from "../responses/reading.ts";
 import { isTemporary, notStrong, withBucketAdvice } from "./lease-errors.ts";
 import { isSameLeader, leaderOf } from "./leader.ts";
 import type { Leader } from "./leader.ts";
@@ -22,7 +22,7 @@ export interface Instance extends HasValue {
 
 interface Calls {
   bucket(name: string, options: RequestOptions): Promise<Bucket>;
-  watch(key: string, options: WatchOptions): AsyncGenerator<Reading, never, undefined>;
+  watch(key: string, options: WatchOptions): AsyncGenerator<ReadResult, never, undefined>;
   changesPage(
     bucket: string,
     options: ChangesPageOptions & { readonly values: true },

@@ -1,10 +1,10 @@
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { readable } from "./readable.ts";
 import { absentIn, siblingsOf, UNTYPED } from "./reading.ts";
-import type { Conflict, Found, Reading } from "./reading.ts";
+import type { Conflict, Found, ReadResult } from "./reading.ts";
 import { isJsonObject, jsonOf, textOf } from "./response.ts";
 import type { HttpResponse, JsonObject, QuorumFacts } from "./response.ts";
-import type { Written } from "./results.ts";
+import type { WriteResult } from "./results.ts";
 
 /** How a value's text and time are presented, which differs between `batch` and `get`. */
 interface Presentation {
@@ -28,7 +28,7 @@ export function quorumIn({ quorum }: JsonObject): QuorumFacts | undefined {
 }
 
 /** @returns undefined unless the result is a value, siblings or `key-not-found` */
-export function readingOf(result: JsonObject, presentation: Presentation): Reading | undefined {
+export function readingOf(result: JsonObject, presentation: Presentation): ReadResult | undefined {
   const { status, error } = result;
   const context = textOf(result["context"]);
   if (isJsonObject(error)) {
@@ -64,7 +64,7 @@ export function readingOf(result: JsonObject, presentation: Presentation): Readi
 export function writtenOf(
   { etag, context, fencingToken, removed }: JsonObject,
   quorum: QuorumFacts,
-): Omit<Written, "attempts" | "writeId"> {
+): Omit<WriteResult, "attempts" | "writeId"> {
   const written = { etag: textOf(etag), context: textOf(context), quorum };
   if (typeof fencingToken === "number") Object.assign(written, { fencingToken });
   if (typeof removed === "boolean") Object.assign(written, { removed });

@@ -10,7 +10,7 @@ import type { HasNone, HasSeveral, HasValue, MayHaveValue } from "./readable.ts"
 export const UNTYPED = "application/octet-stream";
 
 /** The result of a read. Only buckets in mode `siblings` return the kind `siblings`, or a context. */
-export type Reading = Found | Conflict | Absent;
+export type ReadResult = Found | Conflict | Absent;
 
 interface Read {
   /**
@@ -72,7 +72,7 @@ export interface Sibling extends SiblingContent {
   readonly writeId: string;
 }
 
-export function interpretReading(response: HttpResponse): { readonly value: Reading } | Refusal {
+export function interpretReading(response: HttpResponse): { readonly value: ReadResult } | Refusal {
   const { status, headers, body } = response;
   const quorum = quorumOf(response);
   const context = headers.get("kv-context");
@@ -130,7 +130,7 @@ export function etagOf({ etag }: Found | Conflict): string {
 }
 
 /** The key's values: none, one, or several siblings. */
-export function contentsOf(reading: Reading): readonly (Found | Sibling)[] {
+export function contentsOf(reading: ReadResult): readonly (Found | Sibling)[] {
   switch (reading.kind) {
     case "siblings":
       return reading.siblings;

@@ -2,7 +2,7 @@ import type { Outcome } from "../../core/errors.ts";
 import { quorumOf, refusalOf } from "./response.ts";
 import type { HttpResponse, QuorumFacts, Refusal } from "./response.ts";
 
-export interface Written {
+export interface WriteResult {
   readonly writeId: string;
   readonly etag: string | undefined;
   /**
@@ -24,7 +24,7 @@ export interface Written {
   readonly removed?: boolean;
 }
 
-interface Updated extends Pick<Written, "writeId" | "etag" | "quorum" | "attempts"> {
+interface Updated extends Pick<WriteResult, "writeId" | "etag" | "quorum" | "attempts"> {
   /** When the value expires (ISO 8601). undefined if it has no TTL, or if a retry found it already replaced. */
   readonly expiresAt: string | undefined;
 }
@@ -73,7 +73,7 @@ export function interpretRepair(response: HttpResponse): { readonly value: undef
 
 export function interpretWrite(
   response: HttpResponse,
-): { readonly value: Omit<Written, "attempts" | "writeId"> } | Refusal {
+): { readonly value: Omit<WriteResult, "attempts" | "writeId"> } | Refusal {
   const { status, headers } = response;
   const quorum = quorumOf(response);
   if (status === 204 && quorum !== undefined) {
@@ -98,9 +98,9 @@ export function writtenResult(
   {
     value,
     attempts,
-  }: { readonly value: Omit<Written, "attempts" | "writeId">; readonly attempts: number },
+  }: { readonly value: Omit<WriteResult, "attempts" | "writeId">; readonly attempts: number },
   writeId: string,
-): Written {
+): WriteResult {
   return Object.assign(value, { writeId, attempts });
 }
 

@@ -145,7 +145,7 @@ export class CallRunner {
     keys: KeyQueue | undefined,
     readBody: ReadBody | undefined,
   ): Promise<Performed<T>> {
-    if (call.repeats !== true) return this.#start(call, keys, readBody);
+    if (call.isRetry !== true) return this.#start(call, keys, readBody);
     return asRepeat(call, () => this.#start(call, keys, readBody));
   }
 

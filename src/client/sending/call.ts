@@ -22,7 +22,7 @@ export interface Call<T> {
   /** Present on writes; the same on every attempt. */
   readonly writeId: string | undefined;
   /** An earlier call under this write id may have reached a node. */
-  readonly repeats?: boolean | undefined;
+  readonly isRetry?: boolean | undefined;
   /** Replaces `body` for a batch that writes: each write in it has its own id, and the number of the attempt. */
   readonly batchBody?: (attempt: number) => Uint8Array;
   readonly timeoutMs: number;

@@ -183,7 +183,7 @@ function inDoubt({ method }: Call<unknown>, error: KvError): Result {
   return method === "GET" ? undefined : { error, retry: "same-write-id", unsent: false };
 }
 
-/** Values that exceed `answerBytesMax` together may each be within it. */
+/** Values that exceed `responseBytesMax` together may each be within it. */
 function withoutResponse(failed: Failed, { method }: Call<unknown>): Result {
   const { cause } = failed.error;
   const isTooLarge = isJsonObject(cause) && cause["code"] === "UND_ERR_RES_EXCEEDED_MAX_SIZE";

@@ -19,13 +19,13 @@ const LIMITED_MARGIN = { share: 0.1, msMax: 500 };
  */
 export async function perform<T>(call: Call<T>, callContext: CallContext): Promise<Performed<T>> {
   const { limits, endpoints, budget, modules } = callContext;
-  const { writeId, repeats = false, isLongPoll = false } = call;
+  const { writeId, isRetry = false, isLongPoll = false } = call;
   const writes = isWrite(call);
   // A batch counts the earlier attempts of each of its writes itself.
-  const earlier = repeats && call.batchBody === undefined ? 1 : 0;
+  const earlier = isRetry && call.batchBody === undefined ? 1 : 0;
   let tried = NONE;
   const sharedStart = call.sharedStart ?? { begunAt: undefined };
-  let mayBeApplied = repeats;
+  let mayBeApplied = isRetry;
   let lastError: KvError | undefined;
   let attempt = 1;
   let limitedAttempts = 0;

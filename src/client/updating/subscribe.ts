@@ -6,7 +6,7 @@ import type { Change, ChangesPage } from "../calls/changes-page.ts";
 const WAIT_MS = 25_000;
 
 /** A change from the change feed, with the cursor to resume from after processing it. */
-export type Followed<Item extends Change> = Item & {
+export type ChangeEvent<Item extends Change = Change> = Item & {
   /**
    * Store it together with the result of processing the change, and pass it as `since` to resume. Delivery is at least
    * once: no change is missed, but some may be repeated. undefined only in the first page from a node before 0.6.0; to
@@ -19,7 +19,7 @@ export type Followed<Item extends Change> = Item & {
 export async function* subscribe<Item extends Change>(
   { since, ...options }: ChangesOptions,
   pageOf: (options: ChangesPageOptions) => Promise<ChangesPage<Item>>,
-): AsyncGenerator<Followed<Item>, never, undefined> {
+): AsyncGenerator<ChangeEvent<Item>, never, undefined> {
   const delivered = new RecentlyDelivered();
   let cursor = since;
   for (;;) {

@@ -13,8 +13,8 @@ import type { Value } from "../calls/content.ts";
 import type { ClientModules } from "../options.ts";
 import type { ContentionBackoff } from "../sending/contention-backoff.ts";
 import { contentsOf, etagOf } from "../responses/reading.ts";
-import type { Reading } from "../responses/reading.ts";
-import type { Written } from "../responses/results.ts";
+import type { ReadResult } from "../responses/reading.ts";
+import type { WriteResult } from "../responses/results.ts";
 
 /** High, so that the timeout normally ends an update first. */
 const ROUNDS_MAX = 100;
@@ -23,9 +23,9 @@ const OUT_OF_TIME = "reading and merging took up the whole timeout; nothing was 
 type Key = string | Uint8Array;
 
 interface Calls {
-  readonly get: (key: Key, options: GetOptions) => Promise<Reading>;
-  readonly put: (key: Key, value: Value, options: PutOptions) => Promise<Written>;
-  readonly delete: (key: Key, options: DeleteOptions) => Promise<Written>;
+  readonly get: (key: Key, options: GetOptions) => Promise<ReadResult>;
+  readonly put: (key: Key, value: Value, options: PutOptions) => Promise<WriteResult>;
+  readonly delete: (key: Key, options: DeleteOptions) => Promise<WriteResult>;
 }
 
 interface UpdateContext {
@@ -46,7 +46,7 @@ export async function update(
   key: Key,
   merge: Merge<Value>,
   { options, calls, modules, backoff, waits }: UpdateContext,
-): Promise<Written | undefined> {
+): Promise<WriteResult | undefined> {
   const { now, sleep } = modules;
   const { roundsMax = ROUNDS_MAX, timeoutMs, signal, session } = options;
   // As for any call in a session, the timeout starts after the session's earlier calls have ended.
@@ -102,7 +102,7 @@ async function readAndWrite(
     readonly sharedStart: SharedStart;
     readonly leftMs: () => number;
   },
-): Promise<Written | undefined> {
+): Promise<WriteResult | undefined> {
   const { bucket, r, roundsMax: _, timeoutMs, signal, session, ...write } = options;
   const shared = { bucket, session, timeoutMs, signal, [SHARED_START]: sharedStart };
   const reading = await calls.get(key, { r, ...shared });
@@ -132,7 +132,7 @@ function contention(
 }
 
 /** How the write refers to what was read: by a causal context, where the bucket has them, or by a condition. */
-function whatWasSeen(reading: Reading): Pick<PutOptions, "context" | "ifMatch" | "ifAbsent"> {
+function whatWasSeen(reading: ReadResult): Pick<PutOptions, "context" | "ifMatch" | "ifAbsent"> {
   const { context } = reading;
   if (context !== undefined || reading.kind === "siblings") return { context };
   if (reading.kind === "absent") return { ifAbsent: true };

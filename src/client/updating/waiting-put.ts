@@ -1,6 +1,6 @@
 import { isStillHeld } from "../../core/version/strong/condition.ts";
 import type { WriteCall } from "../calls/write-call.ts";
-import type { Written } from "../responses/results.ts";
+import type { WriteResult } from "../responses/results.ts";
 import type { Call, Performed } from "../sending/call.ts";
 
 /** How long one request waits. It also limits how long a node that hangs delays its waiters. */
@@ -22,16 +22,16 @@ interface WaitingPutModules {
 export async function waitingPut(
   call: WriteCall,
   { now, perform }: WaitingPutModules,
-): Promise<Written> {
+): Promise<WriteResult> {
   const calledAt = now();
   const leftMs = (): number => calledAt + call.timeoutMs - now();
-  let { repeats } = call;
+  let { isRetry } = call;
   let retries = 0;
   for (;;) {
     const timeoutMs = leftMs() + RESPONSE_MS;
     const waitMs = Math.min(leftMs(), WAIT_MS_MAX) + LAST_WRITE_MS;
     try {
-      const sent = await perform({ ...call, repeats, timeoutMs, waitMs, isLongPoll: true });
+      const sent = await perform({ ...call, isRetry, timeoutMs, waitMs, isLongPoll: true });
       const { waitedMs, ...written } = sent.value;
       return {
         ...written,
@@ -41,7 +41,7 @@ export async function waitingPut(
       };
     } catch (error) {
       if (!isStillHeld(error) || leftMs() < 1) throw error;
-      repeats = error.outcome === "unknown";
+      isRetry = error.outcome === "unknown";
       retries += 1;
     }
   }

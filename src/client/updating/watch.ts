@@ -1,7 +1,7 @@
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Call } from "../sending/call.ts";
 import { etagOf, interpretReading } from "../responses/reading.ts";
-import type { Reading } from "../responses/reading.ts";
+import type { ReadResult } from "../responses/reading.ts";
 
 /** The default of a node's `requestTimeoutMaxMs`. One attempt takes half of it. */
 export const WATCH_MS = 30_000;
@@ -21,9 +21,9 @@ const UNCHANGED = 304;
  */
 export function watchCall(
   target: string,
-  last: Reading,
+  last: ReadResult,
 ): Pick<
-  Call<Reading | undefined>,
+  Call<ReadResult | undefined>,
   "method" | "target" | "headers" | "body" | "isLongPoll" | "interpret"
 > {
   return {
@@ -47,7 +47,7 @@ export class ShownVersions {
    * Records the version.
    * @returns whether it was yielded before
    */
-  add(reading: Reading): boolean {
+  add(reading: ReadResult): boolean {
     if (reading.kind === "absent") return false;
     const isBack = this.#etags.includes(reading.etag);
     this.#etags = [...this.#etags, reading.etag].slice(-SHOWN_MAX);
@@ -57,8 +57,8 @@ export class ShownVersions {
 
 function interpretChange(
   response: HttpResponse,
-  last: Reading,
-): { readonly value: Reading | undefined } | Refusal {
+  last: ReadResult,
+): { readonly value: ReadResult | undefined } | Refusal {
   if (response.status === UNCHANGED) return { value: undefined };
   const read = interpretReading(response);
   const isAbsentStill = "value" in read && read.value.kind === "absent" && last.kind === "absent";

@@ -7,7 +7,7 @@ import type { WriteIdentity } from "../../core/version/write-identity.ts";
 export type Rejection = Exclude<Sum | WindowVerdict, { kind: "counted" | "known" | "new" }>;
 
 const NEW_ID_ADVICE =
-  "if the id is new, send it as a first attempt (KV-Attempt: 1; in the client, repeats: false or exclusiveWriteIds)";
+  "if the id is new, send it as a first attempt (KV-Attempt: 1; in the client, isRetry: false or exclusiveWriteIds)";
 
 /** @param expiresAt when the counter expires */
 export function incrementError(

@@ -1,7 +1,7 @@
 import type { SeenSibling } from "../../checker/history.ts";
 import { hasCode, KvError } from "../../client/client.ts";
-import type { DeleteOptions, GetOptions, KvClient, Reading } from "../../client/client.ts";
-import type { SiblingContent, Written } from "../../client/client.ts";
+import type { DeleteOptions, GetOptions, KvClient, ReadResult } from "../../client/client.ts";
+import type { SiblingContent, WriteResult } from "../../client/client.ts";
 import { contentsOf } from "../../client/responses/reading.ts";
 import { latin1 } from "../../core/encoding/bytes.ts";
 import { hash32 } from "../../core/encoding/hash.ts";
@@ -60,7 +60,7 @@ export function quorateConnection({ node, client }: Endpoint, bucket: TestBucket
 }
 
 /** @returns undefined if the write certainly had no effect because its condition was not met */
-async function unlessUnmet(write: Promise<Written>): Promise<Written | undefined> {
+async function unlessUnmet(write: Promise<WriteResult>): Promise<WriteResult | undefined> {
   try {
     return await write;
   } catch (error) {
@@ -140,7 +140,7 @@ class VersionedBucket implements Versioned {
     return { ...common, w: this.#bucket.settings.w, context: after?.context };
   }
 
-  async #written(key: string, write: Promise<Written>): Promise<Observed> {
+  async #written(key: string, write: Promise<WriteResult>): Promise<Observed> {
     try {
       const { etag, context } = await write;
       return { stamp: timestampOf(etag), context };
@@ -168,7 +168,7 @@ function timestampOf(etag: string | undefined): number | undefined {
   return etag === undefined ? undefined : timestampOfEtag(etag);
 }
 
-function observedOf(reading: Reading): Observed {
+function observedOf(reading: ReadResult): Observed {
   switch (reading.kind) {
     case "value": {
       const { value, etag } = reading;
@@ -182,7 +182,7 @@ function observedOf(reading: Reading): Observed {
   }
 }
 
-function siblingsOf(reading: Reading): Observed {
+function siblingsOf(reading: ReadResult): Observed {
   const { context } = reading;
   switch (reading.kind) {
     case "absent":

@@ -64,7 +64,7 @@ async function endpointsOf(
     urls.map(async (url) => {
       const client = connect(url);
       const status = await client
-        .cluster(url, options)
+        .admin.cluster(url, options)
         .catch((it: unknown) => void errors.push(it));
       return { node: status?.node ?? url, client };
     }),
@@ -94,14 +94,14 @@ export async function createBucket(
   const siblings = mode === "siblings" ? SIBLINGS : undefined;
   const chosen = Object.fromEntries(Object.entries(sizes).filter(([, it]) => it !== undefined));
   const properties = { mode, ...chosen, ...siblings, ...(follow && { changes: "on" }) };
-  const { n, r, w } = await client.putBucket(name, properties, { expect: "absent" });
+  const { n, r, w } = await client.admin.putBucket(name, properties, { expect: "absent" });
   const settings = { mode, n, r, w, ...(siblings && { siblings }) };
   return { name, settings, timeoutMs, valueBytes: VALUE_BYTES, etags: new Etags() };
 }
 
 async function exists(client: KvClient, name: string): Promise<boolean> {
   try {
-    await client.bucket(name);
+    await client.admin.bucket(name);
     return true;
   } catch (error) {
     if (hasCode(error, "bucket-not-found")) return false;
@@ -124,7 +124,7 @@ export function storeOf(
 
 async function removeBucket(client: KvClient, name: string): Promise<void> {
   try {
-    await client.removeBucket(name);
+    await client.admin.removeBucket(name);
   } catch (error) {
     // An earlier attempt has removed it.
     if (!hasCode(error, "bucket-not-found")) throw error;

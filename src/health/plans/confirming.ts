@@ -1,4 +1,4 @@
-import type { PlanGiven } from "../../client/calls/plan-calls.ts";
+import type { PlanRequest } from "../../client/calls/plan-calls.ts";
 import type { Problem } from "../report.ts";
 
 /**
@@ -10,7 +10,7 @@ import type { Problem } from "../report.ts";
 export function toConfirm({
   dead = [],
   leave = [],
-}: Pick<PlanGiven, "dead" | "leave">): Problem | undefined {
+}: Pick<PlanRequest, "dead" | "leave">): Problem | undefined {
   if (dead.length + leave.length === 0) return undefined;
   const what = [
     ...(leave.length > 0 ? [`removes ${leave.join(", ")} from the cluster`] : []),

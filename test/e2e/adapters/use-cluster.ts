@@ -1,6 +1,6 @@
 import { afterAll, beforeAll } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import type { BucketGiven } from "../../../src/client/client.ts";
+import type { BucketSettings } from "../../../src/client/client.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 
@@ -13,7 +13,7 @@ interface Running {
 }
 
 /** Three real nodes with these buckets, for all tests of a file. The result is filled in before the first test. */
-export function useCluster(buckets: Readonly<Record<string, BucketGiven>> = {}): Running {
+export function useCluster(buckets: Readonly<Record<string, BucketSettings>> = {}): Running {
   const running = {} as Running;
   beforeAll(async () => {
     const processes = await startCluster({ nodes: 3 });

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { BackupFile } from "../../../src/cli/backup/backup-file.ts";
 import { KvClient } from "../../../src/client/client.ts";
-import type { Reading } from "../../../src/client/client.ts";
+import type { ReadResult } from "../../../src/client/client.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { kv, RealKv, waitFor } from "../../support/processes/real-kv.ts";
@@ -37,7 +37,7 @@ async function create(cluster: Cluster, ...argv: readonly string[]): Promise<Cre
   return JSON.parse(await run(cluster, "backup", "create", ...argv, "-o", "json")) as CreatedBackup;
 }
 
-function textOf(reading: Reading): string | readonly string[] | null {
+function textOf(reading: ReadResult): string | readonly string[] | null {
   if (reading.kind === "absent") return null;
   if (reading.kind === "value") return new TextDecoder().decode(reading.value);
   return reading.siblings

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { contentsOf } from "../../../src/client/responses/reading.ts";
 import { KvClient } from "../../../src/client/client.ts";
-import type { BucketGiven } from "../../../src/client/client.ts";
+import type { BucketSettings } from "../../../src/client/client.ts";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
 import { FakeNode } from "../../support/fakes/fake-node.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
@@ -41,7 +41,7 @@ class Pair {
   readonly #folder = temporaryFolder();
   #backups = 0;
 
-  static async of(properties: BucketGiven, keys: readonly string[]): Promise<Pair> {
+  static async of(properties: BucketSettings, keys: readonly string[]): Promise<Pair> {
     const pair = new Pair();
     await client.putBucket(pair.source, properties);
     for (const key of keys) await client.put(key, "old", { bucket: pair.source });

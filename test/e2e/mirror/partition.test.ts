@@ -5,7 +5,7 @@ import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
-import type { BucketGiven } from "../../../src/client/client.ts";
+import type { BucketSettings } from "../../../src/client/client.ts";
 import { integer } from "../../../src/core/config/option-values.ts";
 import { startSites } from "../../support/processes/sites.ts";
 import type { Site, SiteOptions, Sites } from "../../support/processes/sites.ts";
@@ -111,7 +111,7 @@ test(
 /** Fills and mirrors a bucket of each mode: two-way, except for `strong`. */
 async function mirrorBuckets(
   sites: Sites,
-  properties: BucketGiven = {},
+  properties: BucketSettings = {},
 ): Promise<readonly BucketModel[]> {
   const { a, b } = sites;
   const models: BucketModel[] = [];

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished } from "vitest";
-import type { KeyValue, Reading } from "../../../src/client/client.ts";
+import type { KeyValue, ReadResult } from "../../../src/client/client.ts";
 import type { Site } from "../../support/processes/sites.ts";
 
 /** Only ends a hang. */
 const LIST_TIMEOUT_MS = 30_000;
 
 /** Sorted. Empty if the key is absent. */
-export function valuesOf(reading: Reading | KeyValue): readonly string[] {
+export function valuesOf(reading: ReadResult | KeyValue): readonly string[] {
   const versions = reading.kind === "siblings" ? reading.siblings : [reading];
   return versions.flatMap((version) => version.text() ?? []).toSorted();
 }

@@ -105,3 +105,19 @@ describe("help examples", () => {
     expect(invocations(`FOO=1 kv a "b c" | kv '' # kv no`)).toHaveLength(2);
   });
 });
+
+test.for([
+  ["rm", "del", "k"],
+  ["list", "ls", "-q"],
+  ["bucket add", "bucket create", "b"],
+  ["bucket del", "bucket rm", "b"],
+  ["member list", "member ls", "-q"],
+  ["mirror del", "mirror rm", "b"],
+  ["mirror create", "mirror add", "b --to http://127.0.0.1:1"],
+  ["plan create", "plan make", "--dry-run=true"],
+  ["profile add", "profile save", "p"],
+])("`kv %s` is an alias of `kv %s`, also in `kv help`", async ([alias, name, args]) => {
+  expect(await parsed(`${alias} ${args}`.split(" "))).toBe(`kv ${name}`);
+  const help = await kv(`help ${alias}`.split(" "));
+  expect(help.stdout.toString()).toContain(`Usage: kv ${name}|`);
+});

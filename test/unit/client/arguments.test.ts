@@ -44,15 +44,15 @@ test("every method rejects an unknown option by name and sends nothing", async (
     () => client.repair("k", wrong),
     () => client.explain("k", wrong),
     () => client.locate("k", wrong),
-    () => client.buckets(wrong),
-    () => client.bucket("b", wrong),
-    () => client.putBucket("b", {}, wrong),
-    () => client.removeBucket("b", wrong),
-    () => client.members(wrong),
-    () => client.addMember("n", { address: "h:1" }, wrong),
-    () => client.removeMember("n", wrong),
-    () => client.cluster(node.url, wrong),
-    () => client.ready(node.url, wrong),
+    () => client.admin.buckets(wrong),
+    () => client.admin.bucket("b", wrong),
+    () => client.admin.putBucket("b", {}, wrong),
+    () => client.admin.removeBucket("b", wrong),
+    () => client.admin.members(wrong),
+    () => client.admin.addMember("n", { address: "h:1" }, wrong),
+    () => client.admin.removeMember("n", wrong),
+    () => client.admin.cluster(node.url, wrong),
+    () => client.admin.ready(node.url, wrong),
   ];
   for (const call of calls)
     expect(await typeErrorOf(call)).toContain("no option 'ttl': did you mean ttlSeconds?");
@@ -97,10 +97,10 @@ test("a key, value, option or name of the wrong type throws a TypeError and writ
   expect(
     await typeErrorOf(() => client.batch([{ op: "set" as "put", key: "k", value: "" }])),
   ).toContain("'set'");
-  expect(await typeErrorOf(() => client.removeBucket(untyped('{"a":1}')))).toContain(
+  expect(await typeErrorOf(() => client.admin.removeBucket(untyped('{"a":1}')))).toContain(
     "a bucket's name must be a string",
   );
-  expect(await typeErrorOf(() => client.removeMember(undefined as never))).toContain(
+  expect(await typeErrorOf(() => client.admin.removeMember(undefined as never))).toContain(
     "a member's id must be a string",
   );
   expect(node.requests.filter(({ method }) => method !== "GET")).toEqual([]);

@@ -44,7 +44,7 @@ describe("batch", () => {
         contentEncoding: "b",
       },
       { op: "delete", key: "k", writeId: "mine", context: "c1" },
-      { op: "delete", key: "k", writeId: "earlier", repeats: true },
+      { op: "delete", key: "k", writeId: "earlier", isRetry: true },
     ]);
     expect(node.requests[0]).toMatchObject({ method: "POST", path: "/v1/batch" });
     expect(node.requests[0]?.headers["kv-write-id"]).toBeUndefined();
@@ -148,7 +148,7 @@ describe("batch", () => {
   test("has an unknown outcome if it retries an earlier write, even if nothing was sent", async () => {
     await using client = new KvClient({ endpoints: [await FakeNode.closedUrl()], attemptsMax: 1 });
     await expect(client.batch([PUT])).rejects.toMatchObject({ outcome: "not-applied" });
-    const again = { ...PUT, writeId: "w-1", repeats: true };
+    const again = { ...PUT, writeId: "w-1", isRetry: true };
     await expect(client.batch([GET, again])).rejects.toMatchObject({ outcome: "unknown" });
   });
 

@@ -2,22 +2,13 @@ import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Reply } from "../../support/fakes/fake-node.ts";
-import { errorOf, recordedSleeps } from "./support.ts";
+import { errorOf, recordedSleeps, take } from "./support.ts";
 import { eventually } from "../../support/eventually.ts";
 
 /** A change feed response. Like a real one, it has no quorum header. */
 function page(changes: readonly object[], cursor: string, current = true): Reply {
   const headers = { "content-type": "application/json" };
   return { status: 200, headers, body: JSON.stringify({ changes, cursor, current }) };
-}
-
-async function take<T>(items: AsyncIterable<T>, count: number): Promise<readonly T[]> {
-  const first: T[] = [];
-  for await (const item of items) {
-    first.push(item);
-    if (first.length === count) break;
-  }
-  return first;
 }
 
 test("changesPage returns the changed keys, the next cursor and whether the feed is caught up", async () => {

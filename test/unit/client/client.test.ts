@@ -166,9 +166,9 @@ describe("unexpected responses", () => {
     await client.close();
   });
 
-  test("a response larger than answerBytesMax is rejected", async () => {
+  test("a response larger than responseBytesMax is rejected", async () => {
     await using node = await FakeNode.open(() => found("x".repeat(10_000)));
-    const client = new KvClient({ endpoints: [node.url], answerBytesMax: 1_000, attemptsMax: 1 });
+    const client = new KvClient({ endpoints: [node.url], responseBytesMax: 1_000, attemptsMax: 1 });
     expect((await errorOf(client.get("k"))).message).toContain("exceeded max size");
     await client.close();
   });
@@ -191,14 +191,14 @@ describe("node status and shutdown", () => {
     await using one = await FakeNode.open(() => ({ status: 503, body: "draining\n" }));
     await using two = await FakeNode.open(() => ({ status: 200, body: JSON.stringify(status) }));
     const client = new KvClient({ endpoints: [one.url, two.url] });
-    expect(await client.cluster(two.url)).toEqual(status);
-    expect(await client.ready(one.url)).toMatchObject({
+    expect(await client.admin.cluster(two.url)).toEqual(status);
+    expect(await client.admin.ready(one.url)).toMatchObject({
       ready: false,
       detail: "status 503, no content type: draining",
     });
-    expect((await client.ready(two.url)).ready).toBe(true);
-    expect((await errorOf(client.cluster(one.url))).code).toBe("answer-invalid");
-    expect((await errorOf(client.cluster("http://127.0.0.1:1"))).code).toBe("option-invalid");
+    expect((await client.admin.ready(two.url)).ready).toBe(true);
+    expect((await errorOf(client.admin.cluster(one.url))).code).toBe("answer-invalid");
+    expect((await errorOf(client.admin.cluster("http://127.0.0.1:1"))).code).toBe("option-invalid");
     await client.close();
   });
 

@@ -45,7 +45,7 @@ test("a repeated write that the key queue or close() rejects has an unknown outc
   await manualClock();
   await using node = await FakeNode.open(() => WRITTEN);
   const client = new KvClient({ endpoints: node.url, ordered: true, waitingMax: 1 });
-  const repeat = () => errorOf(client.put("k", "v", { writeId: "w", repeats: true }));
+  const repeat = () => errorOf(client.put("k", "v", { writeId: "w", isRetry: true }));
   const puts = Promise.all([client.put("k", "1"), client.put("k", "2")]);
   expect(await repeat()).toMatchObject({ code: "overloaded", outcome: "unknown" });
   await Promise.all([puts, client.close()]);
@@ -82,7 +82,7 @@ test("long polls that use up watchesMax do not block locks, renewals, health che
   const lease = await client.lock("job", { ttlSeconds: 300 });
   polls.push(client.put("k", "v", { ...options, ifAbsent: true, wait: true }));
   await client.put("k", "v");
-  await client.ready(node.url);
+  await client.admin.ready(node.url);
   await clock.advance(100_000);
   await eventually(() =>
     expect(node.requests.some(({ headers }) => "if-match" in headers)).toBe(true),

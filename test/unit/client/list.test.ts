@@ -1,17 +1,11 @@
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import type { ListPage } from "../../../src/client/client.ts";
 import { FakeNode, found, problem } from "../../support/fakes/fake-node.ts";
 import type { Reply } from "../../support/fakes/fake-node.ts";
+import { take } from "./support.ts";
 
 function page(keys: readonly object[], cursor: string | null): Reply {
   return found(JSON.stringify({ keys, cursor }), { "content-type": "application/json" });
-}
-
-async function all(pages: AsyncIterable<ListPage>): Promise<ListPage[]> {
-  const found: ListPage[] = [];
-  for await (const one of pages) found.push(one);
-  return found;
 }
 
 describe("list", () => {
@@ -22,7 +16,7 @@ describe("list", () => {
       () => page([{ key: "ü" }], null),
     );
     await using client = new KvClient({ endpoints: [node.url] });
-    const pages = await all(client.list({ bucket: "b.1", prefix: "x", pageLimit: 2, r: "all" }));
+    const pages = await take(client.list({ bucket: "b.1", prefix: "x", pageLimit: 2, r: "all" }));
     expect(pages.map(({ keys }) => keys)).toEqual([["a", Buffer.from([0, 255])], [], ["ü"]]);
     expect(pages.map(({ cursor }) => cursor)).toEqual(["c1", "c2", undefined]);
     expect(pages[0]?.quorum).toEqual({ needed: 2, acked: 3, epoch: 1 });
@@ -83,9 +77,9 @@ describe("list", () => {
   test("percent-encodes a binary prefix and resumes from a cursor", async () => {
     await using node = await FakeNode.open(() => page([], null));
     await using client = new KvClient({ endpoints: [node.url] });
-    await all(client.list({ prefix: new Uint8Array([0x61, 0x2b, 0x20, 0x26, 0xff]), cursor: "c" }));
-    await all(client.list({ prefix: "ü%" }));
-    await all(client.list());
+    await take(client.list({ prefix: new Uint8Array([0x61, 0x2b, 0x20, 0x26, 0xff]), cursor: "c" }));
+    await take(client.list({ prefix: "ü%" }));
+    await take(client.list());
     expect(node.requests.map(({ search }) => search.replace(/&?timeout=\d+/, ""))).toEqual([
       "?prefix=a%2b%20%26%ff&cursor=c",
       "?prefix=%c3%bc%25",
@@ -100,11 +94,11 @@ describe("list", () => {
       () => page([{ key: "b" }], null),
     );
     await using client = new KvClient({ endpoints: [node.url], backoffMs: 1 });
-    const pages = await all(client.list());
+    const pages = await take(client.list());
     expect(pages.flatMap(({ keys }) => keys)).toEqual(["a", "b"]);
     await using refusing = await FakeNode.open(() => problem("cursor-invalid"));
     await using other = new KvClient({ endpoints: [refusing.url] });
-    await expect(all(other.list({ cursor: "x" }))).rejects.toMatchObject({
+    await expect(take(other.list({ cursor: "x" }))).rejects.toMatchObject({
       code: "cursor-invalid",
     });
     expect(refusing.requests).toHaveLength(1);
@@ -121,4 +115,16 @@ describe("list", () => {
     await using client = new KvClient({ endpoints: [node.url] });
     await expect(client.listPage()).rejects.toMatchObject({ code: "answer-invalid" });
   });
+});
+
+test("listKeys and listEntries yield single items across pages, and fetch a page only when it is needed", async () => {
+  await using node = await FakeNode.open(({ query }) =>
+    query.has("cursor") ? page([{ key: "b", value: "2" }], null) : page([{ key: "a", value: "1" }], "c"),
+  );
+  await using client = new KvClient({ endpoints: [node.url] });
+  expect(await take(client.listKeys(), 1)).toEqual(["a"]);
+  expect(node.requests).toHaveLength(1);
+  expect(await take(client.listKeys())).toEqual(["a", "b"]);
+  const entries = await take(client.listEntries());
+  expect(entries.map((entry) => `${String(entry.key)}=${entry.text()}`)).toEqual(["a=1", "b=2"]);
 });

@@ -11,9 +11,9 @@ test("lists, adds and removes members, and retries a change after a connection r
     () => ({ status: 200, body: JSON.stringify(LIST) }),
   );
   const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
-  expect(await client.addMember("n4", { address: "h4:7180", zone: "a" })).toEqual(LIST);
-  expect(await client.removeMember("n4")).toEqual(LIST);
-  expect(await client.members()).toEqual(LIST);
+  expect(await client.admin.addMember("n4", { address: "h4:7180", zone: "a" })).toEqual(LIST);
+  expect(await client.admin.removeMember("n4")).toEqual(LIST);
+  expect(await client.admin.members()).toEqual(LIST);
   await client.close();
   expect(node.requests.map(({ method, path, body }) => [method, path, body.toString()])).toEqual([
     ["PUT", "/v1/members/n4", '{"address":"h4:7180","zone":"a"}'],
@@ -29,15 +29,15 @@ test("a rejected membership change is not-applied, and one without a response ha
     () => "reset",
   );
   const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
-  expect(await errorOf(client.removeMember("n3"))).toMatchObject({
+  expect(await errorOf(client.admin.removeMember("n3"))).toMatchObject({
     code: "members-refused",
     outcome: "not-applied",
   });
-  expect(await errorOf(client.removeMember("n3"))).toMatchObject({
+  expect(await errorOf(client.admin.removeMember("n3"))).toMatchObject({
     code: "change-unknown",
     outcome: "unknown",
   });
-  expect((await errorOf(client.removeMember("No"))).code).toBe("option-invalid");
+  expect((await errorOf(client.admin.removeMember("No"))).code).toBe("option-invalid");
   await client.close();
 });
 
@@ -45,12 +45,12 @@ test("sends the requests to get, apply and cancel a plan, and to remove a dead m
   const status = { documentVersion: 3, epoch: 2, members: [], plan: null };
   await using node = await FakeNode.open(() => ({ status: 200, body: JSON.stringify(status) }));
   const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
-  expect(await client.plan()).toEqual(status);
-  expect(await client.makePlan({ leave: ["n1"], sizes: { b: { n: 5 } } })).toEqual(status);
-  expect(await client.cancelPlan()).toEqual(status);
-  await client.removeMember("n4", { dead: true });
-  await client.removeMember("n4", { dead: true, acceptDataLoss: true });
-  await expect(client.makePlan("n1" as never)).rejects.toThrow("a plan must be an object");
+  expect(await client.admin.plan()).toEqual(status);
+  expect(await client.admin.makePlan({ leave: ["n1"], sizes: { b: { n: 5 } } })).toEqual(status);
+  expect(await client.admin.cancelPlan()).toEqual(status);
+  await client.admin.removeMember("n4", { dead: true });
+  await client.admin.removeMember("n4", { dead: true, acceptDataLoss: true });
+  await expect(client.admin.makePlan("n1" as never)).rejects.toThrow("a plan must be an object");
   await client.close();
   const sent = node.requests.map(({ method, path, search, body }) => [
     method,
@@ -70,10 +70,10 @@ test("a plan without a response has an unknown outcome, unless it is a dry run",
   await using node = await FakeNode.open(() => "reset");
   const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   const leave = ["n1"];
-  expect(await errorOf(client.makePlan({ leave }))).toMatchObject({
+  expect(await errorOf(client.admin.makePlan({ leave }))).toMatchObject({
     code: "change-unknown",
     outcome: "unknown",
   });
-  expect((await errorOf(client.makePlan({ leave, dryRun: true }))).outcome).toBe("not-applied");
+  expect((await errorOf(client.admin.makePlan({ leave, dryRun: true }))).outcome).toBe("not-applied");
   await client.close();
 });

@@ -49,7 +49,7 @@ test("a call beyond waitingMax is rejected as overloaded, and a signal aborts qu
   const refused = await errorOf(client.put("k", "v", { writeId: "w" }));
   expect(refused).toMatchObject({ code: "overloaded", outcome: "not-applied" });
   expect(refused.message).toContain("waitingMax");
-  const again = await errorOf(client.put("k", "v", { writeId: "w", repeats: true }));
+  const again = await errorOf(client.put("k", "v", { writeId: "w", isRetry: true }));
   expect(again.outcome).toBe("unknown");
   control.abort(new Error("enough"));
   for (const call of calls) await expect(call).rejects.toThrow("enough");

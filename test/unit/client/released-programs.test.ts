@@ -1,17 +1,23 @@
 // Programs as they were written against released versions. `npm run types` checks that they still compile.
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { expect, expectTypeOf, test } from "vitest";
+import { expect, expectTypeOf, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type {
   BatchOperation,
   BatchResult,
   BatchUpdateResult,
+  BucketGiven,
+  Change,
   ClientOptions,
+  Followed,
+  PlanGiven,
+  Reading,
+  Written,
   Merge,
   Readiness,
 } from "../../../src/client/client.ts";
-import { FakeNode, WRITTEN, found } from "../../support/fakes/fake-node.ts";
+import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 
 const namesOf = ({ endpoints }: ClientOptions): string => endpoints.join(", ");
 const sizeOf = (operation: BatchOperation): number =>
@@ -86,4 +92,75 @@ test("calls and wrappers of batch() keep the types that they had in 0.5.0 and 0.
     counted: AllResults[number] | undefined;
     wrapped: AllResults;
   }>();
+});
+
+test("the deprecated type names still describe the client's arguments and results", () => {
+  expectTypeOf<KvClient["get"]>().returns.resolves.toEqualTypeOf<Reading>();
+  expectTypeOf<KvClient["put"]>().returns.resolves.toEqualTypeOf<Written>();
+  expectTypeOf<KvClient["putBucket"]>().parameter(1).toEqualTypeOf<BucketGiven>();
+  expectTypeOf<KvClient["makePlan"]>().parameter(0).toEqualTypeOf<PlanGiven>();
+  expectTypeOf<KvClient["changes"]>().returns.toExtend<AsyncIterable<Followed<Change>>>();
+});
+
+test.for([
+  { options: { repeats: true }, isRetry: true },
+  { options: { repeats: false }, isRetry: false },
+  { options: { repeats: true, isRetry: false }, isRetry: true },
+  { options: { repeats: false, isRetry: true }, isRetry: true },
+])("every kind of write treats $options as isRetry: $isRetry", async ({ options, isRetry }) => {
+  await using node = await FakeNode.open(() => problem("forbidden"));
+  await using client = new KvClient({ endpoints: [node.url] });
+  const write = { ...options, writeId: "w" };
+  const calls = [
+    // Enough concurrent puts to be batched automatically, unless they are retries.
+    ...["a", "b", "c", "d"].map((key) => client.put(key, "v", write)),
+    client.delete("e", write),
+    client.touch("f", { ...write, ttlSeconds: 1 }),
+    client.increment("g", write),
+    client.batch([{ op: "delete", key: "h", ...write }]),
+    client.batch([{ op: "increment", key: "i", ...write }]),
+  ];
+  await Promise.allSettled(calls);
+  const marked = node.requests.filter(
+    ({ headers, body }) => headers["kv-attempt"] === "2" || body.includes('"attempt":2'),
+  );
+  expect(marked).toHaveLength(isRetry ? calls.length : 0);
+});
+
+test("answerBytesMax still limits the size of a response", async () => {
+  await using node = await FakeNode.open(() => found("x".repeat(10_000)));
+  await using client = new KvClient({ endpoints: node.url, answerBytesMax: 1_000, attemptsMax: 1 });
+  await expect(client.get("k")).rejects.toThrow("exceeded max size");
+});
+
+test("each method of admin is still a method of the client, which forwards its arguments", async () => {
+  await using client = new KvClient({ endpoints: await FakeNode.closedUrl() });
+  const [, ...names] = Object.getOwnPropertyNames(Object.getPrototypeOf(client.admin));
+  expect(names).toContain("putBucket");
+  for (const name of names as "putBucket"[]) {
+    const spy = vi.spyOn(client.admin, name).mockResolvedValue(name as never);
+    expect(await client[name]("b", { n: 1 }, { timeoutMs: 1 })).toBe(name);
+    expect(spy).toHaveBeenCalledWith("b", { n: 1 }, { timeoutMs: 1 });
+  }
+});
+
+test("a subclass can override an administrative method and call super", async () => {
+  class Prefixing extends KvClient {
+    override putBucket(name: string, settings: BucketGiven) {
+      return super.putBucket(`app-${name}`, settings);
+    }
+  }
+  await using node = await FakeNode.open(() => found('{"mode":"lww"}'));
+  await using client = new Prefixing({ endpoints: [node.url] });
+  await client.putBucket("b", {});
+  expect(node.requests[0]?.path).toBe("/v1/buckets/app-b");
+});
+
+test("a spy on the prototype sees an administrative call, also if the program has its own admin property", async () => {
+  await using node = await FakeNode.open(() => found('{"mode":"lww"}'));
+  using spy = vi.spyOn(KvClient.prototype, "bucket");
+  await using client = Object.assign(new KvClient({ endpoints: [node.url] }), { admin: "ada" });
+  expect(await client.bucket("b")).toEqual({ mode: "lww" });
+  expect(spy.mock.calls).toEqual([["b"]]);
+  expect(client.admin).toBe("ada");
 });

@@ -155,13 +155,13 @@ describe("KV-Attempt", () => {
     await client.close();
   });
 
-  test("starts at 2 with repeats: true, and the outcome of a failure is then unknown", async () => {
+  test("starts at 2 with isRetry: true, and the outcome of a failure is then unknown", async () => {
     await using node = await FakeNode.open(unavailable);
     const client = new KvClient(
       { endpoints: [node.url], attemptsMax: 2 },
       recordedSleeps().modules,
     );
-    const again = { writeId: "w-1", repeats: true };
+    const again = { writeId: "w-1", isRetry: true };
     const put = await errorOf(client.put("k", "v", again));
     expect(put).toMatchObject({ outcome: "unknown", data: { writeId: "w-1" } });
     expect(await errorOf(client.delete("k", again))).toMatchObject({ outcome: "unknown" });
@@ -532,9 +532,9 @@ describe("a bucket change whose response is lost", () => {
       { endpoints: [node.url], timeoutMs: 100 },
       recordedSleeps().modules,
     );
-    const put = errorOf(client.putBucket("b", { r: 1 }));
-    const remove = errorOf(client.removeBucket("b"));
-    const read = errorOf(client.bucket("b"));
+    const put = errorOf(client.admin.putBucket("b", { r: 1 }));
+    const remove = errorOf(client.admin.removeBucket("b"));
+    const read = errorOf(client.admin.bucket("b"));
     await eventually(() => expect(node.requests.length).toBeGreaterThanOrEqual(3));
     if (reply === "hang") await clock.advance(100);
     const unknown = { code: "change-unknown", outcome: "unknown" };
@@ -549,7 +549,7 @@ describe("a bucket change whose response is lost", () => {
       () => problem("members-missing", { retry: "no" }),
     );
     const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
-    const error = await errorOf(client.putBucket("b", { r: 1 }));
+    const error = await errorOf(client.admin.putBucket("b", { r: 1 }));
     expect(error).toMatchObject({ code: "members-missing", outcome: "unknown" });
     await client.close();
   });

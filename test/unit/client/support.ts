@@ -19,3 +19,14 @@ export function recordedSleeps(): { slept: number[]; modules: Partial<ClientModu
   };
   return { slept, modules: { sleep, random: () => 0 } };
 }
+
+/** Collects the first `count` items, or all of them. */
+export async function take<T>(items: AsyncIterable<T>, count = Infinity): Promise<readonly T[]> {
+  const first: T[] = [];
+  for await (const item of items) {
+    first.push(item);
+    if (first.length === count) break;
+  }
+  return first;
+}
+

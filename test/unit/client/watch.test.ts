@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import type { Reading } from "../../../src/client/client.ts";
+import type { ReadResult } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, siblings } from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "./support.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -13,7 +13,7 @@ const SIBLINGS = [1, 2].map((n) => ({
   writeId: `w${n}`,
 }));
 
-function textOf(reading: Reading): string {
+function textOf(reading: ReadResult): string {
   return reading.kind === "value" ? new TextDecoder().decode(reading.value) : reading.kind;
 }
 

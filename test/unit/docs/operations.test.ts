@@ -1,6 +1,8 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
+import { Admin } from "../../../src/client/admin.ts";
+import { JsonBucket } from "../../../src/client/json-bucket.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import { PROPERTIES } from "../../../src/core/buckets/bucket-properties.ts";
 import { OPTIONS } from "../../../src/core/config/config.ts";
@@ -27,10 +29,16 @@ test("docs/reference/buckets.md lists every bucket property", () => {
   expect(new Set(listed)).toEqual(new Set(Object.keys(PROPERTIES)));
 });
 
-test("docs/reference/client.md lists every method of the client", () => {
-  const [, reference = ""] = readFileSync("docs/reference/client.md", "utf8").split(
-    "\n## Methods\n",
-  );
-  const methods = Object.getOwnPropertyNames(KvClient.prototype);
-  expect(methods.filter((name) => !reference.includes(`\`${name}(`))).toEqual(["constructor"]);
+const methodsOf = ({ prototype }: { readonly prototype: object }): readonly string[] =>
+  Object.getOwnPropertyNames(prototype).filter((name) => !["constructor", "admin"].includes(name));
+
+test.for([
+  // The client's own administrative methods are deprecated aliases.
+  ["client.md", methodsOf(KvClient).filter((name) => !(name in Admin.prototype))],
+  ["client-admin.md", methodsOf(Admin)],
+  ["json-buckets.md", methodsOf(JsonBucket)],
+] as const)("docs/reference/%s lists every method of its class", ([page, methods]) => {
+  const [, reference = ""] = readFileSync(`docs/reference/${page}`, "utf8").split("\n## Methods\n");
+  expect(methods).not.toEqual([]);
+  expect(methods.filter((name) => !reference.includes(`\`${name}(`))).toEqual([]);
 });

@@ -1,5 +1,5 @@
 import { createHash, randomUUID } from "node:crypto";
-import type { KeyValue, Reading } from "../../../client/client.ts";
+import type { KeyValue, ReadResult } from "../../../client/client.ts";
 
 /**
  * Distinguishes restored values from those that clients wrote. Every write of a restore has a write id that names the
@@ -22,7 +22,7 @@ export class Provenance {
   }
 
   /** Whether the key has a value, and all its values were restored from a backup of this source. */
-  isRestored(entry: Reading | KeyValue): boolean {
+  isRestored(entry: ReadResult | KeyValue): boolean {
     if (entry.kind === "absent") return false;
     const versions = entry.kind === "siblings" ? entry.siblings : [entry];
     return versions.every(({ writeId }) => writeId?.startsWith(this.#prefix) === true);

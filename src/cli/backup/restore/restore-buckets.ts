@@ -1,4 +1,4 @@
-import type { Bucket, BucketGiven, KvClient } from "../../../client/client.ts";
+import type { Bucket, BucketSettings, KvClient } from "../../../client/client.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { CHANGE_MS_MAX } from "../../key-options.ts";
@@ -19,7 +19,7 @@ export interface BucketPlan {
   readonly state: BucketState;
   readonly provenance: Provenance;
   /** The properties to set before its keys are written; undefined: leave them unchanged. */
-  readonly before: BucketGiven | undefined;
+  readonly before: BucketSettings | undefined;
   /** The TTL that it gets only after its keys, because values that never expire would otherwise inherit it. */
   readonly deferredTtlSeconds: number | undefined;
   /** The quota that it gets only after its keys, because a full bucket is slightly above its quota. */
@@ -37,7 +37,7 @@ export interface BucketPlan {
 }
 
 type Change = Omit<BucketPlan, "copy" | "name" | "state" | "provenance">;
-type Client = Pick<KvClient, "buckets" | "members" | "list" | "putBucket">;
+type Client = Pick<KvClient, "admin" | "list">;
 
 interface PlanOptions {
   readonly nameOf: (bucket: string) => string;
@@ -64,8 +64,8 @@ export async function planBuckets(
   { nameOf, clusterId, rows, signal }: PlanOptions,
 ): Promise<readonly BucketPlan[]> {
   const options = { timeoutMs: ROW_TIMEOUT_MS, signal };
-  const { buckets, removed } = await client.buckets(options);
-  const members = (await client.members(options)).members.length;
+  const { buckets, removed } = await client.admin.buckets(options);
+  const members = (await client.admin.members(options)).members.length;
   const plans: BucketPlan[] = [];
   for (const copy of copies) {
     const { properties } = copy;
@@ -217,7 +217,7 @@ function changeOfUsed(
 /** Creates the missing buckets, and sets the properties that come before the keys. */
 export async function prepareBuckets(
   plans: readonly BucketPlan[],
-  client: Pick<KvClient, "putBucket">,
+  client: Pick<KvClient, "admin">,
   { signal, onWarning }: { signal: AbortSignal; onWarning: (text: string) => Promise<void> },
 ): Promise<void> {
   const options = { timeoutMs: CHANGE_MS_MAX, signal };
@@ -226,13 +226,13 @@ export async function prepareBuckets(
     if (warning !== undefined) await onWarning(warning);
     if (before === undefined) continue;
     try {
-      await client.putBucket(name, before, options);
+      await client.admin.putBucket(name, before, options);
     } catch (error) {
       // The nodes run an older release, or the upgrade is not finalised: retry without the change feed.
       const { changes, deletesKeptSeconds: _kept, ...others } = before;
       if (changes === undefined) throw error;
       if (!hasCode(error, "upgrade-incomplete", "bucket-property-invalid")) throw error;
-      await client.putBucket(name, others, options);
+      await client.admin.putBucket(name, others, options);
       await onWarning(`bucket '${name}' has no change feed in this cluster: ${error.message}`);
     }
   }
@@ -241,14 +241,14 @@ export async function prepareBuckets(
 /** Sets the TTLs and quotas that had to wait for the keys. */
 export async function finishBuckets(
   plans: readonly BucketPlan[],
-  client: Pick<KvClient, "putBucket">,
+  client: Pick<KvClient, "admin">,
   { signal, onWarning }: Parameters<typeof prepareBuckets>[2],
 ): Promise<void> {
   const options = { timeoutMs: CHANGE_MS_MAX, signal };
   for (const { name, deferredTtlSeconds: ttlSeconds, deferredQuotaBytes: quotaBytes } of plans) {
-    if (ttlSeconds !== undefined) await client.putBucket(name, { ttlSeconds }, options);
+    if (ttlSeconds !== undefined) await client.admin.putBucket(name, { ttlSeconds }, options);
     try {
-      if (quotaBytes !== undefined) await client.putBucket(name, { quotaBytes }, options);
+      if (quotaBytes !== undefined) await client.admin.putBucket(name, { quotaBytes }, options);
     } catch (error) {
       if (!hasCode(error, "upgrade-incomplete", "bucket-property-invalid")) throw error;
       await onWarning(`bucket '${name}' has no quota in this cluster: ${error.message}`);

@@ -1,5 +1,5 @@
 import { contentsOf } from "../../../client/responses/reading.ts";
-import type { Reading } from "../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../client/responses/reading.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { TTL_SECONDS_MAX } from "../../../core/version/version.ts";
 import type { RowClient } from "../../rows/row-client.ts";
@@ -56,7 +56,7 @@ export class RestoreWriter {
   }
 
   /** Siblings are written one by one, so an interrupted restore may have left only some of them. */
-  #isPartlyRestored(found: Reading, row: BucketRow): boolean {
+  #isPartlyRestored(found: ReadResult, row: BucketRow): boolean {
     const wanted = unexpiredOf(row, this.#client.now()).filter(({ value }) => value !== null);
     return contentsOf(found).length < wanted.length && this.#plan.provenance.isRestored(found);
   }

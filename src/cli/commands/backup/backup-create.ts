@@ -189,7 +189,7 @@ async function clusterOf(
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
   const options = { timeoutMs: REACH_TIMEOUT_MS, signal };
-  const requests = endpoints.map((endpoint) => client.cluster(endpoint, options));
+  const requests = endpoints.map((endpoint) => client.admin.cluster(endpoint, options));
   try {
     return await Promise.any(requests);
   } catch (error) {

@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 import type { Command } from "commander";
 import { fileText } from "../../../core/encoding/file-text.ts";
-import type { Bucket, BucketGiven } from "../../../client/client.ts";
+import type { Bucket, BucketSettings } from "../../../client/client.ts";
 import { KvError } from "../../../core/errors.ts";
 import { parseFileJson } from "../../../core/encoding/file-json.ts";
 import { fieldsOf } from "../../../core/encoding/json-fields.ts";
@@ -23,7 +23,7 @@ interface RestoreFlags extends GlobalFlags {
 
 interface NamedBucket {
   readonly name: string;
-  readonly given: BucketGiven;
+  readonly given: BucketSettings;
 }
 
 export function addBucketRestore(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -46,7 +46,7 @@ export function addBucketRestore(group: KvCommand, shell: Shell, wrapAction: Act
       const restored: Bucket[] = [];
       for (const { name, given } of buckets) {
         const wanted = flags.ttl ? given : { ...given, ttlSeconds: null };
-        const response = sentChange(client.putBucket(name, wanted, options), "kv bucket ls");
+        const response = sentChange(client.admin.putBucket(name, wanted, options), "kv bucket ls");
         restored.push(await named(name, response));
         await output.note(`the cluster has the bucket '${name}'`);
       }
@@ -91,7 +91,7 @@ function bucketOf(line: string): NamedBucket | undefined {
   try {
     const { name, ...given } = Object.fromEntries(fieldsOf(parseFileJson(line)) ?? []);
     // The nodes validate the properties.
-    return typeof name === "string" ? { name, given: given as BucketGiven } : undefined;
+    return typeof name === "string" ? { name, given: given as BucketSettings } : undefined;
   } catch {
     return undefined;
   }

@@ -1,7 +1,7 @@
 import { Option } from "commander";
 import type { Command } from "commander";
 import { hasProperty, PROPERTIES } from "../../../core/buckets/bucket-properties.ts";
-import type { Bucket, BucketExpectation, BucketGiven } from "../../../client/client.ts";
+import type { Bucket, BucketExpectation, BucketSettings } from "../../../client/client.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
 import { openClient } from "../../open-client.ts";
@@ -108,7 +108,7 @@ function addPut(
       if (!isNew) await previewResize(client, output, { name, given, ...options });
       const expect: BucketExpectation = isNew ? "absent" : "present";
       const bucket = await sentChange(
-        client.putBucket(name, given, { expect, ...options }),
+        client.admin.putBucket(name, given, { expect, ...options }),
         `kv bucket show ${name}`,
       );
       const isResizing = !isNew && given.n !== undefined && bucket.n !== given.n;
@@ -116,7 +116,7 @@ function addPut(
       await output.note(`the cluster has the bucket '${name}'${until}`);
       await show(output, bucket);
       if (isResizing) {
-        const begun = await client.plan(options).catch((error: unknown) => {
+        const begun = await client.admin.plan(options).catch((error: unknown) => {
           throw withConsequence(error, PLAN_CONTINUES);
         });
         return await waitForPlan(client, begun, { flags, output, shell }, deadline);
@@ -141,7 +141,7 @@ function addList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
       const flags = self.optsWithGlobals<BucketFlags>();
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      const list = await client.buckets(options);
+      const list = await client.admin.buckets(options);
       await output.list(list, list.buckets, async () => {
         const usage = await usageIfAvailable(client, options);
         if (usage === undefined) return output.table(HEAD, list.buckets.map(row));
@@ -176,7 +176,7 @@ function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
       const flags = self.optsWithGlobals<BucketFlags>();
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      await show(output, await client.bucket(name, options));
+      await show(output, await client.admin.bucket(name, options));
       const usage = output.forPrograms ? undefined : await usageIfAvailable(client, options);
       if (usage === undefined) return EXIT.ok;
       await output.data("\n");
@@ -214,7 +214,7 @@ function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
       }
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
-      await sentChange(client.removeBucket(name, options), "kv bucket ls");
+      await sentChange(client.admin.removeBucket(name, options), "kv bucket ls");
       if (output.forPrograms) await output.json({ name, removed: true });
       await output.note(`the cluster has removed the bucket '${name}'`);
       return EXIT.ok;
@@ -223,7 +223,7 @@ function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
 }
 
 /** Converts the flags to their JSON types. The nodes validate the values. */
-function givenBy(flags: BucketFlags): BucketGiven {
+function givenBy(flags: BucketFlags): BucketSettings {
   const given = NAMES.flatMap((name): [string, unknown][] => {
     const text = flags[name];
     if (text === undefined) return [];
@@ -231,7 +231,7 @@ function givenBy(flags: BucketFlags): BucketGiven {
     const isNumber = PROPERTIES[name].json === "number" && /^-?\d+(\.\d+)?$/.test(text);
     return [[name, isNumber ? Number(text) : text]];
   });
-  return Object.fromEntries(given) as BucketGiven;
+  return Object.fromEntries(given) as BucketSettings;
 }
 
 function dashed(name: string): string {

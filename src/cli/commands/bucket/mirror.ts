@@ -70,7 +70,7 @@ async function execute(
   { output, shell }: Pick<MirrorContext, "output" | "shell">,
 ): Promise<number> {
   const flags = command.optsWithGlobals<MirrorFlags>();
-  await using kv = await openClient(flags, { answerBytesMax: RESPONSE_BYTES_MAX });
+  await using kv = await openClient(flags, { responseBytesMax: RESPONSE_BYTES_MAX });
   const waitMs = givenTimeout(command);
   // Where --timeout limits a wait, each request keeps the default. Otherwise a short one would fail the cancellation.
   const isWait = flags.wait === true || ["promote", "verify"].includes(command.name());

@@ -63,7 +63,7 @@ export async function runScenario(output: Output, scenario: Scenario): Promise<M
       const properties = { mode: "lww", n: N, ...pair, readRepair: "blocking" };
       buckets.push(bucket);
       // Not interrupted: the removal could otherwise overtake the creation.
-      await configurer.putBucket(bucket, properties, { timeoutMs: CHANGE_MS_MAX });
+      await configurer.admin.putBucket(bucket, properties, { timeoutMs: CHANGE_MS_MAX });
       const probe = new Probe(
         { ...options, bucket },
         { clients: { majority, minority }, retry: (request) => retry(request, signal) },
@@ -106,7 +106,7 @@ async function removeBuckets(
 ): Promise<void> {
   for (const [at, bucket] of buckets.entries()) {
     try {
-      await client.removeBucket(bucket, { timeoutMs: CHANGE_MS_MAX });
+      await client.admin.removeBucket(bucket, { timeoutMs: CHANGE_MS_MAX });
     } catch (error) {
       if (hasCode(error, "bucket-not-found")) continue;
       const left = buckets.slice(at).join(", ");

@@ -24,7 +24,7 @@ export async function chooseSides(
   endpoints: readonly string[],
   options: RequestOptions,
 ): Promise<Sides> {
-  const statuses = await Promise.all(endpoints.map((one) => client.cluster(one, options)));
+  const statuses = await Promise.all(endpoints.map((one) => client.admin.cluster(one, options)));
   const members = statuses.flatMap((status, at) =>
     status.role === "coordinator" ? [] : [{ id: status.node, endpoint: endpoints[at] ?? "", at }],
   );
@@ -71,8 +71,8 @@ export async function awaitPartition(
   let noticedAt = Infinity;
   const failure = `the partition did not take effect: ${isolated} must lose its links to all other members, in both directions, and stay reachable for clients`;
   await poll(failure, options, async () => {
-    const majority = await client.cluster(nodes.majority.endpoint, options);
-    const minority = await client.cluster(nodes.minority.endpoint, options);
+    const majority = await client.admin.cluster(nodes.majority.endpoint, options);
+    const minority = await client.admin.cluster(nodes.minority.endpoint, options);
     const across = [
       ...majority.members.filter(({ id }) => id === isolated),
       ...minority.members.filter(({ id }) => id !== isolated),
@@ -93,7 +93,7 @@ export function awaitHealed(
 ): Promise<void> {
   return poll(`${nodes.minority.id} did not reconnect after the heal`, options, async () => {
     const statuses = await Promise.all(
-      Object.values(nodes).map(({ endpoint }) => client.cluster(endpoint, options)),
+      Object.values(nodes).map(({ endpoint }) => client.admin.cluster(endpoint, options)),
     );
     return statuses.every(({ members }) => members.every(({ state }) => state !== "unreachable"));
   });

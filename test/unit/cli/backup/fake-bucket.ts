@@ -94,7 +94,7 @@ export class FakeBucket {
   }
 }
 
-type Client = Pick<KvClient, "buckets" | "list" | "changesPage">;
+type Client = Pick<KvClient, "admin" | "list" | "changesPage">;
 
 /** The client methods that a backup uses. @param buckets may change while the client is in use */
 export function clientOf(buckets: readonly FakeBucket[]): Client {
@@ -104,7 +104,7 @@ export function clientOf(buckets: readonly FakeBucket[]): Client {
     return found;
   };
   return {
-    buckets: async () => ({ buckets: buckets.map(({ properties }) => properties), removed: [] }),
+    admin: { buckets: async () => ({ buckets: buckets.map(({ properties }) => properties), removed: [] }) },
     list: (options: ListOptions) => named(options.bucket).list(options),
     changesPage: async (bucket: string, options: { readonly since?: string }) =>
       named(bucket).changesPage(options),

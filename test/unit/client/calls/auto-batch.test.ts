@@ -103,7 +103,7 @@ test("autoBatch: false sends single requests, and takes only true or false", asy
 test.for([
   ["ifAbsent", "v", { ifAbsent: true }],
   ["ifMatch", "v", { ifMatch: '"e"' }],
-  ["repeats", "v", { writeId: "w", repeats: true }],
+  ["isRetry", "v", { writeId: "w", isRetry: true }],
   ["a session", "v", { session: new Session() }],
   ["a content type that HTTP trims", "v", { contentType: "text/plain " }],
   ["a large value", "v".repeat(9_000), {}],
@@ -263,11 +263,11 @@ test("a read that does not fit into the batch's response is resent alone", async
   ]);
 });
 
-test("reads stop being batched after large values, even if the batch response exceeded answerBytesMax", async () => {
+test("reads stop being batched after large values, even if the batch response exceeded responseBytesMax", async () => {
   await using node = await FakeNode.open(withBatchSupport(() => found(new Uint8Array(300_000))));
   await using client = new KvClient({
     endpoints: node.url,
-    answerBytesMax: 2 ** 20,
+    responseBytesMax: 2 ** 20,
     attemptsMax: 1,
   });
   await times(4, (key) => client.get(key));

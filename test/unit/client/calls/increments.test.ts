@@ -43,7 +43,7 @@ describe("an increment", () => {
     await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await client.increment("k");
     await client.increment("k", { writeId: "a" });
-    await client.increment("k", { writeId: "b", repeats: false });
+    await client.increment("k", { writeId: "b", isRetry: false });
     expect(node.requests.slice(1).map(attemptOf)).toEqual([
       ["2", undefined],
       ["1", '"e1"'],
@@ -64,7 +64,7 @@ describe("an increment", () => {
     await client.increment("k");
     await client.increment("k", { writeId: "a" });
     await client.increment("k", { writeId: "a", bucket: "default" });
-    await client.increment("k", { writeId: "b", repeats: true });
+    await client.increment("k", { writeId: "b", isRetry: true });
     await client.increment("other", { writeId: "a" });
     expect(node.requests.slice(1).map(attemptOf)).toEqual([
       ["1", '"e1"'],
@@ -105,7 +105,7 @@ describe("an increment", () => {
     const history = new IncrementHistory({ exclusiveWriteIds: true });
     const isRetry = (writeId: string, kind = "counted"): Promise<boolean> =>
       history.track(
-        async (begin) => begin({ key: "k" }, writeId).repeats,
+        async (begin) => begin({ key: "k" }, writeId).isRetry,
         () => [{ kind }],
       );
     await isRetry("lost", "failed");

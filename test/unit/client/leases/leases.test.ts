@@ -129,7 +129,7 @@ describe("a lease of 10 s", () => {
     const first = fixture.last.call;
     await fixture.last.fail(unknown());
     await fixture.runUntil(6_000);
-    expect(fixture.last.call).toMatchObject({ writeId: first.writeId, repeats: true });
+    expect(fixture.last.call).toMatchObject({ writeId: first.writeId, isRetry: true });
     await fixture.last.respond({ etag: '"b-1"' });
     expect(lease.remainingMs()).toBe(6_000);
     const contentType = first.headers["content-type"];
@@ -342,7 +342,7 @@ describe("a registration", () => {
     await fixture.runUntil(8_000);
     await fixture.last.fail(unknown());
     await fixture.runUntil(30_000);
-    expect(fixture.last.call).toMatchObject({ method: "PUT", writeId, headers, repeats: true });
+    expect(fixture.last.call).toMatchObject({ method: "PUT", writeId, headers, isRetry: true });
     await fixture.last.respond({ etag: '"b-1"' });
     expect(fixture.last.call.headers["if-match"]).toBe('"b-1"');
     await fixture.last.fail(unmet({ etag: '"c-1"' }));

@@ -1,7 +1,7 @@
 // Editing a value in the console.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Reading } from "../../../../src/client/responses/reading.ts";
+import type { ReadResult } from "../../../../src/client/responses/reading.ts";
 import { decodeText } from "../../../../src/pages/console/keys/value/content/charset.ts";
 import { textDraft } from "../../../../src/pages/console/keys/write/draft.ts";
 import {
@@ -15,8 +15,8 @@ import type { Attempt } from "../../../../src/pages/console/keys/write/write.ts"
 import { editable, edited } from "../../../../src/pages/console/keys/write/line-ends.ts";
 import { forAll } from "../../core/support/for-all.ts";
 
-const found = (etag: string, context?: string) => ({ kind: "value", etag, context }) as Reading;
-const absent = (context?: string) => ({ kind: "absent", context }) as Reading;
+const found = (etag: string, context?: string) => ({ kind: "value", etag, context }) as ReadResult;
+const absent = (context?: string) => ({ kind: "absent", context }) as ReadResult;
 
 describe("protection against lost updates", () => {
   test("uses If-Match or If-None-Match in a strong bucket", () => {
@@ -102,7 +102,7 @@ describe("a write", () => {
   /** A write whose reads return `readResults` in order, and whose attempts end as in `attempts`. */
   function setUpWrite(
     mode: string,
-    readResults: readonly Reading[],
+    readResults: readonly ReadResult[],
     attempts: readonly Attempt["kind"][],
   ) {
     const sent: unknown[] = [];
@@ -118,7 +118,7 @@ describe("a write", () => {
     });
     return { write, sent };
   }
-  const own = { ...found('"2"'), writeId: "w1" } as Reading;
+  const own = { ...found('"2"'), writeId: "w1" } as ReadResult;
 
   test("is not sent if the key changed since it was read (lww)", async () => {
     const { write, sent } = setUpWrite("lww", [found('"2"')], []);

@@ -1,5 +1,5 @@
 import { signal } from "@preact/signals";
-import type { Bucket, BucketGiven, BucketList } from "../../../../client/calls/bucket-calls.ts";
+import type { Bucket, BucketSettings, BucketList } from "../../../../client/calls/bucket-calls.ts";
 import { sendRequest, requestJson } from "../../../parts/request.ts";
 import { refreshNodes } from "../../node/nodes.ts";
 import { CHANGE_PARAMETERS } from "../plan/plan-requests.ts";
@@ -24,7 +24,7 @@ export async function refreshBuckets(signal?: AbortSignal): Promise<void> {
  *
  * @param isNew true: the bucket must not exist yet; false: it must exist
  */
-export async function putBucket(name: string, given: BucketGiven, isNew: boolean): Promise<void> {
+export async function putBucket(name: string, given: BucketSettings, isNew: boolean): Promise<void> {
   await requestJson<Bucket>(pathOf(name), {
     method: "PUT",
     headers: { "Content-Type": "application/json", [isNew ? "If-None-Match" : "If-Match"]: "*" },

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Bucket, BucketGiven } from "../../../../client/calls/bucket-calls.ts";
+import type { Bucket, BucketSettings } from "../../../../client/calls/bucket-calls.ts";
 import { hasProperty, PROPERTIES } from "../../../../core/buckets/bucket-properties.ts";
 import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
@@ -35,7 +35,7 @@ export function BucketForm({
   const outcome = isValid ? outcomeOf(given, members, bucket) : parsed;
   const { mode = "lww" } = typed;
   const defaults =
-    typeof outcome === "string" ? outcomeOf({ mode } as BucketGiven, members, bucket) : outcome;
+    typeof outcome === "string" ? outcomeOf({ mode } as BucketSettings, members, bucket) : outcome;
   useUnsaved(name !== (bucket?.name ?? "") || Object.keys(typed).length > 1);
   const lost =
     bucket === undefined || typeof outcome === "string"
@@ -109,7 +109,7 @@ function Outcome({ outcome }: { readonly outcome: ReturnType<typeof outcomeOf> }
 }
 
 /** Leaves the form and opens the rebalance editor with the same change of n. */
-function planCopies(bucket: string, { n, ...others }: BucketGiven): void {
+function planCopies(bucket: string, { n, ...others }: BucketSettings): void {
   const names = Object.keys(others).join(", ");
   if (names !== "" && !confirm(`A rebalance changes only n. Discard your changes to ${names}?`))
     return;

@@ -1,4 +1,4 @@
-import type { Bucket, BucketGiven } from "../../../../client/calls/bucket-calls.ts";
+import type { Bucket, BucketSettings } from "../../../../client/calls/bucket-calls.ts";
 import {
   changedBucket,
   hasProperty,
@@ -29,7 +29,7 @@ export function typedOf(bucket: Bucket): Typed {
  *
  * @returns a message that quotes the first invalid field, if there is one
  */
-export function givenBy(typed: Typed, bucket?: Bucket): BucketGiven | string {
+export function givenBy(typed: Typed, bucket?: Bucket): BucketSettings | string {
   const mode = typed.mode ?? "lww";
   const before = bucket === undefined ? {} : typedOf(bucket);
   const given = new Map<PropertyName, unknown>();
@@ -43,7 +43,7 @@ export function givenBy(typed: Typed, bucket?: Bucket): BucketGiven | string {
       throw error;
     }
   }
-  return Object.fromEntries(given) as BucketGiven;
+  return Object.fromEntries(given) as BucketSettings;
 }
 
 /**
@@ -53,7 +53,7 @@ export function givenBy(typed: Typed, bucket?: Bucket): BucketGiven | string {
  * @returns an error message if the change is invalid
  */
 export function outcomeOf(
-  given: BucketGiven,
+  given: BucketSettings,
   members: number,
   bucket?: Bucket,
 ): BucketProperties | string {

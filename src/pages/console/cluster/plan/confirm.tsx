@@ -1,5 +1,5 @@
 import { useRef, useState } from "preact/hooks";
-import type { Plan, PlanGiven } from "../../../../client/calls/plan-calls.ts";
+import type { Plan, PlanRequest } from "../../../../client/calls/plan-calls.ts";
 import { toConfirm } from "../../../../health/plans/confirming.ts";
 import { plannedText } from "../../../../health/plans/planned-text.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
@@ -12,7 +12,7 @@ import { RiskList } from "./risk-list.tsx";
 import { sentence } from "../format.ts";
 
 interface ConfirmProps {
-  readonly given: PlanGiven;
+  readonly given: PlanRequest;
   readonly plan: Plan;
   /** A description of the data at risk; undefined if there is none. */
   readonly risk: string | undefined;
@@ -23,7 +23,7 @@ interface ConfirmProps {
 export function Confirm({ given, onClose, plan, risk }: ConfirmProps) {
   const [isConfirmingLoss, setConfirmingLoss] = useState(false);
   const isContinuing = useRef(false);
-  const begin = async (more: Partial<PlanGiven> = {}): Promise<void> => {
+  const begin = async (more: Partial<PlanRequest> = {}): Promise<void> => {
     await makePlan({ ...given, ...more });
     discard();
   };

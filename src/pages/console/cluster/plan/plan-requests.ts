@@ -1,4 +1,4 @@
-import type { Plan, PlanGiven, PlanStatus } from "../../../../client/calls/plan-calls.ts";
+import type { Plan, PlanRequest, PlanStatus } from "../../../../client/calls/plan-calls.ts";
 import { requestJson, Refusal } from "../../../parts/request.ts";
 import { refreshNodes } from "../../node/nodes.ts";
 import { refreshPlan } from "./current.ts";
@@ -14,8 +14,8 @@ export interface Preview {
 }
 
 /** Previews a plan with a dry run. Possible data loss is returned as part of the preview instead of being thrown. */
-export async function previewOf(given: PlanGiven, signal: AbortSignal): Promise<Preview> {
-  const post = (more: Partial<PlanGiven>): Promise<PlanStatus> =>
+export async function previewOf(given: PlanRequest, signal: AbortSignal): Promise<Preview> {
+  const post = (more: Partial<PlanRequest>): Promise<PlanStatus> =>
     postPlan({ ...given, ...more, dryRun: true }, signal);
   try {
     return { plan: (await post({})).plan, risk: undefined };
@@ -27,7 +27,7 @@ export async function previewOf(given: PlanGiven, signal: AbortSignal): Promise<
 }
 
 /** Starts the rebalance, which then continues in the background. */
-export async function makePlan(given: PlanGiven): Promise<void> {
+export async function makePlan(given: PlanRequest): Promise<void> {
   await postPlan(given);
   await Promise.all([refreshNodes(), refreshPlan()]);
 }
@@ -44,7 +44,7 @@ function riskIn(error: unknown): string | undefined {
   return typeof detail === "string" ? detail : error.message;
 }
 
-function postPlan(given: PlanGiven, signal?: AbortSignal): Promise<PlanStatus> {
+function postPlan(given: PlanRequest, signal?: AbortSignal): Promise<PlanStatus> {
   return requestJson<PlanStatus>(`v1/plan?${CHANGE_PARAMETERS}`, {
     method: "POST",
     headers: { "Content-Type": "application/json" },

@@ -1,4 +1,4 @@
-import type { PlanGiven } from "../../../../client/calls/plan-calls.ts";
+import type { PlanRequest } from "../../../../client/calls/plan-calls.ts";
 
 /** One step of a draft plan, as typed. An empty string is a field that is not filled in yet. */
 export type Step =
@@ -30,7 +30,7 @@ interface Place {
 export function givenBy(
   steps: readonly Step[],
   members: readonly Place[],
-): PlanGiven | string | undefined {
+): PlanRequest | string | undefined {
   const missing = steps.map(missingIn).find((text) => text !== undefined);
   if (missing !== undefined) return missing;
   const of = <K extends StepKind>(kind: K) =>
@@ -78,7 +78,7 @@ function missingIn(step: Step): string | undefined {
 function adjustmentOf(
   { id, weight, zone }: Extract<Step, { readonly kind: "place" }>,
   members: readonly Place[],
-): NonNullable<PlanGiven["adjust"]> {
+): NonNullable<PlanRequest["adjust"]> {
   const before = members.find((member) => member.id === id);
   const next = {
     zone: zone.trim() === "" ? null : zone.trim(),

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { PlanGiven } from "../../../../client/calls/plan-calls.ts";
+import type { PlanRequest } from "../../../../client/calls/plan-calls.ts";
 import { newest } from "../known.ts";
 import { previewOf } from "./plan-requests.ts";
 import type { Preview } from "./plan-requests.ts";
@@ -20,7 +20,7 @@ interface Found {
  *
  * @returns an empty object while the latest request is in flight
  */
-export function usePreview(given: PlanGiven | undefined): Pick<Found, "error" | "preview"> {
+export function usePreview(given: PlanRequest | undefined): Pick<Found, "error" | "preview"> {
   const [found, setFound] = useState<Found>({});
   const request = JSON.stringify(given);
   useEffect(() => {

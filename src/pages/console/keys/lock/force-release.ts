@@ -1,5 +1,5 @@
 import { isSameLeader, leaderOf } from "../../../../client/leases/leader.ts";
-import type { Found, Reading } from "../../../../client/responses/reading.ts";
+import type { Found, ReadResult } from "../../../../client/responses/reading.ts";
 import { WriteConflict } from "../write/write.ts";
 
 /** Each try fails only if a renewal comes between the read and the delete. */
@@ -13,9 +13,9 @@ const TRIES_MAX = 5;
  */
 export async function forceRelease(
   seen: Found,
-  remove: (version: Reading) => Promise<void>,
+  remove: (version: ReadResult) => Promise<void>,
 ): Promise<void> {
-  let version: Reading = seen;
+  let version: ReadResult = seen;
   for (let tries = 1; ; tries += 1) {
     try {
       return await remove(version);

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { tokenOf } from "../../../../core/version/strong/lease-label.ts";
-import type { Found, Reading } from "../../../../client/responses/reading.ts";
+import type { Found, ReadResult } from "../../../../client/responses/reading.ts";
 import { TIMESTAMPS_PER_MS } from "../../../../core/hlc.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { listChanged } from "../browse/list-changed.ts";
@@ -19,7 +19,7 @@ import { ReleaseLock, TakeLock, UnlabelledKeyWarning } from "./lock-dialogs.tsx"
 export function KeyLock({ address }: { readonly address: KeyAddress }) {
   const { value, error, reload } = useReading(address);
   // A dialog is about the holder that the user saw when it opened.
-  const [seen, setSeen] = useState<Reading>();
+  const [seen, setSeen] = useState<ReadResult>();
   if (value === undefined) {
     if (error === undefined) return <p class="soft">Loading…</p>;
     return <Failed error={error} onRetry={reload} />;

@@ -1,7 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { labelled, tokenOf } from "../../../../core/version/strong/lease-label.ts";
 import { LEASE_SECONDS } from "../../../../client/leases/lease-options.ts";
-import type { Found, Reading } from "../../../../client/responses/reading.ts";
+import type { Found, ReadResult } from "../../../../client/responses/reading.ts";
 import { utf8 } from "../../../../core/encoding/bytes.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
 import { Notice } from "../../../parts/notice.tsx";
@@ -17,7 +17,7 @@ interface LockDialogProps<Seen> {
   readonly onClose: () => void;
 }
 
-export function TakeLock({ address, seen, onDone, onClose }: LockDialogProps<Reading>) {
+export function TakeLock({ address, seen, onDone, onClose }: LockDialogProps<ReadResult>) {
   const [holder, setHolder] = useState("console");
   const [seconds, setSeconds] = useState("300");
   const ttlSeconds = Number(seconds);
@@ -54,7 +54,7 @@ export function TakeLock({ address, seen, onDone, onClose }: LockDialogProps<Rea
 }
 
 export function ReleaseLock({ address, seen, onDone, onClose }: LockDialogProps<Found>) {
-  const remove = (version: Reading): Promise<void> =>
+  const remove = (version: ReadResult): Promise<void> =>
     startWrite({ ...address, mode: "strong", seen: version, content: undefined }).send();
   const act = (): Promise<void> => forceRelease(seen, remove).then(onDone);
   return (

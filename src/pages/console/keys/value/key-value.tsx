@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { Failed } from "../failed.tsx";
@@ -20,7 +20,7 @@ interface KeyValueProps {
 export function KeyValue({ bucket, keyName }: KeyValueProps) {
   const { value, error, reload } = useReading({ bucket: bucket.name, key: keyName });
   // An edit is based on the value at its start, so that a concurrent change does not discard the typed text.
-  const [begun, setBegun] = useState<{ readonly action: Action; readonly seen: Reading }>();
+  const [begun, setBegun] = useState<{ readonly action: Action; readonly seen: ReadResult }>();
   if (value === undefined) {
     return error === undefined ? (
       <p class="soft">Loading…</p>
@@ -49,7 +49,7 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
   );
 }
 
-function Shown({ reading, ...about }: AboutValue & { readonly reading: Reading }) {
+function Shown({ reading, ...about }: AboutValue & { readonly reading: ReadResult }) {
   switch (reading.kind) {
     case "absent":
       return <NoValue {...about} absent={reading} />;

@@ -1,6 +1,6 @@
 import { refusalOfProblem } from "../../../../client/responses/response.ts";
 import { absentOf } from "../../../../client/responses/reading.ts";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { readingIn } from "../../../../client/responses/value-fields.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { requestJson, Refusal } from "../../../parts/request.ts";
@@ -27,7 +27,7 @@ interface BatchResponse {
 export async function readKey(
   { bucket, key }: KeyAddress,
   signal: AbortSignal | null = null,
-): Promise<Reading> {
+): Promise<ReadResult> {
   const operations = [{ op: "get", bucket, key64: base64urlOf(key) }];
   const { results } = await requestJson<BatchResponse>(`v1/batch?timeout=${REQUEST_TIMEOUT_MS}`, {
     method: "POST",

@@ -1,5 +1,5 @@
 import { useEffect } from "preact/hooks";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { useResponse } from "../use-response.ts";
 import type { ResponseState } from "../use-response.ts";
 import { useVisible } from "../use-visible.ts";
@@ -8,7 +8,7 @@ import type { KeyAddress } from "./read-key.ts";
 import { watchKey } from "./watch-key.ts";
 
 /** Reads a key, and again whenever it changes while the page is visible. */
-export function useReading({ bucket, key }: KeyAddress): ResponseState<Reading> {
+export function useReading({ bucket, key }: KeyAddress): ResponseState<ReadResult> {
   const isVisible = useVisible();
   const state = useResponse((signal) => readKey({ bucket, key }, signal), [bucket, key]);
   const { value, reload } = state;

@@ -1,4 +1,4 @@
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { sendRequest } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import { pause } from "../pause.ts";
@@ -18,7 +18,7 @@ const RETRY_DELAY_MS = 10_000;
  */
 export async function watchKey(
   { bucket, key }: KeyAddress,
-  known: Reading,
+  known: ReadResult,
   signal: AbortSignal,
 ): Promise<boolean> {
   const headers = known.kind === "absent" ? {} : { "If-None-Match": known.etag ?? "" };

@@ -1,6 +1,6 @@
 import { useMemo } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
@@ -9,7 +9,7 @@ import { sendFromDialog, startWrite } from "./start-write.ts";
 interface DeleteKeyProps {
   readonly bucket: Bucket;
   readonly keyName: ByteText;
-  readonly seen: Reading;
+  readonly seen: ReadResult;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }

@@ -1,4 +1,4 @@
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 
 /**
  * Returns the headers that keep a write from overwriting a value that the user has not seen.
@@ -7,7 +7,7 @@ import type { Reading } from "../../../../client/responses/reading.ts";
  * - A `siblings` bucket gets the causal context, and keeps unseen values as siblings.
  * - An `lww` bucket supports neither, so `Write` reads the key again before it writes.
  */
-export function guardOf(mode: string, seen: Reading): Readonly<Record<string, string>> {
+export function guardOf(mode: string, seen: ReadResult): Readonly<Record<string, string>> {
   if (mode === "strong") {
     return seen.kind === "absent" || seen.etag === undefined
       ? { "If-None-Match": "*" }
@@ -17,7 +17,7 @@ export function guardOf(mode: string, seen: Reading): Readonly<Record<string, st
 }
 
 /** Whether two readings are the same version of the key. */
-export function isSame(seen: Reading, now: Reading): boolean {
+export function isSame(seen: ReadResult, now: ReadResult): boolean {
   if (seen.kind === "absent" || now.kind === "absent") return seen.kind === now.kind;
   return seen.etag === now.etag;
 }

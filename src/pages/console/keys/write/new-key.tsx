@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { leaveFor } from "../../frame/place.ts";
@@ -31,7 +31,7 @@ export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText })
     listChanged();
     leaveFor(linkToKey(name, key));
   });
-  const save = async (content: Content, now?: Reading): Promise<void> => {
+  const save = async (content: Content, now?: ReadResult): Promise<void> => {
     setError(undefined);
     setTaken(undefined);
     try {

@@ -1,5 +1,5 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";
@@ -8,7 +8,7 @@ import { useValueSource } from "./value-source.tsx";
 interface ReplaceValueProps {
   readonly bucket: Bucket;
   readonly keyName: ByteText;
-  readonly seen: Reading;
+  readonly seen: ReadResult;
   readonly onDone: () => void;
   readonly onCancel: () => void;
 }

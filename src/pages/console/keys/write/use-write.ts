@@ -1,5 +1,5 @@
 import { useRef, useState } from "preact/hooks";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { startWrite } from "./start-write.ts";
 import { WriteConflict } from "./write.ts";
 import type { Write, WritePlan } from "./write.ts";
@@ -9,7 +9,7 @@ export interface Writing {
   /** The error of the last attempt, if it failed. */
   readonly error: unknown;
   /** What the key held when a write last conflicted with another client; undefined: none did. */
-  readonly conflicting: Reading | undefined;
+  readonly conflicting: ReadResult | undefined;
   readonly write: (plan: WritePlan) => Promise<void>;
   /** Clears the result of the last attempt. */
   readonly reset: () => void;
@@ -25,7 +25,7 @@ export interface Writing {
 export function useWrite(onDone: () => void): Writing {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
-  const [conflicting, setConflicting] = useState<Reading>();
+  const [conflicting, setConflicting] = useState<ReadResult>();
   const last = useRef<Write>(undefined);
   const send = async (write: Write): Promise<void> => {
     last.current = write;

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { contentsOf } from "../../../../client/responses/reading.ts";
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { useUnsaved } from "../../frame/unsaved.ts";
 import { useNow } from "../use-now.ts";
 import type { Draft } from "./draft.ts";
@@ -17,7 +17,7 @@ import { WriteProblem } from "./write-problem.tsx";
 interface ValueFormProps {
   readonly bucket: Bucket;
   /** What the key held when the form was opened; undefined: it is a new key. */
-  readonly seen: Reading | undefined;
+  readonly seen: ReadResult | undefined;
   readonly draft: Draft;
   readonly writing: Writing;
   /** The label of the submit button. */
@@ -26,7 +26,7 @@ interface ValueFormProps {
   /** Whether the form has unsaved input. */
   readonly isChanged: boolean;
   /** @param now the concurrent value that the user has chosen to overwrite */
-  readonly onSave: (content: Content, now?: Reading) => void;
+  readonly onSave: (content: Content, now?: ReadResult) => void;
   readonly onCancel: () => void;
   /** The fields for the value. */
   readonly children: ComponentChildren;
@@ -48,7 +48,7 @@ export function ValueForm(props: ValueFormProps) {
   const expiry = chosen ?? defaultExpiry(expiresAt, nowMs);
   const { content, warning } = draft;
   const canSave = isReady && content !== undefined && !writing.isBusy;
-  const save = (now?: Reading): void => {
+  const save = (now?: ReadResult): void => {
     if (!canSave || form.current?.reportValidity() !== true) return;
     const isEmptied = content.value.length === 0 && replaced.length > 0;
     const question = isEmptied ? "The new value is empty (0 bytes)." : warning;

@@ -1,4 +1,4 @@
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { Refusal } from "../../../parts/request.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { Content } from "../value/content/content.tsx";
@@ -9,7 +9,7 @@ import { WriteConflict } from "./write.ts";
 interface WriteProblemProps {
   readonly writing: Writing;
   /** Overwrites the concurrent value after the user has seen it. */
-  readonly onOverwrite?: (now: Reading) => void;
+  readonly onOverwrite?: (now: ReadResult) => void;
 }
 
 /** Explains a failed write, and offers to overwrite or retry. */
@@ -53,7 +53,7 @@ export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
   return <ErrorNotice error={error} />;
 }
 
-function Present({ now }: { now: Reading }) {
+function Present({ now }: { now: ReadResult }) {
   switch (now.kind) {
     case "absent":
       return <p>None: the key was deleted or has expired.</p>;

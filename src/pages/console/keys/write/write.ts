@@ -1,4 +1,4 @@
-import type { Reading } from "../../../../client/responses/reading.ts";
+import type { ReadResult } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { guardOf, isSame } from "./guard.ts";
 
@@ -16,7 +16,7 @@ export interface WritePlan {
   readonly key: ByteText;
   readonly mode: string;
   /** The state of the key that the user has seen. */
-  readonly seen: Reading;
+  readonly seen: ReadResult;
   /** undefined for a delete. */
   readonly content: Content | undefined;
 }
@@ -28,16 +28,16 @@ export type Attempt =
 
 /** The requests that a write needs. */
 export interface WriteCalls {
-  readonly read: (plan: WritePlan) => Promise<Reading>;
+  readonly read: (plan: WritePlan) => Promise<ReadResult>;
   readonly write: (plan: WritePlan, headers: Readonly<Record<string, string>>) => Promise<Attempt>;
 }
 
 /** A write conflict: another client has changed the key since the user read it. */
 export class WriteConflict extends Error {
-  readonly now: Reading;
+  readonly now: ReadResult;
 
   /** @param wasInDoubt whether an earlier attempt of this write may have been applied */
-  constructor(now: Reading, wasOutcomeUnknown: boolean) {
+  constructor(now: ReadResult, wasOutcomeUnknown: boolean) {
     super(
       wasOutcomeUnknown
         ? "Another client has changed this key. Your write may have been applied before that, but it is not the current value."

@@ -1,0 +1,185 @@
+import {
+  LIST_BUCKETS,
+  putBucketCall,
+  removeBucketCall,
+  showBucketCall,
+} from "./calls/bucket-calls.ts";
+import type { Bucket, BucketExpectation, BucketSettings, BucketList } from "./calls/bucket-calls.ts";
+import { clusterStatusOf } from "./calls/cluster-status.ts";
+import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
+import {
+  addMemberCall,
+  finaliseUpgradeCall,
+  LIST_MEMBERS,
+  removeMemberCall,
+} from "./calls/member-calls.ts";
+import type { Member, MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
+import {
+  CANCEL_PLAN,
+  makePlanCall,
+  setTransferLimitCall,
+  SHOW_PLAN,
+  SHOW_TRANSFER_LIMIT,
+} from "./calls/plan-calls.ts";
+import type { Plan, PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
+import { SHOW_REPAIR, START_REPAIR } from "./calls/repair-calls.ts";
+import type { RepairStatus } from "../core/convergence.ts";
+import { SHOW_USAGE } from "./calls/usage-call.ts";
+import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
+import type { RequestOptions } from "./calls/call-options.ts";
+import type { ConfigCall } from "./calls/config-call.ts";
+import { refusalOf } from "./responses/response.ts";
+import { interpretReady } from "./responses/results.ts";
+import type { Readiness } from "./responses/results.ts";
+import type { HttpResponse } from "./responses/response.ts";
+
+type Perform = <T>(call: ConfigCall<T>, options: RequestOptions) => Promise<T>;
+type RequestOnce = <T>(endpoint: string, path: string, options: RequestOptions, interpret: (response: HttpResponse) => T) => Promise<T>;
+type NodeOptions = RequestOptions & { readonly endpoint?: string };
+
+/** Manages the cluster. The supplied proxies do not forward these calls, so the client's endpoints must be nodes. */
+export class Admin {
+  readonly #perform: Perform;
+  readonly #requestOnce: RequestOnce;
+
+  constructor(perform: Perform, requestOnce: RequestOnce) {
+    this.#perform = perform;
+    this.#requestOnce = requestOnce;
+  }
+
+  /** Lists all buckets. */
+  async buckets(options: RequestOptions = {}): Promise<BucketList> {
+    return this.#perform(LIST_BUCKETS, options);
+  }
+
+  /**
+   * Returns a bucket's properties.
+   * @throws KvError `bucket-not-found`
+   */
+  async bucket(name: string, options: RequestOptions = {}): Promise<Bucket> {
+    return this.#perform(showBucketCall(name), options);
+  }
+
+  /**
+   * Creates a bucket, or changes the given properties. Idempotent. Requires a majority of the members (otherwise
+   * `members-missing`). `mode` cannot be changed. A new `n` takes effect after a rebalance, whose progress `plan`
+   * shows.
+   */
+  async putBucket(
+    name: string,
+    settings: BucketSettings,
+    { expect, ...options }: RequestOptions & { readonly expect?: BucketExpectation } = {},
+  ): Promise<Bucket> {
+    return this.#perform(putBucketCall(name, settings, expect), options);
+  }
+
+  /** Permanently removes a bucket and its keys. The name can be reused once the data is deleted from all disks. */
+  async removeBucket(name: string, options: RequestOptions = {}): Promise<void> {
+    await this.#perform(removeBucketCall(name), options);
+  }
+
+  /** Lists all members. */
+  async members(options: RequestOptions = {}): Promise<MemberList> {
+    return this.#perform(LIST_MEMBERS, options);
+  }
+
+  /**
+   * Starts adding a member, whose node must already be running. The rebalance continues in the background. Adding a
+   * leaving member again at the same place cancels its decommission.
+   */
+  async addMember(
+    id: string,
+    place: MemberPlace,
+    options: RequestOptions = {},
+  ): Promise<MemberList> {
+    return this.#perform(addMemberCall(id, place), options);
+  }
+
+  /** Starts removing a member, which serves requests until it has left. For a joining member, cancels the join. */
+  async removeMember(
+    id: string,
+    { acceptDataLoss, dead, ...options }: RequestOptions & Removal = {},
+  ): Promise<MemberList> {
+    return this.#perform(removeMemberCall(id, { acceptDataLoss, dead }), options);
+  }
+
+  /** Returns the rebalance in progress. Requires the role `operator`, as do `makePlan` and `cancelPlan`. */
+  async plan(options: RequestOptions = {}): Promise<PlanStatus> {
+    return this.#perform(SHOW_PLAN, options);
+  }
+
+  /**
+   * Starts a rebalance, which continues in the background. The changes are merged into any rebalance in progress. With
+   * `dryRun`, it only returns what each member would own.
+   */
+  async makePlan(request: PlanRequest, options: RequestOptions = {}): Promise<PlanStatus> {
+    return this.#perform(makePlanCall(request), options);
+  }
+
+  /** Cancels the rebalance in progress. The previous replicas keep all keys until a rebalance completes. */
+  async cancelPlan(options: RequestOptions = {}): Promise<PlanStatus> {
+    return this.#perform(CANCEL_PLAN, options);
+  }
+
+  /** Returns the cluster's rate limit for rebalances and resyncs. */
+  async transferLimit(options: RequestOptions = {}): Promise<TransferLimit> {
+    return this.#perform(SHOW_TRANSFER_LIMIT, options);
+  }
+
+  /** Sets that limit, also for transfers in progress; null restores each member's option. Requires the role `operator`. */
+  async setTransferLimit(
+    bytesPerSecond: number | null,
+    options: RequestOptions = {},
+  ): Promise<TransferLimit> {
+    return this.#perform(setTransferLimitCall(bytesPerSecond), options);
+  }
+
+  /**
+   * Finalises the upgrade to a release (`upgrade.release` in the result of `cluster`). Afterwards no member can roll
+   * back. All members must run the release (otherwise `upgrade-incomplete`).
+   */
+  async finaliseUpgrade(release: string, options: RequestOptions = {}): Promise<UpgradeStatus> {
+    return this.#perform(finaliseUpgradeCall(release), options);
+  }
+
+  /** Returns the cluster status as the node at this endpoint sees it. Not retried. */
+  cluster(endpoint: string, options: RequestOptions = {}): Promise<ClusterStatus> {
+    return this.#requestOnce(endpoint, "/v1/cluster", options, (response) => {
+      const status = response.status === 200 ? clusterStatusOf(response.body) : undefined;
+      if (status === undefined) throw refusalOf(response).error;
+      return status;
+    });
+  }
+
+  /**
+   * Estimates the keys, bytes and tombstones of each bucket and member.
+   * With `endpoint`, only that node is queried, and the call is not retried.
+   */
+  async usage(options: NodeOptions = {}): Promise<ClusterUsage> {
+    return this.#query(SHOW_USAGE, options);
+  }
+
+  /** Makes all members fetch missed writes in the background. It does not detect bit rot. */
+  async startRepair(options: RequestOptions = {}): Promise<RepairStatus> {
+    return this.#perform(START_REPAIR, options);
+  }
+
+  /** Reports which members are behind, and when each was last verified. `endpoint` works as in `usage`. */
+  async repairStatus(options: NodeOptions = {}): Promise<RepairStatus> {
+    return this.#query(SHOW_REPAIR, options);
+  }
+
+  /** Checks whether the node at this endpoint is ready for requests. Not retried. */
+  ready(endpoint: string, options: RequestOptions = {}): Promise<Readiness> {
+    return this.#requestOnce(endpoint, "/readyz", options, interpretReady);
+  }
+
+  #query<T>(call: ConfigCall<T>, { endpoint, ...options }: NodeOptions): Promise<T> {
+    if (endpoint === undefined) return this.#perform(call, options);
+    return this.#requestOnce(endpoint, call.target, options, (response) => {
+      const interpreted = call.interpret(response);
+      if ("error" in interpreted) throw interpreted.error;
+      return interpreted.value;
+    });
+  }
+}

@@ -1,0 +1,166 @@
+import { parseBucketName } from "../core/ids.ts";
+import { checkNames, checkOptions, checkWord, shown } from "./arguments.ts";
+import type {
+  ChangesOptions,
+  DeleteOptions,
+  GetOptions,
+  ListEntriesOptions,
+  PutOptions,
+  TouchOptions,
+  UpdateOptions,
+  WatchOptions,
+} from "./calls/call-options.ts";
+import { JSON_TYPE, strictJsonText } from "./calls/content.ts";
+import { percentText } from "./calls/target.ts";
+import type { KvClient } from "./client.ts";
+import { contentsOf } from "./responses/reading.ts";
+import type { ReadResult, SiblingContent } from "./responses/reading.ts";
+import type { TouchResult, WriteResult } from "./responses/results.ts";
+import type { ChangeEvent } from "./updating/subscribe.ts";
+
+type Key = string | Uint8Array;
+
+/** The options that the handle sets itself. */
+const FIXED = ["bucket", "contentType", "contentEncoding", "values"] as const;
+type InBucket<Options> = Omit<Options, (typeof FIXED)[number]>;
+
+export interface JsonBucketOptions<T> {
+  /** Combines two or more siblings, in no particular order. Without it, reading a key that has siblings throws. */
+  readonly merge?: ((siblings: readonly T[]) => T) | undefined;
+}
+
+export interface JsonEntry<T> {
+  readonly key: Key;
+  readonly value: T;
+  /** Pass it as `ifMatch` in mode `strong`. */
+  readonly etag: string | undefined;
+  /** Pass it as `context` in mode `siblings`. */
+  readonly context: string | undefined;
+  /** ISO 8601. undefined if the value does not expire, or was merged from siblings. */
+  readonly expiresAt: string | undefined;
+}
+
+export interface JsonChange<T> extends ChangeEvent {
+  /** undefined if the key was deleted or has expired. */
+  readonly value: T | undefined;
+}
+
+/**
+ * One bucket whose values are JSON of type `T`, which is not validated at run time. The methods work like those of
+ * {@link KvClient}. They throw a TypeError for a stored value that is not JSON, or a new one that JSON cannot represent.
+ */
+export class JsonBucket<T = unknown> {
+  readonly name: string;
+  readonly #merge: JsonBucketOptions<T>["merge"];
+  readonly #client: KvClient;
+
+  constructor(name: string, options: JsonBucketOptions<T>, client: KvClient) {
+    checkWord("a bucket's name", name);
+    checkNames(options, ["merge"]);
+    if (options.merge !== undefined && typeof options.merge !== "function") {
+      throw new TypeError(`the option merge takes a function, not ${shown(options.merge)}`);
+    }
+    this.name = parseBucketName(name);
+    this.#merge = options.merge;
+    this.#client = client;
+  }
+
+  /** Returns the key's value, or undefined if it has none. */
+  async get(key: Key, options: InBucket<GetOptions> = {}): Promise<T | undefined> {
+    return (await this.getEntry(key, options))?.value;
+  }
+
+  /** Like {@link get}, but also returns the ETag, causal context and expiry. */
+  async getEntry(key: Key, options: InBucket<GetOptions> = {}): Promise<JsonEntry<T> | undefined> {
+    return this.#entry(key, await this.#client.get(key, this.#scoped(options)));
+  }
+
+  async put(key: Key, value: T, options: InBucket<PutOptions> = {}): Promise<WriteResult> {
+    const scoped = { ...this.#scoped(options), contentType: JSON_TYPE };
+    return this.#client.put(key, strictJsonText(value), scoped);
+  }
+
+  async delete(key: Key, options: InBucket<DeleteOptions> = {}): Promise<WriteResult> {
+    return this.#client.delete(key, this.#scoped(options));
+  }
+
+  async touch(key: Key, options: InBucket<TouchOptions>): Promise<TouchResult> {
+    return this.#client.touch(key, this.#scoped(options, ["ttlSeconds"]));
+  }
+
+  /**
+   * Read-modify-write without lost updates. Requires mode `siblings` or `strong`.
+   * @param modify returns the new value, `null` to delete the key, or `undefined` to leave it. It may run more than once.
+   */
+  async update(
+    key: Key,
+    modify: (current: T | undefined) => T | null | undefined | Promise<T | null | undefined>,
+    options: InBucket<UpdateOptions> = {},
+  ): Promise<WriteResult | undefined> {
+    const merge = async (contents: readonly SiblingContent[]) => {
+      const next = await modify(this.#decode(key, contents));
+      if (next === undefined) return undefined;
+      return next === null ? null : strictJsonText(next);
+    };
+    return this.#client.update(key, merge, { ...this.#scoped(options), contentType: JSON_TYPE });
+  }
+
+  async *listKeys(options: InBucket<ListEntriesOptions> = {}): AsyncGenerator<Key, void> {
+    yield* this.#client.listKeys(this.#scoped(options));
+  }
+
+  async *listEntries(options: InBucket<ListEntriesOptions> = {}): AsyncGenerator<JsonEntry<T>, void> {
+    for await (const result of this.#client.listEntries(this.#scoped(options))) {
+      const entry = this.#entry(result.key, result);
+      if (entry !== undefined) yield entry;
+    }
+  }
+
+  /** Yields what {@link get} returns, and again after each change. */
+  async *watch(key: Key, options: InBucket<WatchOptions> = {}): AsyncGenerator<T | undefined, void> {
+    for await (const result of this.#client.watch(key, this.#scoped(options))) {
+      yield this.#decode(key, contentsOf(result));
+    }
+  }
+
+  /** Subscribes to the bucket's change feed, with values. */
+  async *changes(options: InBucket<ChangesOptions> = {}): AsyncGenerator<JsonChange<T>, void> {
+    checkOptions(options, FIXED);
+    for await (const change of this.#client.changes(this.name, { ...options, values: true })) {
+      const { key, etag, writeId, lastModified, deleted, expired, cursor } = change;
+      const value =
+        change.kind === "absent"
+          ? undefined
+          : this.#decode(key, change.kind === "value" ? [change] : change.siblings);
+      yield { key, value, etag, writeId, lastModified, deleted, expired, cursor };
+    }
+  }
+
+  #scoped<Options>(options: Options, unchecked?: readonly string[]): Options & { bucket: string } {
+    checkOptions(options, FIXED, unchecked);
+    return { ...options, bucket: this.name };
+  }
+
+  #entry(key: Key, result: ReadResult): JsonEntry<T> | undefined {
+    const value = this.#decode(key, contentsOf(result));
+    if (result.kind === "absent" || value === undefined) return undefined;
+    const expiresAt = result.kind === "value" ? result.expiresAt : undefined;
+    return { key, value, etag: result.etag, context: result.context, expiresAt };
+  }
+
+  #decode(key: Key, contents: readonly SiblingContent[]): T | undefined {
+    const subject = `key '${typeof key === "string" ? key : percentText(key)}' in bucket '${this.name}'`;
+    let values: readonly T[];
+    try {
+      // Older nodes also return tombstones as siblings.
+      values = contents.map((content) => content.json<T>()).filter((value) => value !== undefined);
+    } catch (cause) {
+      throw new TypeError(`${subject} is not JSON: read it with the client's get()`, { cause });
+    }
+    if (values.length <= 1) return values[0];
+    const merged = this.#merge?.(values);
+    if (merged !== undefined && merged !== null && !(merged instanceof Promise)) return merged;
+    const advice = "pass jsonBucket() a synchronous merge function that returns one value";
+    throw new TypeError(`${subject} has ${values.length} siblings: ${advice}`);
+  }
+}

@@ -1,0 +1,140 @@
+import { expect, expectTypeOf, onTestFinished, test } from "vitest";
+import { KvClient } from "../../../src/client/client.ts";
+import type { JsonBucket } from "../../../src/client/client.ts";
+import { FakeNode, WRITTEN, found, siblings, storesValues } from "../../support/fakes/fake-node.ts";
+import type { Behaviour } from "../../support/fakes/fake-node.ts";
+import { take } from "./support.ts";
+
+async function connect(behaviour: Behaviour): Promise<{ node: FakeNode; client: KvClient }> {
+  const node = await FakeNode.open(behaviour);
+  const client = new KvClient({ endpoints: node.url });
+  onTestFinished(async () => {
+    await client.close();
+    await node[Symbol.asyncDispose]();
+  });
+  return { node, client };
+}
+
+/** Serves the key `k` with these siblings to reads, listings and the change feed. null is a tombstone. */
+function servesSiblings(...texts: readonly (string | null)[]): Behaviour {
+  const items = texts.map((text, at) => ({ version: `v${at}`, value: text && btoa(text), writeId: "w", lastModified: "" }));
+  const keys = [{ key: "k", siblings: items }];
+  return ({ method, path }) => {
+    if (method !== "GET") return WRITTEN;
+    if (path === "/v1/kv/b/") return found(JSON.stringify({ keys, cursor: null }));
+    if (path === "/v1/changes/b") return found(JSON.stringify({ changes: keys, cursor: "c" }));
+    return siblings("context", items);
+  };
+}
+
+/** Every way to read the value of `k`. */
+const READS = Object.entries<(bucket: JsonBucket<number>) => Promise<unknown>>({
+  get: (bucket) => bucket.get("k"),
+  watch: async (bucket) => (await take(bucket.watch("k"), 1))[0],
+  listEntries: async (bucket) => (await take(bucket.listEntries()))[0]?.value,
+  changes: async (bucket) => (await take(bucket.changes(), 1))[0]?.value,
+  update: (bucket) =>
+    new Promise((resolve, reject) => {
+      bucket.update("k", (value) => void resolve(value)).catch(reject);
+    }),
+});
+
+const merge = (values: readonly number[]): number => values.reduce((sum, value) => sum + value);
+
+test.for([[{ a: [1, null], b: undefined }], ["text"], [""], [0], [false]])(
+  "put stores %j as JSON in the handle's bucket, and get returns it until it is deleted",
+  async ([value]) => {
+    const { node, client } = await connect(storesValues());
+    const bucket = client.jsonBucket("b");
+    await bucket.put("k", value);
+    expect(node.requests[0]).toMatchObject({ path: "/v1/kv64/b/aw", headers: { "content-type": "application/json" } });
+    expect(await bucket.get("k")).toEqual(value);
+    await bucket.delete("k");
+    expect(await bucket.getEntry("k")).toBeUndefined();
+  },
+);
+
+test.for([
+  [undefined, "cannot represent undefined"],
+  [null, "use delete()"],
+  [{ score: NaN }, "the number NaN (at 'score')"],
+  [[undefined], "undefined (at '0')"],
+  [{ a: { b: new Map() } }, "type Map (at 'b')"],
+  [{ at: new Date(0) }, "type Date"],
+  [Buffer.from("a"), "type Uint8Array"],
+  [1n, "a bigint"],
+  [{ merge }, "a function"],
+  [{ toJSON: () => Infinity }, "the number Infinity"],
+] as const)("put rejects %o with a TypeError and sends nothing", async ([value, message]) => {
+  const { node, client } = await connect(storesValues());
+  const put = client.jsonBucket("b").put("k", value);
+  await expect(put).rejects.toThrow(TypeError);
+  await expect(put).rejects.toThrow(message);
+  expect(node.requests).toEqual([]);
+});
+
+test.for(READS)("%s merges siblings, and throws without a merge function", async ([, read]) => {
+  const { client } = await connect(servesSiblings("1", null, "2"));
+  expect(await read(client.jsonBucket("b", { merge }))).toBe(3);
+  await expect(read(client.jsonBucket("b"))).rejects.toThrow("'k' in bucket 'b' has 2 siblings");
+});
+
+test.for(READS)("%s throws an error that names the key if a value is not JSON", async ([, read]) => {
+  const { client } = await connect(servesSiblings("1", "<html>"));
+  await expect(read(client.jsonBucket("b", { merge }))).rejects.toThrow("key 'k' in bucket 'b' is not JSON");
+});
+
+test.for([
+  ["undefined", () => undefined],
+  ["null", () => null],
+  ["a promise", async () => 1],
+] as const)("update writes nothing if the merge function returns %s", async ([, invalid]) => {
+  const { node, client } = await connect(servesSiblings("1", "2"));
+  const bucket = client.jsonBucket<unknown>("b", { merge: invalid });
+  await expect(bucket.update("k", () => 1)).rejects.toThrow("has 2 siblings");
+  expect(node.requests).toHaveLength(1);
+});
+
+test("update writes with the causal context, deletes on null, and writes nothing on undefined or NaN", async () => {
+  const { node, client } = await connect(servesSiblings("1", "2"));
+  const bucket = client.jsonBucket("b", { merge });
+  await bucket.update("k", async (value = 0) => value - 3);
+  await bucket.update("k", () => null);
+  await bucket.update("k", () => undefined);
+  await expect(bucket.update("k", () => NaN)).rejects.toThrow(TypeError);
+  expect(node.requests.filter(({ method }) => method !== "GET")).toMatchObject([
+    { body: Buffer.from("0"), headers: { "kv-context": "context", "content-type": "application/json" } },
+    { method: "DELETE", headers: { "kv-context": "context" } },
+  ]);
+});
+
+test("getEntry returns the typed value with its ETag, causal context and expiry", async () => {
+  const { client } = await connect(() => found("7", { "kv-context": "c", "kv-expires-at": "t" }));
+  const entry = await client.jsonBucket<number>("b").getEntry("k");
+  expect(entry).toEqual({ key: "k", value: 7, etag: '"e1"', context: "c", expiresAt: "t" });
+  expectTypeOf(entry?.value).toEqualTypeOf<number | undefined>();
+});
+
+test("changes yields each change with its cursor, and undefined as the value of a deleted key", async () => {
+  const changes = [{ key: "a", value: "1" }, { key: "b", deleted: true }];
+  const { client } = await connect(() => found(JSON.stringify({ changes, cursor: "c1" })));
+  expect(await take(client.jsonBucket("b").changes({ since: "c0" }), 2)).toMatchObject([
+    { key: "a", value: 1, cursor: "c0" },
+    { key: "b", value: undefined, deleted: true, cursor: "c1" },
+  ]);
+});
+
+test("touch and listKeys use the handle's bucket", async () => {
+  const { node, client } = await connect(servesSiblings("1", "2"));
+  await client.jsonBucket("b").touch("k", { ttlSeconds: null });
+  expect(node.requests[0]).toMatchObject({ method: "PATCH", path: "/v1/kv64/b/aw" });
+  expect(await take(client.jsonBucket("b").listKeys())).toEqual(["k"]);
+});
+
+test("a handle rejects a missing name, an invalid merge function and the option bucket", async () => {
+  const { client } = await connect(storesValues());
+  expect(() => client.jsonBucket(undefined as never)).toThrow("name must be a string");
+  expect(() => client.jsonBucket("b", { merge: 1 as never })).toThrow("merge takes a function");
+  const put = client.jsonBucket("b").put("k", 1, { bucket: "other" } as object);
+  await expect(put).rejects.toThrow("does not take the option bucket");
+});
