@@ -109,7 +109,7 @@ test.each(Object.entries(ADAPTERS))(
   },
 );
 
-test("of a burst of sets on one key, only the first and the last valid one are sent", async () => {
+test("Keyv sends only the first and the last valid value of a burst of sets on one key", async () => {
   await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: [node.url] });
   const store = new KeyvQuorate({ client, bucket });
@@ -119,7 +119,7 @@ test("of a burst of sets on one key, only the first and the last valid one are s
   expect(node.requests.map(({ body }) => String(body))).toEqual(["first", "last"]);
 });
 
-test("a skipped set fails if the set that replaced it fails", async () => {
+test("a Keyv set that was coalesced into a later set fails if that set fails", async () => {
   await using client = new KvClient({ endpoints: [await FakeNode.closedUrl()], attemptsMax: 1 });
   const store = new KeyvQuorate({ client, bucket });
   const results = await Promise.allSettled(["1", "2", "3"].map((value) => store.set("k", value)));

@@ -106,7 +106,7 @@ test("a key, value, option or name of the wrong type throws a TypeError and writ
   expect(node.requests.filter(({ method }) => method !== "GET")).toEqual([]);
 });
 
-test("a condition that a method cannot check is refused, not ignored", async () => {
+test("delete and update reject the option ifAbsent instead of ignoring it", async () => {
   await using client = new KvClient({ endpoints: "127.0.0.1:1" });
   const options: PutOptions = { ifAbsent: true };
   const refused = "does not take the option ifAbsent";

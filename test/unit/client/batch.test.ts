@@ -29,7 +29,7 @@ describe("batch", () => {
     await using node = await FakeNode.open(() =>
       results({ status: 404, error: { code: "key-not-found" } }, WRITTEN, WRITTEN, WRITTEN),
     );
-    const mintWriteId = () => "minted";
+    const mintWriteId = () => "generated";
     await using client = new KvClient({ endpoints: [node.url] }, { mintWriteId });
     await client.batch([
       { op: "get", key: new Uint8Array([0, 255]), r: "all", bucket: "b" },
@@ -60,7 +60,7 @@ describe("batch", () => {
         durability: "async",
         contentType: "a",
         contentEncoding: "b",
-        writeId: "minted",
+        writeId: "generated",
         attempt,
       },
       { op: "delete", key: "k", writeId: "mine", context: "c1", attempt },

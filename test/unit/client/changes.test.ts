@@ -203,8 +203,8 @@ test("an abort signal or close() ends changes() during a long poll", async () =>
   const one = client.changes("b", { signal: controller.signal }).next();
   const other = errorOf(client.changes("b").next());
   await eventually(() => expect(node.requests).toHaveLength(2));
-  controller.abort(new Error("enough"));
-  await expect(one).rejects.toThrow("enough");
+  controller.abort(new Error("cancelled"));
+  await expect(one).rejects.toThrow("cancelled");
   await client.close();
   expect((await other).code).toBe("unreachable");
 });

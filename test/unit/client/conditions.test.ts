@@ -80,7 +80,7 @@ describe("conditional writes", () => {
     },
   );
 
-  test("operations of a batch have conditions of their own", async () => {
+  test("each operation of a batch sends its own condition, and succeeds or fails independently", async () => {
     const quorum = { needed: 2, acked: 2, epoch: 1 };
     const error = { code: "condition-unmet", detail: "d", outcome: "not-applied", etag: '"e7"' };
     const results = [
@@ -161,7 +161,7 @@ describe("an update in a strong bucket", () => {
     expect(node.requests).toHaveLength(3);
   });
 
-  test("never writes blindly: a value without its ETag is an error", async () => {
+  test("fails with answer-invalid and writes nothing if the read returns no ETag", async () => {
     const { headers, ...rest } = found("1");
     await using node = await FakeNode.open(() => ({
       ...rest,

@@ -41,7 +41,7 @@ test("a stream that never ends delays close() by one timeout", async () => {
   expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
 });
 
-test("a repeated write that the key queue or close() rejects has an unknown outcome", async () => {
+test("a write with isRetry has an unknown outcome if a full queue or a closed client rejects it", async () => {
   await manualClock();
   await using node = await FakeNode.open(() => WRITTEN);
   const client = new KvClient({ endpoints: node.url, ordered: true, waitingMax: 1 });

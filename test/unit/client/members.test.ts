@@ -66,7 +66,7 @@ test("sends the requests to get, apply and cancel a plan, and to remove a dead m
   ]);
 });
 
-test("a plan without a response has an unknown outcome, unless it is a dry run", async () => {
+test("makePlan without a response has an unknown outcome, unless it is a dry run", async () => {
   await using node = await FakeNode.open(() => "reset");
   const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   const leave = ["n1"];

@@ -51,8 +51,8 @@ test("a call beyond waitingMax is rejected as overloaded, and a signal aborts qu
   expect(refused.message).toContain("waitingMax");
   const again = await errorOf(client.put("k", "v", { writeId: "w", isRetry: true }));
   expect(again.outcome).toBe("unknown");
-  control.abort(new Error("enough"));
-  for (const call of calls) await expect(call).rejects.toThrow("enough");
+  control.abort(new Error("cancelled"));
+  for (const call of calls) await expect(call).rejects.toThrow("cancelled");
 });
 
 test("small calls and retries overtake queued large writes", async () => {

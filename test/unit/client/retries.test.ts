@@ -28,7 +28,7 @@ describe("retrying by error type", () => {
   test.each([
     ["no-majority", "no-majority"],
     ["from-a-later-release", undefined],
-  ])("the reason %s reaches the error's data as %s", async (reason, expected) => {
+  ])("a response with the reason %s sets error.data.reason to %s", async (reason, expected) => {
     await using node = await FakeNode.open(() =>
       problem("starting-or-draining", { reason, retry: "no" }),
     );
@@ -266,8 +266,8 @@ describe("failover", () => {
 
   test("a hung endpoint is probed by one call at a time, at growing intervals, until it recovers", async () => {
     const clock = await manualClock();
-    let isBack = false;
-    await using hung = await FakeNode.open(() => (isBack ? found("v") : "hang"));
+    let hasRecovered = false;
+    await using hung = await FakeNode.open(() => (hasRecovered ? found("v") : "hang"));
     await using node = await FakeNode.open(() => found("v"));
     let now = 0;
     const client = new KvClient(
@@ -294,7 +294,7 @@ describe("failover", () => {
       now = at;
       await burst(10, probes);
     }
-    isBack = true;
+    hasRecovered = true;
     now = 7_000;
     for (let call = 0; call < 10; call += 1) await client.get("k");
     expect(hung.requests).toHaveLength(3 + 5);
@@ -479,9 +479,9 @@ describe("retry budget and deadlines", () => {
       const read = client.get("k", { signal: control.signal });
       await eventually(() => expect(node.requests).toHaveLength(1));
       await eventually(() => expect(pauses).toHaveLength(node === busy ? 1 : 0));
-      control.abort(new Error("enough"));
-      await expect(read).rejects.toThrow("enough");
-      await expect(client.get("k", { signal: control.signal })).rejects.toThrow("enough");
+      control.abort(new Error("cancelled"));
+      await expect(read).rejects.toThrow("cancelled");
+      await expect(client.get("k", { signal: control.signal })).rejects.toThrow("cancelled");
       await client.close();
       expect(node.requests).toHaveLength(1);
     }
@@ -502,8 +502,8 @@ test.for([
     const control = new AbortController();
     const { signal } = control;
     const calls = Array.from({ length: 11 }, () => client.get("k", { signal, session }));
-    control.abort(new Error("enough"));
-    for (const call of calls) await expect(call).rejects.toThrow("enough");
+    control.abort(new Error("cancelled"));
+    for (const call of calls) await expect(call).rejects.toThrow("cancelled");
     // Node.js emits the warning only after pending promises have run.
     await sleep(0);
     process.off("warning", onWarning);
@@ -561,7 +561,7 @@ test.each([
   { rateLimitWaitMs: 100, attempts: 5 },
   { rateLimitWaitMs: 3_000, attempts: 8 },
 ])(
-  "only time limits the retries of a rate-limited write (rateLimitWaitMs=$rateLimitWaitMs)",
+  "a rate-limited write is retried until its deadline, beyond attemptsMax (rateLimitWaitMs=$rateLimitWaitMs)",
   async ({ rateLimitWaitMs, attempts }) => {
     await using node = await FakeNode.open(() => problem("rate-limited", { retryAfterMs: 1_000 }));
     let nowMs = 0;
@@ -582,7 +582,7 @@ test.each([
   },
 );
 
-test("rate-limited attempts do not raise KV-Attempt, which nodes limit", async () => {
+test("rate-limited attempts do not increment the KV-Attempt header", async () => {
   const limited: Behaviour = () => problem("rate-limited", { retryAfterMs: 1 });
   await using node = await FakeNode.open(
     () => problem("write-unknown"),
@@ -605,7 +605,7 @@ test("a write is marked as a retry after a proxy's own retry of it was rate-limi
   expect(attemptsOf(node)).toEqual([undefined, "2"]);
 });
 
-test("of a burst of rate-limited retries, those queued behind a new rejection are not sent", async () => {
+test("when a retry is rate-limited again, the retries queued behind it wait instead of being sent", async () => {
   await using node = await FakeNode.open(() => problem("rate-limited", { retryAfterMs: 1_000 }));
   const sleepers: (() => void)[] = [];
   const sleep = (): Promise<void> => new Promise((resolve) => void sleepers.push(resolve));

@@ -87,8 +87,8 @@ test("a call queued in a session can be aborted, and an update's timeout exclude
   const updated = client.update("k", () => "w", { session, timeoutMs: 1_000 });
   const controller = new AbortController();
   const aborted = client.get("k", { session, signal: controller.signal });
-  controller.abort(new Error("enough"));
-  await expect(aborted).rejects.toThrow("enough");
+  controller.abort(new Error("cancelled"));
+  await expect(aborted).rejects.toThrow("cancelled");
   now = 4_000;
   respond();
   await Promise.all([slow, updated]);

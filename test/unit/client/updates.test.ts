@@ -78,8 +78,8 @@ test("updates queued behind a hung one can be aborted, and otherwise time out to
   const control = new AbortController();
   const second = client.update("hits", plusOne, { signal: control.signal });
   await sleep(0);
-  control.abort(new Error("enough"));
-  await expect(second).rejects.toThrow("enough");
+  control.abort(new Error("cancelled"));
+  await expect(second).rejects.toThrow("cancelled");
   // Updates queued for a stuck key must fail together, not one timeout after another.
   const others = Array.from({ length: 20 }, () => errorOf(client.update("hits", plusOne)));
   await eventually(() => expect(node.requests).toHaveLength(1));

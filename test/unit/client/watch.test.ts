@@ -112,8 +112,8 @@ test("watch throws on a permanent error or an abort signal", async () => {
   const watching = client.watch("k");
   expect(await watching.next()).toMatchObject({ value: { kind: "value" } });
   await expect(watching.next()).rejects.toMatchObject({ code: "request-invalid" });
-  const aborted = client.watch("k", { signal: AbortSignal.abort(new Error("enough")) });
-  await expect(aborted.next()).rejects.toThrow("enough");
+  const aborted = client.watch("k", { signal: AbortSignal.abort(new Error("cancelled")) });
+  await expect(aborted.next()).rejects.toThrow("cancelled");
 });
 
 test("close() ends a watch during its long poll", async () => {

@@ -15,20 +15,20 @@ const succeeds: Behaviour = ({ method }) =>
   method === "GET" ? found("v", { "content-type": "text/plain" }) : WRITTEN;
 const isBatch = ({ path }: SeenRequest): boolean => path === "/v1/batch";
 /** The number of calls in each request. */
-const sizesAt = ({ requests }: FakeNode): number[] => requests.map((one) => splitBatch(one).length);
+const batchSizesAt = ({ requests }: FakeNode): number[] => requests.map((one) => splitBatch(one).length);
 
 function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]> {
   return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));
 }
 
-test("after a first batch, 256 calls of one tick go out as 4 batches, and a lone call alone", async () => {
+test("after a first batch, 256 calls in one tick are sent as 4 batches, and a single call is not batched", async () => {
   await manualClock();
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   await times(4, (key) => client.put(key, "v"));
   await times(256, (key) => client.put(key, "v"));
   await client.get("k");
-  expect(sizesAt(node)).toEqual([4, 64, 64, 64, 64, 1]);
+  expect(batchSizesAt(node)).toEqual([4, 64, 64, 64, 64, 1]);
   expect(node.requests.at(-1)?.method).toBe("GET");
 });
 
@@ -43,7 +43,7 @@ test("batches are limited to 16 calls initially, and for a minute after a node o
   const largest = async (): Promise<number> => {
     const before = node.requests.length;
     await times(64, (key) => client.put(key, "v"));
-    return Math.max(...sizesAt(node).slice(before));
+    return Math.max(...batchSizesAt(node).slice(before));
   };
   expect([await largest(), await largest()]).toEqual([16, 16]);
   isOlder = false;
@@ -55,7 +55,7 @@ test("batches are limited to 16 calls initially, and for a minute after a node o
 });
 
 test.for(["put", "get"] as const)(
-  "a burst of %s calls to one key waits in the client",
+  "only 5 of 100 concurrent %s calls to one key are batched",
   async (op) => {
     await manualClock();
     await using node = await FakeNode.open(withBatchSupport(succeeds));
@@ -64,16 +64,16 @@ test.for(["put", "get"] as const)(
       op === "put" ? client.put("hot", "v") : client.get("hot");
     await times(100, call);
     await times(100, call);
-    expect(sizesAt(node).filter((size) => size > 1)).toEqual([5, 5]);
+    expect(batchSizesAt(node).filter((size) => size > 1)).toEqual([5, 5]);
   },
 );
 
-test("a proxy's unknown outcome for a batch holds for its writes, but not for its reads", async () => {
+test("if a proxy times out on a batch, writes fail as unknown and reads as not-applied", async () => {
   await using node = await FakeNode.open(() => problem("gateway-timeout", { outcome: "unknown" }));
   await using client = new KvClient({ endpoints: node.url, attemptsMax: 1 });
   const reads = await times(4, (key) => errorOf(client.get(key)));
   const writes = await times(4, (key) => errorOf(client.put(key, "v")));
-  expect(sizesAt(node)).toEqual([4, 4]);
+  expect(batchSizesAt(node)).toEqual([4, 4]);
   expect(new Set(reads.map(({ outcome }) => outcome))).toEqual(new Set(["not-applied"]));
   expect(new Set(writes.map(({ outcome }) => outcome))).toEqual(new Set(["unknown"]));
 });
@@ -87,7 +87,7 @@ test.for([429, 502, 503, 504])(
       recordedSleeps().modules,
     );
     await times(4, (key) => errorOf(client.get(key)));
-    expect(sizesAt(node)).toEqual([4, 1, 1, 1, 1]);
+    expect(batchSizesAt(node)).toEqual([4, 1, 1, 1, 1]);
   },
 );
 
@@ -114,7 +114,7 @@ test.for([
   expect(node.requests.some(isBatch)).toBe(false);
 });
 
-test("reads, writes, buckets, quorums, timeouts and spans each have their own batch", async () => {
+test("calls share a batch only if they match in read or write, bucket, quorum, timeout and trace span", async () => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   context.setGlobalContextManager(new StackContextManager().enable());
@@ -134,17 +134,17 @@ test("reads, writes, buckets, quorums, timeouts and spans each have their own ba
       context.with(traced, () => client.get(key)),
     ]),
   );
-  expect(sizesAt(node)).toEqual([4, 4, 4, 4, 4, 4]);
+  expect(batchSizesAt(node)).toEqual([4, 4, 4, 4, 4, 4]);
   expect(node.requests.filter(({ headers }) => "traceparent" in headers)).toMatchObject([
     { headers: { tracestate: "a=1" } },
   ]);
 });
 
-test("connectionsMax, if set, limits the calls in flight, in batches too", async () => {
+test("an explicit connectionsMax limits the calls in flight, including batched calls", async () => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 5 });
   await times(20, (key) => client.get(key));
-  expect(sizesAt(node)).toEqual([5, 5, 5, 5]);
+  expect(batchSizesAt(node)).toEqual([5, 5, 5, 5]);
 });
 
 test("a busy client coalesces the calls of a whole event loop turn", async () => {
@@ -152,19 +152,19 @@ test("a busy client coalesces the calls of a whole event loop turn", async () =>
   await using client = new KvClient({ endpoints: node.url, timeoutMs: 1e7 });
   const control = new AbortController();
   const hanging = times(16, (key) => client.get(key, { signal: control.signal }));
-  await eventually(() => expect(sizesAt(node)).toEqual([16]));
+  await eventually(() => expect(batchSizesAt(node)).toEqual([16]));
   const calls = [];
   for (let tick = 0; tick < 4; tick++) {
     calls.push(client.get("k"));
     await new Promise((resolve) => process.nextTick(resolve));
   }
   await Promise.all(calls);
-  control.abort(new Error("enough"));
-  await expect(hanging).rejects.toThrow("enough");
-  expect(sizesAt(node)).toEqual([16, 4]);
+  control.abort(new Error("cancelled"));
+  await expect(hanging).rejects.toThrow("cancelled");
+  expect(batchSizesAt(node)).toEqual([16, 4]);
 });
 
-test("waitingMax counts calls that lack capacity, not those that wait for the end of the tick", async () => {
+test("waitingMax counts only calls beyond connectionsMax, not calls that are being collected into a batch", async () => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 8, waitingMax: 4 });
   const ends = await times(13, (key) => client.get(key).then(({ kind }) => kind, factsOf));
@@ -184,10 +184,10 @@ test("batched calls fail over from a draining node, and later batches avoid it",
   await times(4, (key) => client.put(key, "v"));
   await times(4, (key) => client.put(key, "v"));
   await times(4, (key) => client.put(key, "v"));
-  expect([sizesAt(draining), sizesAt(node)]).toEqual([[4], [1, 1, 1, 1, 4, 4]]);
+  expect([batchSizesAt(draining), batchSizesAt(node)]).toEqual([[4], [1, 1, 1, 1, 4, 4]]);
 });
 
-test("aborting calls of a batch ends them at once; close waits for the others", async () => {
+test("aborted calls in a batch are rejected immediately, and close() waits for the rest of the batch", async () => {
   await manualClock();
   const gate = new EventEmitter();
   await using node = await FakeNode.open(async (request) => {
@@ -208,7 +208,7 @@ test("aborting calls of a batch ends them at once; close waits for the others", 
   gate.emit("open");
   await closed;
   expect((await others).map(({ attempts }) => attempts)).toEqual([1, 1, 1, 1]);
-  expect(sizesAt(node)).toEqual([5]);
+  expect(batchSizesAt(node)).toEqual([5]);
 });
 
 test("a batch whose calls have all been aborted frees its capacity", async () => {
@@ -216,9 +216,9 @@ test("a batch whose calls have all been aborted frees its capacity", async () =>
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 4, timeoutMs: 1e7 });
   const control = new AbortController();
   const calls = times(4, (key) => client.get(key, { signal: control.signal }));
-  await eventually(() => expect(sizesAt(node)).toEqual([4]));
-  control.abort(new Error("enough"));
-  await expect(calls).rejects.toThrow("enough");
+  await eventually(() => expect(batchSizesAt(node)).toEqual([4]));
+  control.abort(new Error("cancelled"));
+  await expect(calls).rejects.toThrow("cancelled");
   expect((await client.get("k")).kind).toBe("value");
 });
 
@@ -275,7 +275,7 @@ test("reads stop being batched after large values, even if the batch response ex
   expect(node.requests.filter(isBatch)).toHaveLength(1);
 });
 
-test("256 calls survive the loss of their batches, although retryBurst is 100", async () => {
+test("all 256 batched calls are retried after a connection reset, although retryBurst is 100", async () => {
   await using node = await FakeNode.open((one) => (isBatch(one) ? "reset" : WRITTEN));
   await using client = new KvClient(
     { endpoints: node.url, timeoutMs: 60_000 },
@@ -285,7 +285,7 @@ test("256 calls survive the loss of their batches, although retryBurst is 100", 
   expect(new Set(written.map(({ attempts }) => attempts))).toEqual(new Set([2]));
 });
 
-test("the writes of a batch without a response time out as unknown, each with its id", async () => {
+test("if a batch gets no response, each write fails with write-unknown and its own write id", async () => {
   const clock = await manualClock();
   const gate = new EventEmitter();
   await using node = await FakeNode.open(() => (gate.emit("sent"), "hang"));

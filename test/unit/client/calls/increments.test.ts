@@ -38,7 +38,7 @@ describe("an increment", () => {
     ]);
   });
 
-  test("with a caller-supplied write id is sent as a retry without an ETag, unless repeats is false", async () => {
+  test("with a caller-supplied write id is sent as a retry without an ETag, unless isRetry is false", async () => {
     await using node = await FakeNode.open(counted(1));
     await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await client.increment("k");
@@ -55,7 +55,7 @@ describe("an increment", () => {
     expect(operations[1]).not.toHaveProperty("after");
   });
 
-  test("with exclusiveWriteIds is sent as a retry only if the id was sent before or repeats is true", async () => {
+  test("with exclusiveWriteIds is sent as a retry only if the id was sent before or isRetry is true", async () => {
     await using node = await FakeNode.open(counted(1), counted(2));
     await using client = new KvClient(
       { endpoints: [node.url], exclusiveWriteIds: true },

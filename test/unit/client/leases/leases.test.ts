@@ -136,7 +136,7 @@ describe("a lease of 10 s", () => {
     expect([lease.token, tokenOf({ contentType, etag: '"b-1"' })]).toEqual([10, 10]);
   });
 
-  test("backs off before it repeats a failed renewal", async () => {
+  test("backs off before it retries a failed renewal", async () => {
     const fixture = new LeaseFixture();
     await fixture.held();
     await fixture.runUntil(4_000);
@@ -166,7 +166,7 @@ describe("a lease of 10 s", () => {
 });
 
 describe("acquiring a lease", () => {
-  test("counts the lease from the end of the node's wait", async () => {
+  test("starts the TTL when the node granted the lock, not when the request was queued", async () => {
     const fixture = new LeaseFixture();
     const locking = fixture.leases.lock("job", {});
     fixture.pauseUntil(7_000);
@@ -174,7 +174,7 @@ describe("acquiring a lease", () => {
     expect((await locking).remainingMs()).toBe(7_000);
   });
 
-  test("renews a grant of unknown age before using it, and starts over if it has expired", async () => {
+  test("renews a lock that a late retry confirmed before returning it, and acquires it again if it has expired", async () => {
     const fixture = new LeaseFixture();
     const locking = fixture.leases.lock("job", {});
     await fixture.last.fail(unknown());
@@ -198,7 +198,7 @@ describe("acquiring a lease", () => {
     expect([second === first, third === first, fixture.sent.length]).toEqual([true, false, 3]);
   });
 
-  test("sends at most one request in 100 ms to a node that does not wait", async () => {
+  test("polls at most every 100 ms if the node rejects the request instead of queueing it", async () => {
     const fixture = new LeaseFixture();
     void fixture.leases.lock("job", {});
     await fixture.last.fail(unmet());
@@ -208,7 +208,7 @@ describe("acquiring a lease", () => {
     expect(fixture.sent).toHaveLength(2);
   });
 
-  test("frees the key if it is aborted after its write was applied", async () => {
+  test("releases the lock if the call is aborted after its write was applied", async () => {
     const [fixture, abort] = [new LeaseFixture(), new AbortController()];
     const failed = fixture.leases
       .lock("job", { signal: abort.signal })
@@ -224,7 +224,7 @@ describe("acquiring a lease", () => {
     expect(await failed).toBe("enough");
   });
 
-  test("leaves the earlier registration alone if its replacement is aborted", async () => {
+  test("keeps the earlier registration if its replacement is aborted", async () => {
     const [fixture, abort] = [new LeaseFixture(), new AbortController()];
     const failed = fixture.leases
       .register({ service: "api", instance: "a", value: "new" }, { signal: abort.signal })
@@ -238,7 +238,7 @@ describe("acquiring a lease", () => {
     expect(fixture.sent.map(({ call }) => call.method)).toEqual(["PUT", "PUT", "GET"]);
   });
 
-  test("leaves a long lease to expire if its work still runs 10 s after close()", async () => {
+  test("does not release a lock whose callback is still running 10 s after close()", async () => {
     const fixture = new LeaseFixture();
     const failed = errorOf(
       fixture.leases.withLock("job", { ttlSeconds: 3_600 }, () => fixture.close()),
@@ -275,7 +275,7 @@ describe("acquiring a lease", () => {
 });
 
 describe("closing the client", () => {
-  test("frees the key as soon as the work has ended, and not before", async () => {
+  test("releases a lock as soon as its callback has returned, and not before", async () => {
     const fixture = new LeaseFixture();
     const work = new EventEmitter();
     const failed = errorOf(fixture.leases.withLock("job", {}, () => once(work, "end")));
@@ -294,7 +294,7 @@ describe("closing the client", () => {
     { ttlSeconds: 10, hasWork: false, graceMs: 1_000 },
     { ttlSeconds: 100, hasWork: false, graceMs: 3_000 },
   ])(
-    "frees an unreleased key when graceMs() reaches 0 (%j)",
+    "releases a lock that is still held when its grace period ends (%j)",
     async ({ ttlSeconds, hasWork, graceMs }) => {
       const fixture = new LeaseFixture();
       const locking = new Promise<Lease>((resolve) => {
@@ -314,7 +314,7 @@ describe("closing the client", () => {
 });
 
 describe("a registration", () => {
-  test("ends when a later call replaces it, also if the calls overlap", async () => {
+  test("ends when a later call replaces it, even if the calls overlap", async () => {
     const fixture = new LeaseFixture();
     const [first, second] = [fixture.register("ready"), fixture.register("draining")];
     expect(fixture.sent).toHaveLength(1);

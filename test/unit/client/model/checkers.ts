@@ -23,7 +23,7 @@ export function* closeWaitsForOperations(program: Program): Iterable<string> {
   if (program.network.openConnections > 0) yield "close() left a connection open";
 }
 
-export function* outcomesAreTrue({ calls, store }: Program): Iterable<string> {
+export function* outcomesMatchStore({ calls, store }: Program): Iterable<string> {
   for (const { id, kind, key, error } of calls.filter(isWrite)) {
     const applied =
       kind === "update"
@@ -36,7 +36,7 @@ export function* outcomesAreTrue({ calls, store }: Program): Iterable<string> {
   }
 }
 
-export function* timeoutsAndAbortsAreKept({ calls, network }: Program): Iterable<string> {
+export function* timeoutsAndAbortsAreHonoured({ calls, network }: Program): Iterable<string> {
   for (const { id, endedAt = 0, abortedAt = Infinity, timeoutMs } of calls.filter(isOrdinary)) {
     const sentAt = network.sentAt.get(id) ?? endedAt;
     if (endedAt > abortedAt) yield `${id} ended ${endedAt - abortedAt} ms after its abort`;
@@ -68,7 +68,7 @@ export function* nothingFails({ calls, tenures, store, closingAt }: Program): It
 }
 
 /** With faults, a write that failed or was aborted may have an unknown outcome, and so take effect late. */
-export function callOrderIsKept({ hasFaults }: { readonly hasFaults: boolean }): Checker {
+export function callOrderIsPreserved({ hasFaults }: { readonly hasFaults: boolean }): Checker {
   return function* ({ calls, store }) {
     const latest = new Map<string, { readonly id: string; readonly position: number }>();
     for (const call of calls) {

@@ -6,12 +6,12 @@ import fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { manualClock } from "../../../support/manual-clock.ts";
 import {
-  callOrderIsKept,
+  callOrderIsPreserved,
   closeWaitsForOperations,
   nothingFails,
-  outcomesAreTrue,
+  outcomesMatchStore,
   tenuresAreExclusive,
-  timeoutsAndAbortsAreKept,
+  timeoutsAndAbortsAreHonoured,
 } from "./checkers.ts";
 import type { Checker } from "./checkers.ts";
 import { Program } from "./program.ts";
@@ -30,18 +30,18 @@ test.each([
   { ordered: true, hasFaults: false },
   { ordered: true, hasFaults: true },
 ])(
-  "random calls, aborts and close() keep the guarantees (ordered=$ordered faults=$hasFaults)",
+  "random sequences of calls, aborts and close() violate no client invariant (ordered=$ordered faults=$hasFaults)",
   async (mode) => {
     await manualClock();
     onTestFinished(() => void vi.restoreAllMocks());
     vi.spyOn(Date, "now").mockImplementation(() => performance.now());
     const checkers: readonly Checker[] = [
       closeWaitsForOperations,
-      outcomesAreTrue,
-      timeoutsAndAbortsAreKept,
+      outcomesMatchStore,
+      timeoutsAndAbortsAreHonoured,
       tenuresAreExclusive,
       ...(mode.hasFaults ? [] : [nothingFails]),
-      ...(mode.ordered ? [callOrderIsKept(mode)] : []),
+      ...(mode.ordered ? [callOrderIsPreserved(mode)] : []),
     ];
     const property = fc.asyncProperty(scenarios(mode), async (scenario) => {
       const program = await finished(scenario);

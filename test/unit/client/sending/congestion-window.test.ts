@@ -33,7 +33,7 @@ test("a slow or failed response halves the window, only once for requests that w
   expect(sizeOf(window)).toBe(4);
 });
 
-test("a request larger than the window is admitted only by itself", () => {
+test("a request larger than the window is admitted only when nothing else is in flight", () => {
   const window = new CongestionWindow({ start: 4, min: 2, max: 4 });
   expect(window.hasCapacity(100)).toBe(true);
   window.enter(100);

@@ -14,7 +14,7 @@ afterEach(() => void vi.useRealTimers());
 const newQueue = (waitingMax = 10_000) => new KeyQueue({ waitingMax }, { now: () => Date.now() });
 
 /** A task that takes `ms`, and returns the time at which it started. */
-function taking(ms: number): () => Promise<number> {
+function taskLasting(ms: number): () => Promise<number> {
   return () => new Promise((resolve) => void setTimeout(resolve, ms, Date.now()));
 }
 
@@ -23,10 +23,10 @@ async function finished<T>(calls: readonly Promise<T>[]): Promise<T[]> {
   return results;
 }
 
-test("writes run alone and in order, consecutive reads together, and other keys at once", async () => {
+test("writes to a key run serially, consecutive reads run concurrently, and other keys are not blocked", async () => {
   const queue = newQueue();
-  const calls = [WRITE, READ, READ, WRITE, READ].map((each) => queue.run("a", each, taking(60)));
-  calls.push(queue.run("b", WRITE, taking(60)));
+  const calls = [WRITE, READ, READ, WRITE, READ].map((each) => queue.run("a", each, taskLasting(60)));
+  calls.push(queue.run("b", WRITE, taskLasting(60)));
   expect(await finished(calls)).toEqual([0, 60, 60, 120, 180, 0]);
 });
 
@@ -49,18 +49,18 @@ test("a task that waited runs in the async context of its own caller", async () 
 test("an abort rejects immediately and skips a queued task, but a running task keeps the key until it ends", async () => {
   const queue = newQueue();
   const control = new AbortController();
-  const abortable = () => queue.run("a", { ...WRITE, signal: control.signal }, taking(30));
+  const abortable = () => queue.run("a", { ...WRITE, signal: control.signal }, taskLasting(30));
   const aborted = Promise.allSettled([abortable(), abortable()]);
-  const next = queue.run("a", WRITE, taking(1));
+  const next = queue.run("a", WRITE, taskLasting(1));
   control.abort("enough");
   expect(await aborted).toMatchObject([{ reason: "enough" }, { reason: "enough" }]);
   expect(await finished([next])).toEqual([30]);
 });
 
-test("a call behind a hung one fails at its own timeout, as not applied", async () => {
+test("a call queued behind a hung call fails as not-applied at its own timeout", async () => {
   const queue = newQueue();
-  void queue.run("a", WRITE, taking(5_000));
-  const failed = errorOf(queue.run("a", WRITE, taking(1)));
+  void queue.run("a", WRITE, taskLasting(5_000));
+  const failed = errorOf(queue.run("a", WRITE, taskLasting(1)));
   await vi.advanceTimersByTimeAsync(102);
   expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
 });
@@ -68,12 +68,12 @@ test("a call behind a hung one fails at its own timeout, as not applied", async 
 test("calls on a failing key fail together, although another key makes progress", async () => {
   const queue = newQueue();
   const failing = vi.fn<() => Promise<never>>(async () => {
-    await taking(90)();
+    await taskLasting(90)();
     throw new KvError("write-unknown", "no response");
   });
   const calls = Array.from({ length: 20 }, () => [
     errorOf(queue.run("a", WRITE, failing)),
-    queue.run("b", WRITE, taking(50)),
+    queue.run("b", WRITE, taskLasting(50)),
   ]);
   await finished<unknown>(calls.flat());
   expect(failing).toHaveBeenCalledTimes(2);

@@ -75,7 +75,7 @@ test("a busy client reads from replicas, writes to the proposer, and follows a n
   await expect.poll(() => serving("put"), POLL).toBe("a");
 });
 
-test("the other endpoints serve the keys of a dead proposer", async () => {
+test("calls fail over to the other endpoints when a key's proposer is down", async () => {
   const { nodes, serving } = await open();
   await expect.poll(() => serving("put"), POLL).toBe("c");
   await nodes[2]?.[Symbol.asyncDispose]();
@@ -105,7 +105,7 @@ test("without discovery, the client contacts only its configured endpoints", asy
   expect([await serving("put"), nodes[2]?.connections]).toEqual(["ab", 0]);
 });
 
-test("discovery adds members, outlives its seed, and drops a member that has left", async () => {
+test("discovery adds members, keeps working without the seed endpoint, and drops a member that has left", async () => {
   const { nodes, serving, state } = await open({ discoverNodes: true }, 1);
   await expect.poll(() => serving("put"), POLL).toBe("c");
   await nodes[0]?.[Symbol.asyncDispose]();
@@ -114,7 +114,7 @@ test("discovery adds members, outlives its seed, and drops a member that has lef
   await expect.poll(() => serving("put"), POLL).toBe("b");
 });
 
-test("calls to a discovered member carry the cluster identity, and pick up a changed one", async () => {
+test("calls to a discovered member send the cluster identity, and send the new one after it changes", async () => {
   const { nodes, routes, serving, state } = await open({ discoverNodes: true }, 1);
   const named = async (): Promise<unknown> => {
     await serving("put");
