@@ -102,6 +102,5 @@ copyFileSync(join(root, "LICENSE"), join(outdir, "LICENSE"));
 const page = readFileSync(join(root, "docs", "reference", "client.md"), "utf8");
 writeFileSync(
   join(outdir, "README.md"),
-  page
-    .replaceAll(/\[([^\]]+)\]\((?!https?:)[^)]*\)/g, "$1"),
+  page.replaceAll(/\[([^\]]+)\]\((?!https?:)[^)]*\)/g, "$1"),
 );

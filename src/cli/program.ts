@@ -82,7 +82,9 @@ function asFlag(argv: readonly string[], program: Command): readonly string[] {
   let command = program;
   for (const name of path) {
     if (name.startsWith("-")) break;
-    const below = command.commands.find((one) => one.name() === name || one.aliases().includes(name));
+    const below = command.commands.find(
+      (one) => one.name() === name || one.aliases().includes(name),
+    );
     command = below ?? command.error(`error: unknown command '${name}'`);
   }
   return [...path, "--help"];

@@ -4,7 +4,12 @@ import {
   removeBucketCall,
   showBucketCall,
 } from "./calls/bucket-calls.ts";
-import type { Bucket, BucketExpectation, BucketSettings, BucketList } from "./calls/bucket-calls.ts";
+import type {
+  Bucket,
+  BucketExpectation,
+  BucketSettings,
+  BucketList,
+} from "./calls/bucket-calls.ts";
 import { clusterStatusOf } from "./calls/cluster-status.ts";
 import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
 import {
@@ -34,7 +39,12 @@ import type { Readiness } from "./responses/results.ts";
 import type { HttpResponse } from "./responses/response.ts";
 
 type Perform = <T>(call: ConfigCall<T>, options: RequestOptions) => Promise<T>;
-type RequestOnce = <T>(endpoint: string, path: string, options: RequestOptions, interpret: (response: HttpResponse) => T) => Promise<T>;
+type RequestOnce = <T>(
+  endpoint: string,
+  path: string,
+  options: RequestOptions,
+  interpret: (response: HttpResponse) => T,
+) => Promise<T>;
 type NodeOptions = RequestOptions & { readonly endpoint?: string };
 
 /** Manages the cluster. The supplied proxies do not forward these calls, so the client's endpoints must be nodes. */

@@ -40,7 +40,12 @@ import type {
 } from "./calls/call-options.ts";
 import { batchBodies, interpretBatch, isWritten } from "./batch.ts";
 import type { BatchOperation, BatchResult, BatchUpdate, BatchUpdateResult } from "./batch.ts";
-import type { Bucket, BucketExpectation, BucketSettings, BucketList } from "./calls/bucket-calls.ts";
+import type {
+  Bucket,
+  BucketExpectation,
+  BucketSettings,
+  BucketList,
+} from "./calls/bucket-calls.ts";
 import { changesCall } from "./calls/changes-page.ts";
 import type { Change, ChangedValue, ChangesPage } from "./calls/changes-page.ts";
 import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
@@ -286,7 +291,11 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Writes a key. Do not modify the value's bytes until the promise settles, because a retry sends them again. */
-  async put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<WriteResult> {
+  async put(
+    key: string | Uint8Array,
+    value: Value,
+    options: PutOptions = {},
+  ): Promise<WriteResult> {
     checkOptions(options, INCREMENT_ONLY);
     const runner = this.#runner;
     const readBody = isStream(value) ? () => streamBytes(value) : undefined;

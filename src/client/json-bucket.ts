@@ -109,7 +109,9 @@ export class JsonBucket<T = unknown> {
     yield* this.#client.listKeys(this.#scoped(options));
   }
 
-  async *listEntries(options: InBucket<ListEntriesOptions> = {}): AsyncGenerator<JsonEntry<T>, void> {
+  async *listEntries(
+    options: InBucket<ListEntriesOptions> = {},
+  ): AsyncGenerator<JsonEntry<T>, void> {
     for await (const result of this.#client.listEntries(this.#scoped(options))) {
       const entry = this.#entry(result.key, result);
       if (entry !== undefined) yield entry;
@@ -117,7 +119,10 @@ export class JsonBucket<T = unknown> {
   }
 
   /** Yields what {@link get} returns, and again after each change. */
-  async *watch(key: Key, options: InBucket<WatchOptions> = {}): AsyncGenerator<T | undefined, void> {
+  async *watch(
+    key: Key,
+    options: InBucket<WatchOptions> = {},
+  ): AsyncGenerator<T | undefined, void> {
     for await (const result of this.#client.watch(key, this.#scoped(options))) {
       yield this.#decode(key, contentsOf(result));
     }

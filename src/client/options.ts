@@ -95,7 +95,12 @@ const FLAGS = {
 };
 type Flags = Readonly<typeof FLAGS>;
 
-type Unlimited = "endpoints" | "attemptTimeoutMs" | "answerBytesMax" | keyof Flags | keyof ClientCredentials;
+type Unlimited =
+  | "endpoints"
+  | "attemptTimeoutMs"
+  | "answerBytesMax"
+  | keyof Flags
+  | keyof ClientCredentials;
 export type ClientLimits = Required<Omit<ClientOptions, Unlimited>> &
   Flags & {
     readonly attemptTimeoutMs: number | undefined;

@@ -39,7 +39,9 @@ export function specOf(command: Command, parentPath = "", name = command.name())
     argument: argumentOf(command),
     // The `help` command, which commander adds itself, has no parent.
     commands: commands.flatMap((one) =>
-      one.parent === null ? explaining(one, path, command) : verbsOf(one).map((verb) => specOf(one, path, verb)),
+      one.parent === null
+        ? explaining(one, path, command)
+        : verbsOf(one).map((verb) => specOf(one, path, verb)),
     ),
   };
 }

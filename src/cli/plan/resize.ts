@@ -24,7 +24,10 @@ export async function previewResize(
 ): Promise<void> {
   if (given.n === undefined || output.forPrograms) return;
   try {
-    const { plan } = await client.admin.makePlan({ sizes: sizesOf(name, given), dryRun: true }, options);
+    const { plan } = await client.admin.makePlan(
+      { sizes: sizesOf(name, given), dryRun: true },
+      options,
+    );
     await printPlan(output, plan);
     if (plan !== null) await output.data("\n");
     await warnOfLowerN(client, output, { plan, ...options });

@@ -49,7 +49,8 @@ export function batchableWrite(
   const contentType = headers["content-type"];
   const contentEncoding = headers["content-encoding"];
   const size = body?.length ?? 0;
-  const isPlain = ifMatch === undefined && ifAbsent !== true && lease !== true && call.isRetry !== true;
+  const isPlain =
+    ifMatch === undefined && ifAbsent !== true && lease !== true && call.isRetry !== true;
   if (!isPlain || !isIndependent(options, timeoutMs) || size > VALUE_BYTES_MAX) return undefined;
   if (!isVerbatim(contentType) || !isVerbatim(contentEncoding) || !isVerbatim(context)) {
     return undefined;

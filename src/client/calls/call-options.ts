@@ -181,7 +181,15 @@ export type Merge<V extends Value = string | Uint8Array> = (
   siblings: readonly SiblingContent[],
 ) => Merged<V> | Promise<Merged<V>>;
 
-type SetByUpdate = "writeId" | "isRetry" | "repeats" | "context" | "ifMatch" | "ifAbsent" | "wait" | "lease";
+type SetByUpdate =
+  | "writeId"
+  | "isRetry"
+  | "repeats"
+  | "context"
+  | "ifMatch"
+  | "ifAbsent"
+  | "wait"
+  | "lease";
 
 export interface UpdateOptions extends Omit<PutOptions, SetByUpdate> {
   readonly r?: QuorumChoice | undefined;

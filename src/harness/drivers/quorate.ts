@@ -63,8 +63,8 @@ async function endpointsOf(
   const endpoints = await Promise.all(
     urls.map(async (url) => {
       const client = connect(url);
-      const status = await client
-        .admin.cluster(url, options)
+      const status = await client.admin
+        .cluster(url, options)
         .catch((it: unknown) => void errors.push(it));
       return { node: status?.node ?? url, client };
     }),

@@ -118,25 +118,31 @@ describe("a client write that races with the restore of the same key", () => {
     { mode: "strong", flags: ["--existing", "keep"], expected: ["new"] },
     { mode: "strong", flags: [], expected: ["new"] },
     { mode: "siblings", flags: ["--existing", "keep"], expected: ["new", "old"] },
-  ] as const)("is not overwritten in a $mode bucket (flags: $flags)", async ({ mode, flags, expected }) => {
-    const pair = await Pair.of({ mode }, ["k"]);
-    await pair.backUp();
-    let written: Promise<unknown> | undefined;
-    const write = () => (written ??= client.put("k", "new", { bucket: pair.target }));
-    expect(await pair.restoreWith(write, ...flags)).toMatchObject({ exitCode: 0 });
-    expect(await pair.values("k")).toEqual(expected);
-  });
+  ] as const)(
+    "is not overwritten in a $mode bucket (flags: $flags)",
+    async ({ mode, flags, expected }) => {
+      const pair = await Pair.of({ mode }, ["k"]);
+      await pair.backUp();
+      let written: Promise<unknown> | undefined;
+      const write = () => (written ??= client.put("k", "new", { bucket: pair.target }));
+      expect(await pair.restoreWith(write, ...flags)).toMatchObject({ exitCode: 0 });
+      expect(await pair.values("k")).toEqual(expected);
+    },
+  );
 
-  test.for(["strong", "siblings"] as const)("is not deleted by --apply-deletes in a %s bucket", async (mode) => {
-    const pair = await Pair.of({ mode, changes: "on" }, ["k"]);
-    await pair.backUp();
-    await pair.restore();
-    await client.delete("k", { bucket: pair.source });
-    await pair.backUp();
-    const write = () => client.put("k", "new", { bucket: pair.target });
-    expect(await pair.restoreWith(write, ...REPLACE_AND_DELETE)).toMatchObject({ exitCode: 0 });
-    expect(await pair.values("k")).toEqual(["new"]);
-  });
+  test.for(["strong", "siblings"] as const)(
+    "is not deleted by --apply-deletes in a %s bucket",
+    async (mode) => {
+      const pair = await Pair.of({ mode, changes: "on" }, ["k"]);
+      await pair.backUp();
+      await pair.restore();
+      await client.delete("k", { bucket: pair.source });
+      await pair.backUp();
+      const write = () => client.put("k", "new", { bucket: pair.target });
+      expect(await pair.restoreWith(write, ...REPLACE_AND_DELETE)).toMatchObject({ exitCode: 0 });
+      expect(await pair.values("k")).toEqual(["new"]);
+    },
+  );
 });
 
 test.for(MODES)(

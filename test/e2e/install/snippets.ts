@@ -23,7 +23,12 @@ export async function programFolder(): Promise<{ readonly path: string } & Async
 
 /** Compiles the programs in a folder, and returns the compiler's errors. */
 export async function compile(folder: string, compilerOptions: object): Promise<string> {
-  const config = { extends: join(PROJECT, "tsconfig.json"), compilerOptions, include: ["."], exclude: [] };
+  const config = {
+    extends: join(PROJECT, "tsconfig.json"),
+    compilerOptions,
+    include: ["."],
+    exclude: [],
+  };
   await writeFile(join(folder, "tsconfig.json"), JSON.stringify(config));
   const { status, output } = spawnSync("npx", ["tsc", "-p", folder], { cwd: PROJECT });
   return status === 0 ? "" : `tsc failed: ${output.join("")}`;
@@ -45,7 +50,9 @@ export async function runSnippets(snippets: readonly string[]): Promise<readonly
     if (errors !== "") throw new Error(errors);
     const outputs: string[][] = [];
     for (const i of snippets.keys()) {
-      const { stdout } = await promisify(execFile)(process.execPath, [join(folder.path, `${i}.js`)]);
+      const { stdout } = await promisify(execFile)(process.execPath, [
+        join(folder.path, `${i}.js`),
+      ]);
       outputs.push(stdout.trimEnd().split("\n"));
     }
     return outputs;

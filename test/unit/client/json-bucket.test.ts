@@ -17,7 +17,12 @@ async function connect(behaviour: Behaviour): Promise<{ node: FakeNode; client: 
 
 /** Serves the key `k` with these siblings to reads, listings and the change feed. null is a tombstone. */
 function servesSiblings(...texts: readonly (string | null)[]): Behaviour {
-  const items = texts.map((text, at) => ({ version: `v${at}`, value: text && btoa(text), writeId: "w", lastModified: "" }));
+  const items = texts.map((text, at) => ({
+    version: `v${at}`,
+    value: text && btoa(text),
+    writeId: "w",
+    lastModified: "",
+  }));
   const keys = [{ key: "k", siblings: items }];
   return ({ method, path }) => {
     if (method !== "GET") return WRITTEN;
@@ -47,7 +52,10 @@ test.for([[{ a: [1, null], b: undefined }], ["text"], [""], [0], [false]])(
     const { node, client } = await connect(storesValues());
     const bucket = client.jsonBucket("b");
     await bucket.put("k", value);
-    expect(node.requests[0]).toMatchObject({ path: "/v1/kv64/b/aw", headers: { "content-type": "application/json" } });
+    expect(node.requests[0]).toMatchObject({
+      path: "/v1/kv64/b/aw",
+      headers: { "content-type": "application/json" },
+    });
     expect(await bucket.get("k")).toEqual(value);
     await bucket.delete("k");
     expect(await bucket.getEntry("k")).toBeUndefined();
@@ -79,10 +87,15 @@ test.for(READS)("%s merges siblings, and throws without a merge function", async
   await expect(read(client.jsonBucket("b"))).rejects.toThrow("'k' in bucket 'b' has 2 siblings");
 });
 
-test.for(READS)("%s throws an error that names the key if a value is not JSON", async ([, read]) => {
-  const { client } = await connect(servesSiblings("1", "<html>"));
-  await expect(read(client.jsonBucket("b", { merge }))).rejects.toThrow("key 'k' in bucket 'b' is not JSON");
-});
+test.for(READS)(
+  "%s throws an error that names the key if a value is not JSON",
+  async ([, read]) => {
+    const { client } = await connect(servesSiblings("1", "<html>"));
+    await expect(read(client.jsonBucket("b", { merge }))).rejects.toThrow(
+      "key 'k' in bucket 'b' is not JSON",
+    );
+  },
+);
 
 test.for([
   ["undefined", () => undefined],
@@ -103,7 +116,10 @@ test("update writes with the causal context, deletes on null, and writes nothing
   await bucket.update("k", () => undefined);
   await expect(bucket.update("k", () => NaN)).rejects.toThrow(TypeError);
   expect(node.requests.filter(({ method }) => method !== "GET")).toMatchObject([
-    { body: Buffer.from("0"), headers: { "kv-context": "context", "content-type": "application/json" } },
+    {
+      body: Buffer.from("0"),
+      headers: { "kv-context": "context", "content-type": "application/json" },
+    },
     { method: "DELETE", headers: { "kv-context": "context" } },
   ]);
 });
@@ -116,7 +132,10 @@ test("getEntry returns the typed value with its ETag, causal context and expiry"
 });
 
 test("changes yields each change with its cursor, and undefined as the value of a deleted key", async () => {
-  const changes = [{ key: "a", value: "1" }, { key: "b", deleted: true }];
+  const changes = [
+    { key: "a", value: "1" },
+    { key: "b", deleted: true },
+  ];
   const { client } = await connect(() => found(JSON.stringify({ changes, cursor: "c1" })));
   expect(await take(client.jsonBucket("b").changes({ since: "c0" }), 2)).toMatchObject([
     { key: "a", value: 1, cursor: "c0" },

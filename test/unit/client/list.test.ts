@@ -77,7 +77,9 @@ describe("list", () => {
   test("percent-encodes a binary prefix and resumes from a cursor", async () => {
     await using node = await FakeNode.open(() => page([], null));
     await using client = new KvClient({ endpoints: [node.url] });
-    await take(client.list({ prefix: new Uint8Array([0x61, 0x2b, 0x20, 0x26, 0xff]), cursor: "c" }));
+    await take(
+      client.list({ prefix: new Uint8Array([0x61, 0x2b, 0x20, 0x26, 0xff]), cursor: "c" }),
+    );
     await take(client.list({ prefix: "ü%" }));
     await take(client.list());
     expect(node.requests.map(({ search }) => search.replace(/&?timeout=\d+/, ""))).toEqual([
@@ -119,7 +121,9 @@ describe("list", () => {
 
 test("listKeys and listEntries yield single items across pages, and fetch a page only when it is needed", async () => {
   await using node = await FakeNode.open(({ query }) =>
-    query.has("cursor") ? page([{ key: "b", value: "2" }], null) : page([{ key: "a", value: "1" }], "c"),
+    query.has("cursor")
+      ? page([{ key: "b", value: "2" }], null)
+      : page([{ key: "a", value: "1" }], "c"),
   );
   await using client = new KvClient({ endpoints: [node.url] });
   expect(await take(client.listKeys(), 1)).toEqual(["a"]);

@@ -74,6 +74,8 @@ test("makePlan without a response has an unknown outcome, unless it is a dry run
     code: "change-unknown",
     outcome: "unknown",
   });
-  expect((await errorOf(client.admin.makePlan({ leave, dryRun: true }))).outcome).toBe("not-applied");
+  expect((await errorOf(client.admin.makePlan({ leave, dryRun: true }))).outcome).toBe(
+    "not-applied",
+  );
   await client.close();
 });

@@ -29,4 +29,3 @@ export async function take<T>(items: AsyncIterable<T>, count = Infinity): Promis
   }
   return first;
 }
-

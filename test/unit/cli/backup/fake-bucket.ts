@@ -104,7 +104,9 @@ export function clientOf(buckets: readonly FakeBucket[]): Client {
     return found;
   };
   return {
-    admin: { buckets: async () => ({ buckets: buckets.map(({ properties }) => properties), removed: [] }) },
+    admin: {
+      buckets: async () => ({ buckets: buckets.map(({ properties }) => properties), removed: [] }),
+    },
     list: (options: ListOptions) => named(options.bucket).list(options),
     changesPage: async (bucket: string, options: { readonly since?: string }) =>
       named(bucket).changesPage(options),

@@ -15,7 +15,8 @@ const succeeds: Behaviour = ({ method }) =>
   method === "GET" ? found("v", { "content-type": "text/plain" }) : WRITTEN;
 const isBatch = ({ path }: SeenRequest): boolean => path === "/v1/batch";
 /** The number of calls in each request. */
-const batchSizesAt = ({ requests }: FakeNode): number[] => requests.map((one) => splitBatch(one).length);
+const batchSizesAt = ({ requests }: FakeNode): number[] =>
+  requests.map((one) => splitBatch(one).length);
 
 function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]> {
   return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));

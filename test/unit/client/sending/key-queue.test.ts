@@ -25,7 +25,9 @@ async function finished<T>(calls: readonly Promise<T>[]): Promise<T[]> {
 
 test("writes to a key run serially, consecutive reads run concurrently, and other keys are not blocked", async () => {
   const queue = newQueue();
-  const calls = [WRITE, READ, READ, WRITE, READ].map((each) => queue.run("a", each, taskLasting(60)));
+  const calls = [WRITE, READ, READ, WRITE, READ].map((each) =>
+    queue.run("a", each, taskLasting(60)),
+  );
   calls.push(queue.run("b", WRITE, taskLasting(60)));
   expect(await finished(calls)).toEqual([0, 60, 60, 120, 180, 0]);
 });

@@ -24,7 +24,11 @@ export async function refreshBuckets(signal?: AbortSignal): Promise<void> {
  *
  * @param isNew true: the bucket must not exist yet; false: it must exist
  */
-export async function putBucket(name: string, given: BucketSettings, isNew: boolean): Promise<void> {
+export async function putBucket(
+  name: string,
+  given: BucketSettings,
+  isNew: boolean,
+): Promise<void> {
   await requestJson<Bucket>(pathOf(name), {
     method: "PUT",
     headers: { "Content-Type": "application/json", [isNew ? "If-None-Match" : "If-Match"]: "*" },
