@@ -4,6 +4,7 @@ import type { ReadResult } from "../responses/reading.ts";
 import type { JsonObject } from "../responses/response.ts";
 import type { Batchable } from "../sending/call.ts";
 import { SHARED_START } from "./call-options.ts";
+import { isRetryOf } from "./call-options.ts";
 import type { GetOptions, PutOptions } from "./call-options.ts";
 import { textBytes } from "../text-bytes.ts";
 import type { WriteCall } from "./write-call.ts";
@@ -50,7 +51,7 @@ export function batchableWrite(
   const contentEncoding = headers["content-encoding"];
   const size = body?.length ?? 0;
   const isPlain =
-    ifMatch === undefined && ifAbsent !== true && lease !== true && call.isRetry !== true;
+    ifMatch === undefined && ifAbsent !== true && lease !== true && isRetryOf(options) !== true;
   if (!isPlain || !isIndependent(options, timeoutMs) || size > VALUE_BYTES_MAX) return undefined;
   if (!isVerbatim(contentType) || !isVerbatim(contentEncoding) || !isVerbatim(context)) {
     return undefined;

@@ -98,9 +98,9 @@ test.for(READS)(
 );
 
 test.for([
-  ["undefined", () => undefined],
-  ["null", () => null],
-  ["a promise", async () => 1],
+  ["undefined", (): unknown => undefined],
+  ["null", (): unknown => null],
+  ["a promise", async (): Promise<number> => 1],
 ] as const)("update writes nothing if the merge function returns %s", async ([, invalid]) => {
   const { node, client } = await connect(servesSiblings("1", "2"));
   const bucket = client.jsonBucket<unknown>("b", { merge: invalid });

@@ -214,14 +214,14 @@ describe("acquiring a lease", () => {
       .lock("job", { signal: abort.signal })
       .catch((why: unknown) => why);
     const { writeId } = fixture.last.call;
-    await nextTurn(abort.abort("enough"));
+    await nextTurn(abort.abort("cancelled"));
     const headers = { "if-none-match": "*" };
     expect(fixture.last.call).toMatchObject({ method: "DELETE", writeId, headers });
     await fixture.last.fail(new KvError("write-id-reused", "applied"));
     await fixture.last.respond({ kind: "value", writeId, etag: '"a-1"' });
     expect(fixture.last.call).toMatchObject({ method: "DELETE", headers: { "if-match": '"a-1"' } });
     await fixture.last.respond({});
-    expect(await failed).toBe("enough");
+    expect(await failed).toBe("cancelled");
   });
 
   test("keeps the earlier registration if its replacement is aborted", async () => {
@@ -232,9 +232,9 @@ describe("acquiring a lease", () => {
     await nextTurn();
     await fixture.last.fail(new KvError("condition-unmet", "held", { etag: '"a-1"' }));
     await fixture.runUntil(100);
-    await nextTurn(abort.abort("enough"));
+    await nextTurn(abort.abort("cancelled"));
     await fixture.last.respond({ kind: "value", writeId: "earlier", etag: '"a-1"' });
-    expect(await failed).toBe("enough");
+    expect(await failed).toBe("cancelled");
     expect(fixture.sent.map(({ call }) => call.method)).toEqual(["PUT", "PUT", "GET"]);
   });
 

@@ -54,8 +54,8 @@ test("an abort rejects immediately and skips a queued task, but a running task k
   const abortable = () => queue.run("a", { ...WRITE, signal: control.signal }, taskLasting(30));
   const aborted = Promise.allSettled([abortable(), abortable()]);
   const next = queue.run("a", WRITE, taskLasting(1));
-  control.abort("enough");
-  expect(await aborted).toMatchObject([{ reason: "enough" }, { reason: "enough" }]);
+  control.abort("cancelled");
+  expect(await aborted).toMatchObject([{ reason: "cancelled" }, { reason: "cancelled" }]);
   expect(await finished([next])).toEqual([30]);
 });
 
