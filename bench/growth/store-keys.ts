@@ -88,12 +88,12 @@ function addressOf(name: string): RecordKey {
 function recordMaker(valueBytes: number): (name: string) => StorageWrite {
   const writeId = parseWriteId("growth");
   const actor = parseActorId("b".repeat(24));
-  const stamp = timestampOfMs(Date.now());
+  const timestamp = timestampOfMs(Date.now());
   return (name) => {
     const value = utf8(seededText(name, valueBytes));
     const content = { value, contentType: undefined, contentEncoding: undefined };
-    const version = { stamp, actor, writeId, content, expiresAt: undefined };
-    const recent = recentOf(stamp, writeIdentity({ writeId, content, ttlSeconds: undefined }));
+    const version = { timestamp, actor, writeId, content, expiresAt: undefined };
+    const recent = recentOf(timestamp, writeIdentity({ writeId, content, ttlSeconds: undefined }));
     const key = addressOf(name);
     return { key, value: encodeRecord(key, version, recent).bytes };
   };

@@ -7,7 +7,7 @@ import { decodeRecord } from "../../src/core/version/record.ts";
 import { keyOf, VALUE_SIZES, writeAt } from "./records.ts";
 
 const KEY = keyOf("key00001234");
-const ENVELOPE = { epoch: { number: 1, hash: 7 }, documentVersion: 1, remainingMs: 2_000 };
+const ENVELOPE = { epoch: { number: 1, hash: 7 }, configVersion: 1, remainingMs: 2_000 };
 
 describe.each(VALUE_SIZES)("a record of %i bytes", (valueBytes) => {
   const { version, recent } = writeAt(1, { valueBytes });

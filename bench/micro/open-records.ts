@@ -55,10 +55,10 @@ export async function openRecords(
   const recover = (): Promise<void> => storage.reopen();
   const space = await SpaceWatch.open(OPTIONS, { ...common, recover, onStorageError });
   const journal = { positionWrite: () => POSITION, advance: () => {} };
-  const floor = await GcWatermark.open(storage);
+  const watermark = await GcWatermark.open(storage);
   const changeLog = await ChangeLog.open(common);
   const leases = new LeaseTimers(common);
-  const writing = { ...common, changeLog, floor, leases, space, journal, onStorageError };
+  const writing = { ...common, changeLog, watermark, leases, space, journal, onStorageError };
   const commits = new CommitQueue(OPTIONS, { ...writing, trees: new TreeStore() });
   const close = async (): Promise<void> => {
     await space.stop();

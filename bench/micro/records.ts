@@ -33,14 +33,14 @@ export function writeAt(at: number, { valueBytes = 100, actor = 0 } = {}): Write
     contentEncoding: undefined,
   };
   const writeId = parseWriteId(`bench-${actor}-${at}`);
-  const stamp = timestampOfMs(at);
+  const timestamp = timestampOfMs(at);
   const version = {
-    stamp,
+    timestamp,
     actor: ACTORS[actor] ?? parseActorId("0".repeat(24)),
     writeId,
     content,
     expiresAt: undefined,
   };
   const identity = writeIdentity({ writeId, content, ttlSeconds: undefined });
-  return { version, recent: recentOf(stamp, identity) };
+  return { version, recent: recentOf(timestamp, identity) };
 }

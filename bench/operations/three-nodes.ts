@@ -31,12 +31,12 @@ interface ThreeNodesOptions {
  * Three nodes in this process, with peer connections over loopback, real metrics and, by default, disks in memory. They
  * show what an operation costs all replicas together, without HTTP, LevelDB and fsync.
  */
-export async function openThreeNodes(given: ThreeNodesOptions = {}): Promise<{
+export async function openThreeNodes(overrides: ThreeNodesOptions = {}): Promise<{
   /** Of the first node. */
   readonly operations: Operations;
   readonly close: () => Promise<void>;
 }> {
-  const ports = given.ports ?? (await freePorts(3));
+  const ports = overrides.ports ?? (await freePorts(3));
   const peers = parsePeers(ports.map((port, i) => `n${i + 1}=127.0.0.1:${port}`).join(","));
   const clusterConfig = firstClusterConfig(peers);
   const { members } = clusterConfig.layout;
@@ -45,14 +45,14 @@ export async function openThreeNodes(given: ThreeNodesOptions = {}): Promise<{
   ) as Config;
   const nodes = await Promise.all(
     members.map(async ({ id, address }, at) => {
-      const config = { ...defaults, ...given.options, id };
+      const config = { ...defaults, ...overrides.options, id };
       const telemetry = systemTelemetry({ level: "error", base: {} });
       const rng = systemRng();
       return Node.open(config, {
         clock: systemClock,
         rng,
         telemetry,
-        storage: given.storages?.[at] ?? (await new MemoryDisk().open()),
+        storage: overrides.storages?.[at] ?? (await new MemoryDisk().open()),
         clusterConfig,
         transport: new PeerTransport(
           {
@@ -78,7 +78,7 @@ export async function openThreeNodes(given: ThreeNodesOptions = {}): Promise<{
     [STRONG_BUCKET, "strong"],
   ] as const) {
     if (first.clusterConfig.buckets.has(name)) continue;
-    await first.change({ kind: "put", name, given: { mode }, expect: "absent" });
+    await first.change({ kind: "put", name, properties: { mode }, expect: "absent" });
   }
   return {
     operations: first.operations,

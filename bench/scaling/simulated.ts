@@ -9,7 +9,7 @@ import { randomText, randomValue } from "../load/values.ts";
 
 const KEYS = Array.from({ length: 512 }, (_, i) => `k${i}`);
 const BATCH_KEYS = 128;
-const CALL_KINDS = /^(read|digest|learn|write)/;
+const CALL_KINDS = /^(read|digest|timestamp|write)/;
 /** Members send fewer heartbeats after 30 s without requests. */
 const IDLE_AFTER_MS = 40_000;
 const BUSY_SECONDS = 10;

@@ -22,7 +22,7 @@ export interface RequestedChange {
 export interface ConfigHistory {
   /** Sorted by time. */
   readonly seen: readonly SeenConfig[];
-  readonly asked: readonly RequestedChange[];
+  readonly requests: readonly RequestedChange[];
   /** The configuration that each member uses at the end, after all faults were healed. */
   readonly last: readonly SeenConfig[];
 }

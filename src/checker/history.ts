@@ -9,7 +9,7 @@ export interface SeenSibling {
   readonly version: string;
   /** Identifies one version of the key. A write with several attempts may have several dots. */
   readonly dot: string;
-  readonly stamp: number;
+  readonly timestamp: number;
   readonly expiresAt: number | undefined;
   readonly expired: boolean;
 }
@@ -30,7 +30,7 @@ export interface Causality {
 export interface Present {
   /** Identity of the write; undefined if the key was never written or is deleted, or if its version has expired. */
   readonly version: string | undefined;
-  readonly stamp: number | undefined;
+  readonly timestamp: number | undefined;
 }
 
 /** One client operation, as its client saw it. Times are instants of ONE clock, any unit. */
@@ -54,7 +54,7 @@ export interface Operation {
    */
   readonly version: string | undefined;
   /** The version's HLC timestamp, if the response had it. An error response may have it too. */
-  readonly stamp: number | undefined;
+  readonly timestamp: number | undefined;
   /** When the version expires, on the clock of `call`, if that is known. */
   readonly expiresAt: number | undefined;
   /** For a put: it had a TTL, whether or not `expiresAt` is known. */
@@ -91,7 +91,7 @@ export interface Operation {
 /** One replica's record of one key. */
 export interface ReplicaRecord {
   readonly version: string;
-  readonly stamp: number;
+  readonly timestamp: number;
   readonly tombstone: boolean;
   /** A digest over all bytes of the record. */
   readonly digest: string;
@@ -116,7 +116,7 @@ export interface History {
    * Whether a get that finds an expired version identifies it, so that a get without a version really
    * found nothing. Gets over HTTP do not identify it.
    */
-  readonly tellsExpired?: boolean | undefined;
+  readonly identifiesExpired?: boolean | undefined;
   /** Operations on sets, counters and locks, as a history file has them. */
   readonly collections?: readonly CollectionOperation[] | undefined;
   /** Requests for atomic counters, on keys of their own. */

@@ -10,15 +10,15 @@ export function wording(operation: AnyOperation | undefined): string {
   const when = `${call}, ${end ?? "no response"}${outcomeText}`;
   if (isOfCollection(operation))
     return `${collectionWording(operation)} by client ${client} [${when}]`;
-  const { version, stamp, expired, condition, found } = operation;
+  const { version, timestamp, expired, condition, found } = operation;
   const what =
     version === undefined ? (kind === "get" ? "nothing" : "an unnamed version") : quoted(version);
   const gone = outcome === "ok" && expired ? ", expired" : "";
-  const stamped = stamp === undefined ? "" : `, timestamp ${stamp}`;
+  const at = timestamp === undefined ? "" : `, timestamp ${timestamp}`;
   const conditionText =
     condition === undefined ? "" : `, if the key held ${quoted(condition.version)}`;
   const unmet = found === undefined ? "" : `, and it held ${quoted(found.version)}`;
-  return `${kind} of ${what} by client ${client} [${when}${gone}${stamped}${conditionText}${unmet}]`;
+  return `${kind} of ${what} by client ${client} [${when}${gone}${at}${conditionText}${unmet}]`;
 }
 
 /** Only counts the elements of a set, which are too many for a sentence. */

@@ -46,11 +46,11 @@ export function parseServeOptions({
     const text = env[variableOf(name)];
     return text === undefined ? [] : [[name, text]];
   });
-  const given = OPTION_NAMES.flatMap((name): [string, string][] => {
+  const entries = OPTION_NAMES.flatMap((name): [string, string][] => {
     const text = flags.get(name);
     return typeof text === "string" ? [[name, text]] : [];
   });
-  return parseConfig({ flags: new Map(given), variables: new Map(variables), file });
+  return parseConfig({ flags: new Map(entries), variables: new Map(variables), file });
 }
 
 /** A JSON object whose keys are option names and whose values are texts, numbers, true or false. */

@@ -38,5 +38,5 @@ export async function explainKey(
   );
   await round.run();
   const clock = modules.timestamps.reading();
-  return { ...explain({ key, properties, clock, answers: responses.all() }), clock };
+  return { ...explain({ key, properties, clock, responses: responses.all() }), clock };
 }

@@ -6,7 +6,7 @@ import { writeFailure } from "./rounds/replicate.ts";
 export interface SequencerPlan extends ForwardPlan {
   readonly properties: BucketProperties;
   /** The version of the cluster configuration from which this plan's bucket and replicas were taken. */
-  readonly documentVersion: number;
+  readonly configVersion: number;
   /** Whether the coordinator can decode a response with `effects`. */
   readonly withEffects?: boolean;
 }

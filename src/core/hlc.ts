@@ -4,7 +4,7 @@ import { assert } from "./assert.ts";
  * A hybrid logical clock reading in one safe integer: wall milliseconds × 2048 + counter
  * (Kulkarni et al., "Logical Physical Clocks", 2014). Larger is later; safe until the year 2109.
  */
-export type HlcTimestamp = number & { readonly __brand: "Stamp" };
+export type HlcTimestamp = number & { readonly __brand: "HlcTimestamp" };
 
 export const TIMESTAMPS_PER_MS = 2048;
 /** Lower than every assigned timestamp. A replica without a record reports this. */
@@ -14,8 +14,8 @@ export function timestampOfMs(ms: number): HlcTimestamp {
   return (Math.floor(ms) * TIMESTAMPS_PER_MS) as HlcTimestamp;
 }
 
-export function msOfTimestamp(stamp: HlcTimestamp): number {
-  return Math.floor(stamp / TIMESTAMPS_PER_MS);
+export function msOfTimestamp(timestamp: HlcTimestamp): number {
+  return Math.floor(timestamp / TIMESTAMPS_PER_MS);
 }
 
 export function isTimestamp(value: number): value is HlcTimestamp {

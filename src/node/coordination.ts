@@ -38,13 +38,13 @@ export class Coordination {
   readonly watches = new Watches();
   readonly #subscribers = new WaitingSubscribers();
 
-  constructor(options: CoordinationOptions, given: CoordinationModules) {
-    const { clusterConfig, tombstoneGc, secret } = given;
+  constructor(options: CoordinationOptions, modules: CoordinationModules) {
+    const { clusterConfig, tombstoneGc, secret } = modules;
     const secrets = secret.textsOr(options.clusterId);
     const signer = (): number => secret.signer;
     const identity = (): TokenIdentity => tokenIdentityOf(clusterConfig());
     this.coordinator = new Coordinator(options, {
-      ...given,
+      ...modules,
       clusterWatermark: (key) =>
         bucketWatermark(key && mirrorOfKey(clusterConfig(), key), tombstoneGc.clusterWatermark),
       highestWatermark: (key) => keyWatermark(clusterConfig(), key, tombstoneGc.highestWatermark),

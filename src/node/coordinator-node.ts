@@ -10,7 +10,7 @@ import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import { refusalOfPeer, removalOf } from "../core/membership/peer-rejection.ts";
 import { VERSION } from "../core/releases/build.ts";
 import { FEATURES } from "../core/releases/features.ts";
-import type { Introduction } from "../core/releases/features.ts";
+import type { NodeInfo } from "../core/releases/features.ts";
 import type { UpgradeView } from "../ports/node-view.ts";
 import type { Rng } from "../ports/rng.ts";
 import { BaseNode } from "./base-node.ts";
@@ -112,9 +112,8 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       // No peer connects to a coordinator-only node.
       handler: () => {},
       layout: () => clusterConfig().layout,
-      introduction: (peer) => introductionOf(clusterConfig(), peer),
-      refusalOfPeer: (peer, introduction) =>
-        refusalOf(self, clusterConfig(), { peer, introduction }),
+      nodeInfo: (peer) => nodeInfoOf(clusterConfig(), peer),
+      refusalOfPeer: (peer, nodeInfo) => refusalOf(self, clusterConfig(), { peer, nodeInfo }),
       onConnected: (peer) => {
         membership.connected(peer);
         // Members send no heartbeats to this node, because it has no data directory that they could check.
@@ -147,7 +146,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
   get upgrade(): UpgradeView {
     const { membership } = this.#parts.cluster;
     const releases = this.clusterConfig.layout.members.map(({ id }): MemberReleaseInfo => {
-      const { directoryId, identity, release, since } = membership.introductionOf(id) ?? {};
+      const { directoryId, identity, release, since } = membership.nodeInfoOf(id) ?? {};
       return { id, release, since, identity, directoryId };
     });
     return { releases, finalAtMs: undefined };
@@ -156,7 +155,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
   showState(): void {
     const { metrics } = this.#parts.environment.telemetry;
     metrics.layoutEpoch.with().set(this.clusterConfig.layout.epoch.number);
-    metrics.documentVersion.with().set(this.clusterConfig.version);
+    metrics.configVersion.with().set(this.clusterConfig.version);
   }
 
   /** Resolves when the node has the newest cluster configuration. It has no data directory to verify. */
@@ -196,11 +195,11 @@ function createHeartbeats(
     onHeartbeatResponse: (peer, response) => {
       if (response.wantsReport === true) void reports.sendReport(peer);
       watermarks.onHeartbeatResponse(peer, response);
-      const { documentVersion } = response;
+      const { configVersion } = response;
       // Version 0 means that the member does not report its version yet. This node has no stored one, so it waits.
-      if (documentVersion > 0) configManager.onHeartbeatResponse(peer, documentVersion);
+      if (configVersion > 0) configManager.onHeartbeatResponse(peer, configVersion);
     },
-    onTold: () => {},
+    onRecorded: () => {},
     rng,
     running,
   });
@@ -221,13 +220,13 @@ function openEphemeralTimestamps(
 function refusalOf(
   id: NodeId,
   clusterConfig: ClusterConfig,
-  member: { readonly peer: NodeId; readonly introduction: Introduction | undefined },
+  member: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   if (clusterConfig.layout.isDead(member.peer)) return removalOf(clusterConfig, member);
   return refusalOfPeer({ id, finality: clusterConfig.finality }, member);
 }
 
-function introductionOf({ finality, layout }: ClusterConfig, to: NodeId): Introduction {
+function nodeInfoOf({ finality, layout }: ClusterConfig, to: NodeId): NodeInfo {
   return {
     release: VERSION,
     features: Object.keys(FEATURES),

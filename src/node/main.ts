@@ -81,9 +81,9 @@ interface OpenedNode {
  * @param dev the controls of `kv dev`, if that started this process
  * @throws KvError when the node must not start
  */
-export async function startNode(given: Config, dev: DevNodes = NO_DEV): Promise<RunningNode> {
-  const isCoordinator = given.role === "coordinator";
-  const config = isCoordinator ? { ...given, id: passingId(given.id, systemRng()) } : given;
+export async function startNode(input: Config, dev: DevNodes = NO_DEV): Promise<RunningNode> {
+  const isCoordinator = input.role === "coordinator";
+  const config = isCoordinator ? { ...input, id: passingId(input.id, systemRng()) } : input;
   const outside = { ...(await outsideOf(config)), dev };
   const { certificates, mirrorLink, telemetry, traffic, users } = outside;
   const ended = deferred();

@@ -21,7 +21,7 @@ import { Coordinators } from "./membership/coordinators.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
 import { Peering } from "./peering.ts";
 import type { PeeringOptions } from "./peering.ts";
-import { Introductions } from "./peers/introductions.ts";
+import { Handshakes } from "./peers/handshakes.ts";
 import { MemberReplicas } from "./peers/member-replicas.ts";
 import { Replica } from "./replica/replica.ts";
 import { firstEntries } from "./resync/resync-state.ts";
@@ -333,7 +333,7 @@ function createControlParts(
   const { configManager, membership, reports, running } = parts.cluster;
   const { ballots, coordinators, ownership, store } = parts.persistent;
   const { coordination, quotaCounter, sequencer, replica, replicas } = parts.requests;
-  const introductions = new Introductions({
+  const handshakes = new Handshakes({
     self,
     clusterConfig,
     configManager,
@@ -342,7 +342,7 @@ function createControlParts(
     store,
     zone,
   });
-  const releases = (): readonly MemberReleaseInfo[] => introductions.releases();
+  const releases = (): readonly MemberReleaseInfo[] => handshakes.releases();
   const changes = createConfigurationChanges(parts, releases);
   const maintenance = new Maintenance(options, {
     changes,
@@ -377,7 +377,7 @@ function createControlParts(
     clusterConfig,
     configManager,
     ownership,
-    introductions,
+    handshakes,
     membership,
     mirrorMember: mirroring.member,
     sequencer,

@@ -77,7 +77,7 @@ export class Ownership {
 
   static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {
     const { clock, clusterConfig, configManager, membership, store, telemetry } = modules;
-    const { changeLog, commits, directory, floor, quarantine, storage, stored } = store;
+    const { changeLog, commits, directory, watermark, quarantine, storage, stored } = store;
     const put = store.put.bind(store);
     const clientLoad = new ClientLoad(clock);
     const resync = await Resync.open(options, {
@@ -101,7 +101,7 @@ export class Ownership {
       commits,
       put,
       telemetry,
-      floor,
+      watermark,
       peers: () => clusterConfig().layout.others(options.id),
       isSteady: () => membership.propagation.isSteady,
       isInSync: (peer) => membership.isInSync(peer),
@@ -128,9 +128,9 @@ export class Ownership {
       telemetry,
       inboundTransfers,
       beforeInSync: (partition) => tombstoneGc.adoptFence().then(() => changes.onCopied(partition)),
-      floorOf: (peer) => tombstoneGc.floorOf(peer),
+      watermarkOf: (peer) => tombstoneGc.watermarkOf(peer),
       highestFence: () => tombstoneGc.highestFence,
-      introductionOf: (peer) => membership.introductionOf(peer),
+      nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
       onCopied: () => tombstoneGc.copied(),
       resync,

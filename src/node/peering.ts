@@ -13,7 +13,7 @@ import type { Ownership } from "./ownership.ts";
 import type { Coordinators } from "./membership/coordinators.ts";
 import { FutureTimestamps } from "./membership/future-timestamps.ts";
 import { Heartbeats } from "./membership/heartbeats.ts";
-import type { Introductions } from "./peers/introductions.ts";
+import type { Handshakes } from "./peers/handshakes.ts";
 import type { Membership } from "./membership/membership.ts";
 import type { IdleModeOptions } from "./membership/idle-mode.ts";
 import type { Store } from "./store/store.ts";
@@ -36,7 +36,7 @@ interface PeeringModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly configManager: ConfigManager;
   readonly ownership: Ownership;
-  readonly introductions: Introductions;
+  readonly handshakes: Handshakes;
   readonly membership: Membership;
   readonly mirrorMember: Pick<MirrorMember, "respond">;
   readonly sequencer: Sequencer;
@@ -72,12 +72,11 @@ export class Peering {
       sequencer,
       telemetry,
       onHeartbeat: (heartbeat) => this.#heartbeats.respond(heartbeat),
-      onCoordinatorHeartbeat: (attendance) => {
-        const wantsReport = reports.wants(attendance.from);
-        const report = { ...this.#heartbeats.told(), wantsReport };
-        const mayReportVersion =
-          report.documentVersion > 0 && coordinators.recordRequest(attendance);
-        return mayReportVersion ? report : { ...report, documentVersion: 0 };
+      onCoordinatorHeartbeat: (heartbeat) => {
+        const wantsReport = reports.wants(heartbeat.from);
+        const report = { ...this.#heartbeats.ownState(), wantsReport };
+        const mayReportVersion = report.configVersion > 0 && coordinators.recordRequest(heartbeat);
+        return mayReportVersion ? report : { ...report, configVersion: 0 };
       },
       onMissed: (missed) => {
         for (const key of missed.keys) maintenance.missed(missed.replica, key);
@@ -87,7 +86,7 @@ export class Peering {
       onSizes: (bucket) => modules.quotaCounter.respond(bucket),
       onMirror: (json) => modules.mirrorMember.respond(json),
       onUsage: () => modules.usage.respond(),
-      onTold: (report) => reports.told(report),
+      onPeerReport: (report) => reports.receive(report),
       isVouchedFor: () => resync.isVouchedFor,
       highestWatermark: () => tombstoneGc.highestWatermark,
       onConfig: (query, deadline) => configServer.respond(query, deadline),
@@ -115,7 +114,7 @@ export class Peering {
       telemetry,
       report: () => ({
         directory: store.directory.state,
-        documentVersion: this.#mayReportVersion ? configManager.announced : 0,
+        configVersion: this.#mayReportVersion ? configManager.announced : 0,
         resynchronising: !resync.isFullyInSync,
         readOnly: store.space.readOnly,
         transferring: ownership.isTransferring,
@@ -123,16 +122,16 @@ export class Peering {
         counts: clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
         lagging: coordinators.areLagging,
         claims: clusterConfig().voters !== undefined && store.directory.claims,
-        floor: tombstoneGc.state,
+        watermark: tombstoneGc.state,
         drain: ownership.epochDrain.report,
       }),
       remembered: (peer) => resync.remembered(peer),
       onHeartbeatResponse: (peer, response) => {
         ownership.onHeartbeatResponse(peer, response);
         if (response.listening !== true)
-          configManager.onHeartbeatResponse(peer, response.documentVersion);
+          configManager.onHeartbeatResponse(peer, response.configVersion);
       },
-      onTold: () => {
+      onRecorded: () => {
         ownership.wake();
         maintenance.transfers.wake();
         maintenance.enrolment.wake();
@@ -154,13 +153,13 @@ export class Peering {
 
   /** Starts accepting peer connections. Requests arrive from then on, so all other parts must already exist. */
   open(): Promise<void> {
-    const { clusterConfig, configManager, introductions, membership, transport, maintenance } =
+    const { clusterConfig, configManager, handshakes, membership, transport, maintenance } =
       this.#modules;
     return transport.open({
       handler: (payload, response, requester) => this.#server.handle(payload, response, requester),
       layout: () => clusterConfig().layout,
-      introduction: (peer) => introductions.to(peer),
-      refusalOfPeer: (peer, reported) => introductions.refusalOf(peer, reported),
+      nodeInfo: (peer) => handshakes.nodeInfoFor(peer),
+      refusalOfPeer: (peer, reported) => handshakes.refusalOf(peer, reported),
       onLaterEpoch: () => configManager.onLaterEpoch(),
       onConnected: (peer) => {
         membership.connected(peer);

@@ -32,7 +32,7 @@ export class StateGauges {
     const { metrics } = telemetry;
     const clusterConfig = this.#modules.clusterConfig();
     metrics.layoutEpoch.with().set(clusterConfig.layout.epoch.number);
-    metrics.documentVersion.with().set(clusterConfig.version);
+    metrics.configVersion.with().set(clusterConfig.version);
     metrics.partitionsOwned.with().set(partitionsOf(clusterConfig, this.#id).length);
     const health = partitionHealth(clusterConfig, (node, partition) => this.#isUp(node, partition));
     for (const [state, count] of health) metrics.partitions.with(state).set(count);

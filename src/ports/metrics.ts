@@ -143,7 +143,7 @@ export const METRICS = {
     help: "1 while this node refuses to coordinate requests because its clock is skewed from most members' clocks",
     labels: [],
   },
-  stampsAhead: {
+  timestampsAhead: {
     kind: "counter",
     name: "kv_stamps_ahead_total",
     help: "New writes whose HLC timestamp was more than clockOffsetMaxMs ahead of this node's clock",
@@ -209,7 +209,7 @@ export const METRICS = {
     help: "Records garbage-collected on this node: tombstones, expired values and the records of removed buckets",
     labels: [],
   },
-  floor: {
+  gcWatermark: {
     kind: "gauge",
     name: "kv_floor_timestamp_seconds",
     help: "GC watermark: older tombstones and expired values can be garbage-collected; it does not advance while a member is down",
@@ -293,7 +293,7 @@ export const METRICS = {
     help: "Epoch of the partition layout that this node uses",
     labels: [],
   },
-  documentVersion: {
+  configVersion: {
     kind: "gauge",
     name: "kv_document_version",
     help: "Version of the cluster configuration (buckets, members and layout) that this node uses",

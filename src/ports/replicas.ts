@@ -2,8 +2,8 @@ import type { KnownFeature } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { PeerHandler } from "./peer-handler.ts";
 
-/** What a replica is needed for: `read` for its stored record, `mint` to also act as the key's sequencer. */
-export type Purpose = "read" | "mint";
+/** What a replica is needed for: `read` for its stored record, `forward` to also act as the key's sequencer. */
+export type Purpose = "read" | "forward";
 
 /** The replicas as a coordinator sees them. */
 export interface Replicas {

@@ -15,7 +15,7 @@ export interface Timestamps {
    * The later of `reading()` and a reading reported by another node. The other reading is capped at the maximum allowed
    * clock skew.
    */
-  latest(told: HlcTimestamp): HlcTimestamp;
+  latest(reported: HlcTimestamp): HlcTimestamp;
   /** Called when a write begins, to start early any lease renewal that the assignment might have to wait for. */
   prepare(): void;
   /**
@@ -24,7 +24,7 @@ export interface Timestamps {
    */
   assign(): HlcTimestamp | Promise<HlcTimestamp>;
   /**
-   * Like `mint`, for a version that need not be ordered after the other versions of its actor. It does not wait long
+   * Like `assign`, for a version that need not be ordered after the other versions of its actor. It does not wait long
    * for a full, slow or hanging disk, but falls back to a temporary actor that is unique to this run.
    *
    * @throws KvError `clock-unsafe`

@@ -30,13 +30,12 @@ export interface Tracer {
 }
 
 const SPAN_NAMES: ReadonlyMap<string, string> = new Map([
-  ["learn", "timestamp query"],
-  ["learn-many", "timestamp query"],
+  ["timestamp", "timestamp query"],
+  ["timestamp-many", "timestamp query"],
   ["read-many", "read"],
   ["digest-many", "digest"],
   ["write-many", "write"],
-  ["mint", "forward"],
-  ["mint-many", "forward"],
+  ["forward-many", "forward"],
   ["promise", "prepare"],
   ["turn", "key lock"],
   ["write-back", "read repair"],

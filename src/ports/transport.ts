@@ -1,7 +1,7 @@
 import type { Doubt } from "../core/response.ts";
 import type { Address } from "../core/address.ts";
 import type { ByteWriter } from "../core/encoding/codec.ts";
-import type { Introduction } from "../core/releases/features.ts";
+import type { NodeInfo } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Layout, Member } from "../core/layout/layout.ts";
 import type { DetectorThresholds } from "../core/membership/failure-detector.ts";
@@ -52,8 +52,8 @@ export interface Transport {
   open(events: TransportEvents): Promise<void>;
   send(to: NodeId, request: OutgoingRequest): void;
   peerState(peer: NodeId): PeerState;
-  /** The peer's handshake introduction; undefined if it is not connected or runs release 0.1.0. */
-  introductionOf(peer: NodeId): Introduction | undefined;
+  /** The peer's node info; undefined if it is not connected or runs release 0.1.0. */
+  nodeInfoOf(peer: NodeId): NodeInfo | undefined;
   /** Connects to new members, and disconnects from nodes that are no longer members or are now rejected. */
   reach(members: readonly Member[]): void;
   /** Outstanding requests end with an unknown outcome. */
@@ -61,30 +61,27 @@ export interface Transport {
 }
 
 /**
- * Responds to one peer request exactly once, during the call or later. `requester` is the peer's handshake introduction,
+ * Responds to one peer request exactly once, during the call or later. `requester` is the peer's node info,
  * which determines the formats that the response may use; undefined if the peer runs release 0.1.0.
  */
 export type RequestHandler = (
   payload: Uint8Array,
-  answer: (encode: (writer: ByteWriter) => void) => void,
-  requester?: Introduction,
+  respond: (encode: (writer: ByteWriter) => void) => void,
+  requester?: NodeInfo,
 ) => void;
 
 /** The callbacks from a transport to its node. */
 export interface TransportEvents {
   readonly handler: RequestHandler;
-  /** The transport first connects to this layout's members, and introduces itself with this layout's epoch. */
+  /** The transport first connects to this layout's members, and sends them this layout's epoch. */
   readonly layout: () => Layout;
-  /** The introduction that this node sends whenever either side opens a connection. */
-  readonly introduction?: (to: NodeId) => Introduction;
+  /** The node info that this node sends whenever either side opens a connection. */
+  readonly nodeInfo?: (to: NodeId) => NodeInfo;
   /**
-   * Why this node rejects connections, in both directions, with a peer that has this introduction. The reason is shown
+   * Why this node rejects connections, in both directions, with a peer that has this node info. The reason is shown
    * on both sides. undefined accepts the peer.
    */
-  readonly refusalOfPeer?: (
-    peer: NodeId,
-    introduction: Introduction | undefined,
-  ) => string | undefined;
+  readonly refusalOfPeer?: (peer: NodeId, nodeInfo: NodeInfo | undefined) => string | undefined;
   /** Called when a node that knows the secret, but is not a known member, has a later epoch and `claimsAsMember`. */
   readonly onLaterEpoch?: () => void;
   /** Called for each new connection to a peer, before this node has sent anything on it. */

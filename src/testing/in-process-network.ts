@@ -1,11 +1,11 @@
 import { assert } from "../core/assert.ts";
-import type { Introduction } from "../core/releases/features.ts";
+import type { NodeInfo } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { RequestHandler } from "../ports/transport.ts";
 
 /** `connect` opens a connection, and `accept` is the reply to it. */
-export type Leg = "connect" | "accept" | "request" | "answer";
+export type Leg = "connect" | "accept" | "request" | "response";
 
 export interface Message {
   /** The sender. For a response, this is the node that received the request. */
@@ -21,27 +21,27 @@ export interface Message {
 export type Arrival = number | Promise<void>;
 
 /** Returns when each copy of a message arrives. An empty list means that it is lost. */
-export type Fate = (message: Message) => readonly Arrival[];
+export type DeliveryPolicy = (message: Message) => readonly Arrival[];
 
-export const ARRIVES: Fate = () => [0];
-export const IS_LOST: Fate = () => [];
+export const ARRIVES: DeliveryPolicy = () => [0];
+export const IS_LOST: DeliveryPolicy = () => [];
 
 /** A node on the network: one run of one process. */
 export interface Host {
   /** Messages arrive as events of this clock, so they stop and pause with the node. */
   readonly clock: Clock;
   readonly handler: RequestHandler;
-  /** The node's handshake introduction for a peer that connects to it. */
-  introduce(to: NodeId): Introduction | undefined;
+  /** The node info for a peer that connects to it. */
+  nodeInfoFor(to: NodeId): NodeInfo | undefined;
   /**
    * Whether the peer, which announces this epoch, is a member or a coordinator-only node. No other node can connect.
    */
-  accepts(peer: NodeId, epoch: number, introduction: Introduction | undefined): boolean;
+  accepts(peer: NodeId, epoch: number, nodeInfo: NodeInfo | undefined): boolean;
   /**
-   * Receives a member's introduction.
+   * Receives a member's node info.
    * @returns the reason if the member is rejected anyway
    */
-  receiveIntroduction(peer: NodeId, introduction: Introduction | undefined): string | undefined;
+  receiveNodeInfo(peer: NodeId, nodeInfo: NodeInfo | undefined): string | undefined;
   /** The peer may be reachable now. */
   dial(peer: NodeId): void;
   /** The connection to the peer is gone. */
@@ -51,20 +51,20 @@ export interface Host {
 /**
  * A network without sockets. Each pair of nodes has two connections, one dialled by either side. A connection
  * carries the requests of the node that dialled it, and their responses. There are two kinds of faults. A `cut`
- * is noticed, as when a connection is reset. The `fate` of single messages is silent, as when packets vanish.
+ * is noticed, as when a connection is reset. The `deliveryPolicy` of single messages is silent, as when packets vanish.
  *
  * A process that is killed leaves the network, which resets its connections. When a machine loses
  * power, only its clock stops, so its peers get no reset; it leaves the network before it joins again.
  */
 export class InProcessNetwork {
-  /** The default fate, for pairs of nodes that have none of their own. */
-  fate: Fate;
+  /** The default policy, for pairs of nodes that have none of their own. */
+  deliveryPolicy: DeliveryPolicy;
   readonly #hosts = new Map<NodeId, Host>();
-  readonly #fates = new Map<string, Fate>();
+  readonly #policies = new Map<string, DeliveryPolicy>();
   readonly #cuts = new Set<string>();
 
-  constructor({ fate = ARRIVES }: { fate?: Fate } = {}) {
-    this.fate = fate;
+  constructor({ deliveryPolicy = ARRIVES }: { deliveryPolicy?: DeliveryPolicy } = {}) {
+    this.deliveryPolicy = deliveryPolicy;
   }
 
   join(node: NodeId, host: Host): void {
@@ -104,10 +104,10 @@ export class InProcessNetwork {
     this.#hosts.get(from)?.dial(to);
   }
 
-  /** Sets the fate of all messages from `from` to `to`; undefined restores the default. */
-  setFate(from: NodeId, to: NodeId, fate: Fate | undefined): void {
-    if (fate === undefined) this.#fates.delete(pairOf(from, to));
-    else this.#fates.set(pairOf(from, to), fate);
+  /** Sets the policy for all messages from `from` to `to`; undefined restores the default. */
+  setDeliveryPolicy(from: NodeId, to: NodeId, deliveryPolicy: DeliveryPolicy | undefined): void {
+    if (deliveryPolicy === undefined) this.#policies.delete(pairOf(from, to));
+    else this.#policies.set(pairOf(from, to), deliveryPolicy);
   }
 
   /** Whether the node's process is running, or has died unnoticed. */
@@ -131,12 +131,12 @@ export class InProcessNetwork {
     const host = this.#hosts.get(to);
     if (host === undefined) return;
     const listener = dialler === from ? to : from;
-    const ofPair = this.#fates.size === 0 ? undefined : this.#fates.get(pairOf(from, to));
-    const fate = ofPair ?? this.fate;
+    const ofPair = this.#policies.size === 0 ? undefined : this.#policies.get(pairOf(from, to));
+    const deliveryPolicy = ofPair ?? this.deliveryPolicy;
     const arrive = (): void => {
       if (this.#hosts.get(to) === host && this.isOpen(dialler, listener)) onArrival(host);
     };
-    for (const arrival of fate(message)) {
+    for (const arrival of deliveryPolicy(message)) {
       if (typeof arrival === "number") host.clock.after(arrival, arrive);
       else void arrival.then(() => host.clock.soon(arrive));
     }

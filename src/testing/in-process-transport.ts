@@ -1,7 +1,7 @@
 import { assert } from "../core/assert.ts";
 import { ByteWriter } from "../core/encoding/codec.ts";
 import { claimsAsMember, isSentToUnknownPeer } from "../core/membership/peer-rejection.ts";
-import type { Introduction } from "../core/releases/features.ts";
+import type { NodeInfo } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Member } from "../core/layout/layout.ts";
 import type { Clock, Instant, Timer } from "../ports/clock.ts";
@@ -35,9 +35,9 @@ interface InProcessModules {
 /** This node's connection to one peer. */
 interface Link {
   state: PeerState;
-  /** The peer's introduction, and this node's. */
-  introduction: Introduction | undefined;
-  own: Introduction | undefined;
+  /** The peer's node info, and this node's. */
+  nodeInfo: NodeInfo | undefined;
+  own: NodeInfo | undefined;
   readonly pending: Map<number, OutgoingRequest>;
   /** Since when the peer has been silent with a request outstanding. */
   silentSince: Instant | undefined;
@@ -53,8 +53,8 @@ export class InProcessTransport implements Transport, Host {
   readonly #options: InProcessOptions;
   readonly #modules: InProcessModules;
   readonly #links = new Map<NodeId, Link>();
-  /** The introduction that each peer sent when it connected to this node. */
-  readonly #callers = new Map<NodeId, Introduction | undefined>();
+  /** The node info that each peer sent when it connected to this node. */
+  readonly #callers = new Map<NodeId, NodeInfo | undefined>();
   #events: TransportEvents | undefined;
   #members: ReadonlySet<NodeId> = new Set();
   #nextCorrelation = 0;
@@ -104,9 +104,9 @@ export class InProcessTransport implements Transport, Host {
       // A duplicate request is executed like the first, but its response is dropped. On a real connection, a second
       // response is never received and never overtakes the first.
       const isFirst = arrivals === 1;
-      const answer = { from: to, to: this.#self, leg: "answer", request: payload } as const;
+      const response = { from: to, to: this.#self, leg: "response", request: payload } as const;
       const reply: Parameters<RequestHandler>[1] = (encode) => {
-        if (isFirst) this.#carryResponse({ ...answer, payload: encoded(encode) }, correlation);
+        if (isFirst) this.#carryResponse({ ...response, payload: encoded(encode) }, correlation);
       };
       handler(payload, reply, link.own);
     });
@@ -138,8 +138,8 @@ export class InProcessTransport implements Transport, Host {
 
   /** Closes the connections, in both directions, with peers that this node now rejects. */
   #review(): void {
-    for (const [peer, { introduction, state }] of this.#links) {
-      const refusal = this.#refusalOf(peer, introduction);
+    for (const [peer, { nodeInfo, state }] of this.#links) {
+      const refusal = this.#refusalOf(peer, nodeInfo);
       if (state.kind === "connected" && refusal !== undefined) this.lose(peer, refusal);
     }
     for (const [peer, presented] of this.#callers) {
@@ -149,18 +149,18 @@ export class InProcessTransport implements Transport, Host {
     }
   }
 
-  #refusalOf(peer: NodeId, presented: Introduction | undefined): string | undefined {
+  #refusalOf(peer: NodeId, presented: NodeInfo | undefined): string | undefined {
     return this.#listener.refusalOfPeer?.(peer, presented);
   }
 
-  accepts(peer: NodeId, epoch: number, presented: Introduction | undefined): boolean {
+  accepts(peer: NodeId, epoch: number, presented: NodeInfo | undefined): boolean {
     if (this.#members.has(peer) || presented?.role === "coordinator") return true;
     const isLater = epoch > this.#listener.layout().epoch.number;
     if (isLater && claimsAsMember(presented)) this.#listener.onLaterEpoch?.();
     return false;
   }
 
-  receiveIntroduction(peer: NodeId, presented: Introduction | undefined): string | undefined {
+  receiveNodeInfo(peer: NodeId, presented: NodeInfo | undefined): string | undefined {
     const refusal = this.#refusalOf(peer, presented);
     if (refusal === undefined) this.#callers.set(peer, presented);
     return refusal;
@@ -173,12 +173,12 @@ export class InProcessTransport implements Transport, Host {
     return { kind: "unreachable", reason, hasEnded: !this.#modules.network.isThere(peer) };
   }
 
-  introductionOf(peer: NodeId): Introduction | undefined {
-    return this.#links.get(peer)?.introduction;
+  nodeInfoOf(peer: NodeId): NodeInfo | undefined {
+    return this.#links.get(peer)?.nodeInfo;
   }
 
-  introduce(to: NodeId): Introduction | undefined {
-    return this.#listener.introduction?.(to);
+  nodeInfoFor(to: NodeId): NodeInfo | undefined {
+    return this.#listener.nodeInfo?.(to);
   }
 
   async close(): Promise<void> {
@@ -198,17 +198,17 @@ export class InProcessTransport implements Transport, Host {
     this.#redialLater(peer, link);
     const hello = { from: this.#self, to: peer, leg: "connect", ...EMPTY } as const;
     const welcome = { from: peer, to: this.#self, leg: "accept", ...EMPTY } as const;
-    const own = this.introduce(peer);
+    const own = this.nodeInfoFor(peer);
     network.carry(hello, this.#self, (listener) => {
       const isMember = listener.accepts(this.#self, this.#listener.layout().epoch.number, own);
-      const refusal = listener.receiveIntroduction(this.#self, own);
+      const refusal = listener.receiveNodeInfo(this.#self, own);
       // Only a removed member, or a node of another cluster, is given the reason for its rejection.
       if (!isMember && (refusal === undefined || !isSentToUnknownPeer(this.#self, refusal))) return;
-      const introduction = listener.introduce(this.#self);
+      const nodeInfo = listener.nodeInfoFor(this.#self);
       network.carry(welcome, this.#self, (host) => {
         if (host !== this) return;
-        const reason = refusal ?? this.#refusalOf(peer, introduction);
-        if (reason === undefined) this.#connected(peer, link, { introduction, own });
+        const reason = refusal ?? this.#refusalOf(peer, nodeInfo);
+        if (reason === undefined) this.#connected(peer, link, { nodeInfo, own });
         else if (link.state.kind !== "connected") link.state = { kind: "unreachable", reason };
       });
     });
@@ -222,7 +222,7 @@ export class InProcessTransport implements Transport, Host {
       metrics.peerConnected.with(peer).set(0);
     }
     link.state = { kind: "unreachable", reason };
-    link.introduction = undefined;
+    link.nodeInfo = undefined;
     link.silentSince = undefined;
     link.sweepTimer?.cancel();
     link.sweepTimer = undefined;
@@ -233,12 +233,12 @@ export class InProcessTransport implements Transport, Host {
     for (const request of orphans) request.onReply({ kind: "unknown", reason: "connection-lost" });
   }
 
-  #connected(peer: NodeId, link: Link, presented: Pick<Link, "introduction" | "own">): void {
+  #connected(peer: NodeId, link: Link, presented: Pick<Link, "nodeInfo" | "own">): void {
     const { metrics } = this.#modules.telemetry;
     if (this.#closed || link.state.kind === "connected") return;
     link.redialTimer?.cancel();
     link.state = { kind: "connected" };
-    link.introduction = presented.introduction;
+    link.nodeInfo = presented.nodeInfo;
     link.own = presented.own;
     metrics.peerConnections.with(peer, "connected").add();
     metrics.peerConnected.with(peer).set(1);
@@ -251,9 +251,9 @@ export class InProcessTransport implements Transport, Host {
   }
 
   /** Runs on the peer. The requesting node may have died by now. */
-  #carryResponse(answer: Message, correlation: number): void {
-    this.#modules.network.carry(answer, this.#self, (host) => {
-      if (host === this) this.#receive(answer.from, correlation, answer.payload);
+  #carryResponse(response: Message, correlation: number): void {
+    this.#modules.network.carry(response, this.#self, (host) => {
+      if (host === this) this.#receive(response.from, correlation, response.payload);
     });
   }
 
@@ -297,7 +297,7 @@ export class InProcessTransport implements Transport, Host {
     if (link === undefined) {
       link = {
         state: { kind: "unreachable", reason: "not connected yet" },
-        introduction: undefined,
+        nodeInfo: undefined,
         own: undefined,
         pending: new Map(),
         silentSince: undefined,

@@ -23,9 +23,9 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  const open = (given: Partial<typeof files> = {}) => {
+  const open = (overrides: Partial<typeof files> = {}) => {
     const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };
-    return Certificates.open({ ...files, ...given }, modules);
+    return Certificates.open({ ...files, ...overrides }, modules);
   };
 
   test("a matching certificate, key and CA are loaded, and the expiry is exported as a metric", async () => {

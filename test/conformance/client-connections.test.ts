@@ -41,7 +41,7 @@ async function turns(): Promise<void> {
 const OPERATIONS: Partial<Operations> = {
   write: async () => {
     await turns();
-    const version = { stamp: timestampOfMs(5), writeId: parseWriteId("w") };
+    const version = { timestamp: timestampOfMs(5), writeId: parseWriteId("w") };
     return { version, context: undefined, quorum };
   },
   read: () => turns().then(() => ABSENT),
@@ -141,12 +141,15 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       ["a long poll", get("/v1/kv/default/k?wait"), [404]],
       ["half a body", `${PUT}Content-Length: 2\r\n\r\nv`, [400]],
       ["nothing", "", []],
-    ])("a client that sends %s and half-closes the connection still gets every response", async (_, bytes, expected) => {
-      const { client, connections } = await open(transport);
-      client.end(bytes);
-      expect(await statuses(client)).toEqual(expected);
-      while (connections() !== 0) await turns();
-    });
+    ])(
+      "a client that sends %s and half-closes the connection still gets every response",
+      async (_, bytes, expected) => {
+        const { client, connections } = await open(transport);
+        client.end(bytes);
+        expect(await statuses(client)).toEqual(expected);
+        while (connections() !== 0) await turns();
+      },
+    );
 
     test.each(["before", "after"])(
       "a half-close %s the first event ends a stream after that event",
@@ -211,18 +214,21 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
     { limit: "2 s of silence", piece: "", stepMs: 500, steps: 4 },
     { limit: "30 s", piece: "x", stepMs: 1_000, steps: 30 },
     { limit: "256 MiB", piece: HUGE, stepMs: 100, steps: 26 },
-  ])("the node discards the body of a rejected request, and closes the connection after $limit", async ({ piece, stepMs, steps }) => {
-    const { client, connections } = await open({ node: "plain", client: "plain" });
-    vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
-    client.write(`${PUT}Content-Length: ${1024 * MIB}\r\n\r\n`);
-    expect(await statuses(client)).toEqual([413]);
-    for (let step = 0; step < steps; step += 1) {
-      expect(connections()).toBe(1);
-      await send(client, piece);
-      await turns();
-      vi.advanceTimersByTime(stepMs);
-      await turns();
-    }
-    expect(connections()).toBe(0);
-  });
+  ])(
+    "the node discards the body of a rejected request, and closes the connection after $limit",
+    async ({ piece, stepMs, steps }) => {
+      const { client, connections } = await open({ node: "plain", client: "plain" });
+      vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+      client.write(`${PUT}Content-Length: ${1024 * MIB}\r\n\r\n`);
+      expect(await statuses(client)).toEqual([413]);
+      for (let step = 0; step < steps; step += 1) {
+        expect(connections()).toBe(1);
+        await send(client, piece);
+        await turns();
+        vi.advanceTimersByTime(stepMs);
+        await turns();
+      }
+      expect(connections()).toBe(0);
+    },
+  );
 });

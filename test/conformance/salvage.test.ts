@@ -164,15 +164,18 @@ describe("an intact database", () => {
 });
 
 describe("a database that LevelDB cannot open", () => {
-  test.each(["CURRENT", "MANIFEST"])("is salvaged with all its records when the %s file is corrupt", async (name) => {
-    await fill();
-    for (const file of await filesOf(new RegExp(`^${name}`))) await writeFile(file, "no more");
-    const storage = await opened();
-    expect(await countRecords(storage)).toBe(COUNT);
-    await storage.close();
-    expect(salvageReport()).toMatchObject({ kept: COUNT, setAside: "db.damaged-1" });
-    expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
-  });
+  test.each(["CURRENT", "MANIFEST"])(
+    "is salvaged with all its records when the %s file is corrupt",
+    async (name) => {
+      await fill();
+      for (const file of await filesOf(new RegExp(`^${name}`))) await writeFile(file, "no more");
+      const storage = await opened();
+      expect(await countRecords(storage)).toBe(COUNT);
+      await storage.close();
+      expect(salvageReport()).toMatchObject({ kept: COUNT, setAside: "db.damaged-1" });
+      expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
+    },
+  );
 
   test.each(["CURRENT", "MANIFEST"])(
     "is salvaged, not replaced by an empty one, when the %s file is missing",
@@ -541,7 +544,7 @@ test("salvage keeps the newer version of a key found in two parts, in either ord
     }
     const [bytes] = await to.getMany([older.key]);
     const record = decodeRecord(older.key, bytes ?? utf8(""));
-    expect(record).toMatchObject({ kind: "record", stamp: newer.record.stamp });
+    expect(record).toMatchObject({ kind: "record", timestamp: newer.record.timestamp });
   }
 });
 

@@ -26,7 +26,7 @@ transportSuite("in process", async (nodes, limits) => {
   const members = nodes.map((id) => ({ id, zone: undefined, address }));
   const layout = new Layout({ number: 1, members });
   const time = new VirtualTime({ drain });
-  const network = new InProcessNetwork({ fate: () => [1] });
+  const network = new InProcessNetwork({ deliveryPolicy: () => [1] });
   const telemetries = new Map<NodeId, RecordingTelemetry>();
   return {
     async start(node, handler) {

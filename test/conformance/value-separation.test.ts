@@ -27,7 +27,7 @@ import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const PREFIX = utf8("r\0\0b\0");
 const VERSION = {
-  stamp: timestampOfMs(1),
+  timestamp: timestampOfMs(1),
   actor: parseActorId("00112233445566778899aabb"),
   writeId: parseWriteId("w"),
   expiresAt: undefined,
@@ -131,7 +131,7 @@ async function statesOf(storage: Storage, keys: readonly string[]): Promise<read
   const states = keys.map(async (name) => {
     const [bytes] = await storage.getMany([addressOf(name)]);
     const record = bytes && decodeRecord(addressOf(name), bytes);
-    return record?.kind === "record" ? msOfTimestamp(record.stamp) : record?.kind;
+    return record?.kind === "record" ? msOfTimestamp(record.timestamp) : record?.kind;
   });
   const settled = await Promise.allSettled(states);
   return settled.map((state) =>

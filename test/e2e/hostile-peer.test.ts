@@ -13,7 +13,7 @@ import {
   PROOF_HEADER,
   proofOf,
 } from "../../src/node/io/peer/handshake.ts";
-import { introductionHeaders } from "../../src/node/io/peer/introduction-headers.ts";
+import { nodeInfoHeaders } from "../../src/node/io/peer/node-info-headers.ts";
 import { frame, RawDialler, requestText, upgradeText } from "../conformance/support/raw-peer.ts";
 import type { Headers } from "../conformance/support/raw-peer.ts";
 import { message, requestBytes } from "../unit/core/messages/support.ts";
@@ -59,7 +59,7 @@ beforeAll(async () => {
       nonce: "0123456789abcdef0123456789abcdef",
       run: "0011223344556677",
     }),
-    ...introductionHeaders({ release: VERSION, features: [], since: 0, identity: undefined }),
+    ...nodeInfoHeaders({ release: VERSION, features: [], since: 0, identity: undefined }),
   };
 });
 afterAll(() => cluster.stop());

@@ -293,8 +293,8 @@ async function startCampaign(name: string, signal: AbortSignal): Promise<boolean
 /** A cell of the table in docs/reference/consistency.md. */
 async function playCell(rowName: string): Promise<boolean> {
   const play = values["as-built"] ? playAsBuilt : playSide;
-  const { asItShould, told } = await play(rowNamed(rowName), parseSide(values.side));
-  console.log(told);
+  const { asItShould, summary } = await play(rowNamed(rowName), parseSide(values.side));
+  console.log(summary);
   return asItShould;
 }
 

@@ -94,7 +94,7 @@ export async function simulate(
   if (scenario.siblings !== undefined) countSiblings(world, replicas);
   if (isStrong(scenario)) countStrong(world);
   // A get returns no siblings once all have expired.
-  const tellsExpired = scenario.siblings === undefined;
+  const identifiesExpired = scenario.siblings === undefined;
   const documents = world.seenConfigs?.history(world.now.members, [
     ...owner.requestedChanges,
     ...followers.requestedChanges,
@@ -102,7 +102,7 @@ export async function simulate(
   ]);
   const { operations } = world;
   const n = world.now.clusterConfig.buckets.get(DEFAULT_BUCKET)?.n;
-  const history: History = { operations, replicas, n, tellsExpired, documents, ...recorded };
+  const history: History = { operations, replicas, n, identifiesExpired, documents, ...recorded };
   countScenario(scenario, sometimes);
   return {
     scenario,

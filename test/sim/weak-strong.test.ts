@@ -6,13 +6,19 @@ import { ROWS } from "./weak-strong/rows.ts";
 
 describe("consistency trade-offs", () => {
   const weak = ROWS.filter((row) => row.weak !== undefined);
-  test.for(weak)("the weak setting $weak.what fails one of the checkers $anomalies within $seeds seeds", async (row) => {
-    const { asItShould, told } = await playSide(row, "weak");
-    expect(asItShould, told).toBe(true);
-  });
+  test.for(weak)(
+    "the weak setting $weak.what fails one of the checkers $anomalies within $seeds seeds",
+    async (row) => {
+      const { asItShould, summary } = await playSide(row, "weak");
+      expect(asItShould, summary).toBe(true);
+    },
+  );
 
-  test.for(ROWS)("the strong setting $strong.what shows no anomaly in $seeds seeds", async (row) => {
-    const { asItShould, told } = await playSide(row, "strong");
-    expect(asItShould, told).toBe(true);
-  });
+  test.for(ROWS)(
+    "the strong setting $strong.what shows no anomaly in $seeds seeds",
+    async (row) => {
+      const { asItShould, summary } = await playSide(row, "strong");
+      expect(asItShould, summary).toBe(true);
+    },
+  );
 });

@@ -40,8 +40,8 @@ function whyLost(version: VersionHistory, final: FinalRecord | undefined): strin
   if (final === undefined) return "no replica holds anything";
   if (final.version === version) return undefined;
   const { node, record } = final;
-  const newest = `the newest that any replica holds is ${quoted(record.version)} at ${node}, timestamp ${record.stamp}`;
-  if (version.stamp !== undefined && record.stamp < version.stamp) return newest;
+  const newest = `the newest that any replica holds is ${quoted(record.version)} at ${node}, timestamp ${record.timestamp}`;
+  if (version.timestamp !== undefined && record.timestamp < version.timestamp) return newest;
   if (precedes(final.version, version)) return `${newest}, acknowledged before this one was called`;
   return undefined;
 }

@@ -12,7 +12,7 @@ export interface LivenessOptions {
   /** The time within which an operation must get a response, in the history's time unit. */
   readonly responseLimit: number;
   /** Each period begins once the cluster has had time to recover from the previous fault. */
-  readonly calm: readonly QuiescentPeriod[];
+  readonly quiescent: readonly QuiescentPeriod[];
   /** Error codes that are legitimate even without a fault. */
   readonly excused?: readonly string[];
 }
@@ -24,12 +24,12 @@ export interface LivenessOptions {
  */
 export function liveness(
   operations: readonly AnyOperation[],
-  { responseLimit, calm, excused = [] }: LivenessOptions,
+  { responseLimit, quiescent, excused = [] }: LivenessOptions,
 ): Finding {
   const evidence = new Evidence("liveness");
   for (const operation of operations) {
     const { call, end = Infinity, outcome, error } = operation;
-    if (!calm.some(({ from, to }) => call >= from && call + responseLimit <= to)) continue;
+    if (!quiescent.some(({ from, to }) => call >= from && call + responseLimit <= to)) continue;
     evidence.examine();
     const isLate = end > call + responseLimit;
     if (!isLate && (outcome === "ok" || excused.includes(error ?? ""))) continue;
@@ -40,6 +40,6 @@ export function liveness(
       () => `${wording(operation)} ${how} although no fault was active.`,
     );
   }
-  if (calm.length === 0) evidence.undecided();
+  if (quiescent.length === 0) evidence.undecided();
   return evidence.finding();
 }

@@ -70,6 +70,7 @@ function endOf({ operation: { end = Infinity } }: Read): number {
 
 function isOlder(one: VersionHistory, other: VersionHistory): boolean {
   if (one === other) return false;
-  if (one.stamp !== undefined && other.stamp !== undefined) return one.stamp < other.stamp;
+  if (one.timestamp !== undefined && other.timestamp !== undefined)
+    return one.timestamp < other.timestamp;
   return one.sync && precedes(one, other);
 }

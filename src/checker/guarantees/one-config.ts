@@ -22,10 +22,10 @@ export function oneConfig({ documents }: History): Finding {
   const evidence = new Evidence("one-document");
   if (documents === undefined) return evidence.finding();
   const versions = versionsIn(documents, evidence);
-  for (const asked of documents.asked) checkResponse(asked, versions, evidence);
+  for (const request of documents.requests) checkResponse(request, versions, evidence);
   for (const [number, next] of versions) {
     const before = versions.get(number - 1);
-    if (before !== undefined) checkStep(before, next, documents.asked, evidence);
+    if (before !== undefined) checkStep(before, next, documents.requests, evidence);
   }
   checkLast(documents, evidence);
   return evidence.finding();
@@ -57,8 +57,8 @@ function checkSame(one: SeenConfig, other: SeenConfig, evidence: Evidence): void
   );
 }
 
-function checkResponse(asked: RequestedChange, versions: Versions, evidence: Evidence): void {
-  const { change, clusterConfig, call } = asked;
+function checkResponse(request: RequestedChange, versions: Versions, evidence: Evidence): void {
+  const { change, clusterConfig, call } = request;
   if (clusterConfig === undefined) return;
   const first = versions.get(clusterConfig.version);
   if (first !== undefined)
@@ -77,7 +77,7 @@ function checkResponse(asked: RequestedChange, versions: Versions, evidence: Evi
 function checkStep(
   { clusterConfig: before }: SeenConfig,
   next: SeenConfig,
-  asked: readonly RequestedChange[],
+  requests: readonly RequestedChange[],
   evidence: Evidence,
 ): void {
   const { version, buckets } = next.clusterConfig;
@@ -85,7 +85,7 @@ function checkStep(
     const after = bucketText(next.clusterConfig, name);
     if (bucketText(before, name) === after || bucketText(settled(before), name) === after) continue;
     evidence.examine();
-    const isRequested = asked.some(
+    const isRequested = requests.some(
       (it) =>
         isOfBucket(it.change) &&
         it.change.name === name &&
@@ -119,7 +119,7 @@ function mayMake(
   return clusterConfig === undefined || clusterConfig.version >= made.version;
 }
 
-function checkLast({ asked, last }: ConfigHistory, evidence: Evidence): void {
+function checkLast({ requests, last }: ConfigHistory, evidence: Evidence): void {
   const [first, ...others] = last;
   if (first === undefined) return;
   for (const other of others) {
@@ -128,7 +128,7 @@ function checkLast({ asked, last }: ConfigHistory, evidence: Evidence): void {
   }
   const newest = Math.max(
     ...last.map(({ clusterConfig }) => clusterConfig.version),
-    ...asked.map(({ clusterConfig }) => clusterConfig?.version ?? 0),
+    ...requests.map(({ clusterConfig }) => clusterConfig?.version ?? 0),
   );
   for (const { node, clusterConfig } of last) {
     evidence.examine();

@@ -12,7 +12,7 @@ export function oneDot(history: History): Finding {
       for (const sibling of siblings) {
         const before = named.get(sibling.dot);
         if (before === undefined) named.set(sibling.dot, sibling);
-        else if (before.version !== sibling.version || before.stamp !== sibling.stamp) {
+        else if (before.version !== sibling.version || before.timestamp !== sibling.timestamp) {
           evidence.violation(
             key,
             [],

@@ -29,16 +29,16 @@ function checkWrite(
   const recognised = write.effective.filter((retry) => ofKey.recognises(write, retry));
   if (recognised.length === 0) return;
   evidence.examine(recognised.length);
-  for (const stamp of write.timestamps) {
-    if (stamp === undefined) continue;
-    const suspects = [...write.stampedBy(stamp), ...write.unstamped];
+  for (const timestamp of write.timestamps) {
+    if (timestamp === undefined) continue;
+    const suspects = [...write.timestampedBy(timestamp), ...write.withoutTimestamp];
     // An attempt that was not certain to find the acknowledged one may have been assigned this timestamp: no violation.
     if (suspects.length === 0 || suspects.some((it) => !recognised.includes(it))) continue;
     evidence.violation(
       key,
       [...write.effective],
       () =>
-        `${quoted(write.id)} took effect again, with timestamp ${stamp}, by ${wording(suspects[0])}, although it ` +
+        `${quoted(write.id)} took effect again, with timestamp ${timestamp}, by ${wording(suspects[0])}, although it ` +
         `had been acknowledged: ${write.effective
           .filter((it) => it.outcome === "ok")
           .map((it) => wording(it))
@@ -57,7 +57,7 @@ class Window {
     let newest = -Infinity;
     for (const write of writes.values()) {
       for (const attempt of write.effective) others.push([write, attempt]);
-      for (const stamp of write.timestamps) newest = Math.max(newest, stamp ?? -Infinity);
+      for (const timestamp of write.timestamps) newest = Math.max(newest, timestamp ?? -Infinity);
     }
     this.#others = others;
     this.#newest = newest;
@@ -80,11 +80,11 @@ class Window {
    * as newer, because the hash of the write id breaks the tie.
    */
   #remembers(write: LogicalWrite, { acked, until }: { acked: Operation; until: number }): boolean {
-    const { stamp } = acked;
-    if (stamp === undefined || this.#newest - stamp > RECENT_TIMESTAMPS) return false;
+    const { timestamp } = acked;
+    if (timestamp === undefined || this.#newest - timestamp > RECENT_TIMESTAMPS) return false;
     let above = 0;
-    for (const [other, { stamp: theirs, call }] of this.#others) {
-      if (other === write || call > until || (theirs !== undefined && theirs < stamp)) continue;
+    for (const [other, { timestamp: theirs, call }] of this.#others) {
+      if (other === write || call > until || (theirs !== undefined && theirs < timestamp)) continue;
       above += 1;
       if (above >= RECENT_MAX) return false;
     }

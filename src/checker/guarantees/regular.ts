@@ -62,12 +62,12 @@ function tooOldByTimestamp(
   { read: { operation, version }, write }: MissedWrite,
   evidence: Evidence,
 ): void {
-  const stamp = operation.stamp ?? version.stamp;
+  const timestamp = operation.timestamp ?? version.timestamp;
   evidence.violation(
     key.key,
     [write.by, operation],
     () =>
       `${wording(operation)} is stale: ${wording(write.by)} had been acknowledged before the get was called, ` +
-      `and has a newer timestamp (${write.version.stamp} versus ${stamp}).`,
+      `and has a newer timestamp (${write.version.timestamp} versus ${timestamp}).`,
   );
 }

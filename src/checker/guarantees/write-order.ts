@@ -33,27 +33,27 @@ export function writeOrder(history: History): Finding {
 
 function checkTimestamps(key: KeyHistory, evidence: Evidence): void {
   const { acknowledgements } = key;
-  const stamped = [...key.versions.values()].filter((it) => it.stamp !== undefined);
-  stamped.sort((a, b) => a.call - b.call);
+  const timestamped = [...key.versions.values()].filter((it) => it.timestamp !== undefined);
+  timestamped.sort((a, b) => a.call - b.call);
   const timestamps = new Peaks<Operation>();
   let next = 0;
-  for (const version of stamped) {
+  for (const version of timestamped) {
     for (let ack = acknowledgements[next]; ack !== undefined; ack = acknowledgements[++next]) {
       const { by, version: earlier } = ack;
       if (!((by.end ?? Infinity) < version.call)) break;
-      if (earlier.stamp !== undefined)
-        timestamps.note({ reach: by.w, floor: 0 }, earlier.stamp, by);
+      if (earlier.timestamp !== undefined)
+        timestamps.note({ reach: by.w, threshold: 0 }, earlier.timestamp, by);
     }
     evidence.examine();
-    const greatest = timestamps.highest({ reach: version.queriesFrom, floor: Infinity });
-    if (greatest === undefined || greatest.height < (version.stamp ?? Infinity)) continue;
-    const { by: earlier, height: stamp } = greatest;
+    const greatest = timestamps.highest({ reach: version.queriesFrom, threshold: Infinity });
+    if (greatest === undefined || greatest.height < (version.timestamp ?? Infinity)) continue;
+    const { by: earlier, height: timestamp } = greatest;
     evidence.violation(
       key.key,
-      [earlier, version.attempted, version.stampedBy],
+      [earlier, version.attempted, version.timestampedBy],
       () =>
-        `${wording(earlier)} had been acknowledged with timestamp ${stamp} before ` +
-        `${wording(version.attempted)} was called, but the later timestamp is not greater: ${version.stamp}.`,
+        `${wording(earlier)} had been acknowledged with timestamp ${timestamp} before ` +
+        `${wording(version.attempted)} was called, but the later timestamp is not greater: ${version.timestamp}.`,
     );
   }
 }
@@ -73,28 +73,29 @@ function checkFinal(key: KeyHistory, evidence: Evidence): void {
 }
 
 function checkOneTimestamp(key: KeyHistory, version: VersionHistory, evidence: Evidence): void {
-  const { stamp, stampedBy } = version;
-  if (stamp === undefined) return;
-  const differs = (it: { readonly stamp: number | undefined }): boolean =>
-    it.stamp !== undefined && it.stamp !== stamp;
+  const { timestamp, timestampedBy } = version;
+  if (timestamp === undefined) return;
+  const differs = (it: { readonly timestamp: number | undefined }): boolean =>
+    it.timestamp !== undefined && it.timestamp !== timestamp;
   const other = version.attempts.find(differs) ?? version.reads.find(differs);
   const stored = key.finals.find((it) => it.version === version && differs(it.record));
   if (other === undefined && stored === undefined) return;
   evidence.violation(
     key.key,
-    [stampedBy, other],
+    [timestampedBy, other],
     () =>
-      `${quoted(version.id)} has two timestamps: ${stamp} (${wording(stampedBy)}) and ` +
+      `${quoted(version.id)} has two timestamps: ${timestamp} (${wording(timestampedBy)}) and ` +
       (other === undefined
-        ? `${stored?.record.stamp} at replica ${stored?.node}.`
+        ? `${stored?.record.timestamp} at replica ${stored?.node}.`
         : `${wording(other)}.`),
   );
 }
 
 /** Checks a write that was retried. Rejected attempts are left to `outcome-honesty`. */
 function checkAssignedOnce(key: string, write: LogicalWrite, evidence: Evidence): void {
-  const { attempts, effective, unclaimed, unstamped } = write;
-  if (attempts.length < 2 || effective.length === 0 || unclaimed.length <= unstamped.length) return;
+  const { attempts, effective, unclaimed, withoutTimestamp } = write;
+  if (attempts.length < 2 || effective.length === 0 || unclaimed.length <= withoutTimestamp.length)
+    return;
   evidence.violation(
     key,
     attempts,

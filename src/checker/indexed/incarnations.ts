@@ -41,7 +41,7 @@ export function splitIncarnations(
 
 function isSplit(write: LogicalWrite): boolean {
   if (write.attempts.length < 2 && (assignsOnce(write) || write.timestamps.size < 2)) return false;
-  for (const stamp of write.timestamps) if (stamp !== undefined) return true;
+  for (const timestamp of write.timestamps) if (timestamp !== undefined) return true;
   return false;
 }
 
@@ -53,9 +53,9 @@ function assignsOnce({ attempts }: LogicalWrite): boolean {
 function* attemptsOf(split: ReadonlyMap<string, WritesOfKey>): Generator<Operation> {
   for (const writes of split.values()) {
     for (const [version, write] of writes) {
-      for (const stamp of write.timestamps) {
-        for (const attempt of sequencersOf(write, stamp)) {
-          const named = { ...renamed(attempt, split), version: nameOf(version, stamp) };
+      for (const timestamp of write.timestamps) {
+        for (const attempt of sequencersOf(write, timestamp)) {
+          const named = { ...renamed(attempt, split), version: nameOf(version, timestamp) };
           yield attempt.found === undefined ? named : { ...named, found: undefined };
         }
       }
@@ -64,9 +64,9 @@ function* attemptsOf(split: ReadonlyMap<string, WritesOfKey>): Generator<Operati
 }
 
 /** The attempts that may have created an incarnation. */
-function sequencersOf(write: LogicalWrite, stamp: number | undefined): readonly Operation[] {
-  const claims = write.stampedBy(stamp);
-  const others = assignsOnce(write) ? write.unstamped : write.effective;
+function sequencersOf(write: LogicalWrite, timestamp: number | undefined): readonly Operation[] {
+  const claims = write.timestampedBy(timestamp);
+  const others = assignsOnce(write) ? write.withoutTimestamp : write.effective;
   if (claims.length > 0) {
     const call = Math.min(...claims.map((it) => it.call));
     return [...claims, ...others.filter((it) => it.call < call).map(inDoubt)];
@@ -78,7 +78,13 @@ function sequencersOf(write: LogicalWrite, stamp: number | undefined): readonly 
 }
 
 function inDoubt(attempt: Operation): Operation {
-  return { ...attempt, stamp: undefined, expiresAt: undefined, end: undefined, outcome: "unknown" };
+  return {
+    ...attempt,
+    timestamp: undefined,
+    expiresAt: undefined,
+    end: undefined,
+    outcome: "unknown",
+  };
 }
 
 /**
@@ -99,9 +105,9 @@ function renamed(operation: Operation, split: ReadonlyMap<string, WritesOfKey>):
 }
 
 function renamedPresent<T extends Present>(present: T, ofKey: WritesOfKey): T {
-  const { version, stamp } = present;
+  const { version, timestamp } = present;
   if (version === undefined || !ofKey.has(version)) return present;
-  return { ...present, version: nameOf(version, stamp) };
+  return { ...present, version: nameOf(version, timestamp) };
 }
 
 function renamedReplica(
@@ -113,12 +119,12 @@ function renamedReplica(
     records: new Map(
       Array.from(records, ([key, record]) => {
         if (split.get(key)?.has(record.version) !== true) return [key, record];
-        return [key, { ...record, version: nameOf(record.version, record.stamp) }];
+        return [key, { ...record, version: nameOf(record.version, record.timestamp) }];
       }),
     ),
   };
 }
 
-function nameOf(version: string, stamp: number | undefined): string {
-  return `${version}@${stamp ?? "?"}`;
+function nameOf(version: string, timestamp: number | undefined): string {
+  return `${version}@${timestamp ?? "?"}`;
 }

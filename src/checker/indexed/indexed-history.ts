@@ -16,7 +16,7 @@ import type { SiblingHistory } from "./sibling-history.ts";
 export class IndexedHistory implements History {
   readonly operations: readonly Operation[];
   readonly replicas: readonly ReplicaState[];
-  readonly tellsExpired: boolean;
+  readonly identifiesExpired: boolean;
   readonly collections: readonly CollectionOperation[];
   readonly n: number | undefined;
   readonly documents: ConfigHistory | undefined;
@@ -28,7 +28,7 @@ export class IndexedHistory implements History {
   constructor(history: History) {
     this.operations = history.operations;
     this.replicas = history.replicas;
-    this.tellsExpired = history.tellsExpired === true;
+    this.identifiesExpired = history.identifiesExpired === true;
     this.collections = history.collections ?? [];
     this.n = history.n;
     this.documents = history.documents;
@@ -36,7 +36,7 @@ export class IndexedHistory implements History {
     const { operations, replicas } = splitIncarnations(history, this.writes);
     const expiries = firstExpiries(operations);
     for (const operation of operations) {
-      if (this.tellsExpired || !mayBeExpired(operation, expiries))
+      if (this.identifiesExpired || !mayBeExpired(operation, expiries))
         this.#key(operation.key).add(operation);
     }
     for (const { node, records } of replicas) {

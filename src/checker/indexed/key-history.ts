@@ -122,7 +122,7 @@ export class KeyHistory {
   get final(): FinalRecord | undefined {
     let newest: FinalRecord | undefined;
     for (const it of this.finals) {
-      if (newest === undefined || it.record.stamp > newest.record.stamp) newest = it;
+      if (newest === undefined || it.record.timestamp > newest.record.timestamp) newest = it;
     }
     return newest;
   }

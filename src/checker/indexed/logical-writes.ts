@@ -20,26 +20,28 @@ export class LogicalWrite {
   }
 
   /** Effective attempts that returned no timestamp. Each may have been assigned one that is seen later. */
-  get unstamped(): readonly Operation[] {
-    return this.effective.filter(({ stamp }) => stamp === undefined);
+  get withoutTimestamp(): readonly Operation[] {
+    return this.effective.filter(({ timestamp }) => timestamp === undefined);
   }
 
   /** Effective attempts that returned this timestamp, either newly assigned or found by deduplication. */
-  stampedBy(stamp: number | undefined): readonly Operation[] {
-    return stamp === undefined ? [] : this.effective.filter((it) => it.stamp === stamp);
+  timestampedBy(timestamp: number | undefined): readonly Operation[] {
+    return timestamp === undefined ? [] : this.effective.filter((it) => it.timestamp === timestamp);
   }
 
   /** All known timestamps of the write, in no particular order. */
   get timestamps(): ReadonlySet<number | undefined> {
     const timestamps = new Set(this.sighted);
-    for (const { stamp } of this.effective) if (stamp !== undefined) timestamps.add(stamp);
+    for (const { timestamp } of this.effective)
+      if (timestamp !== undefined) timestamps.add(timestamp);
     return timestamps;
   }
 
   /** Timestamps that were seen although no effective attempt returned them. */
   get unclaimed(): readonly number[] {
     return [...this.sighted].filter(
-      (stamp): stamp is number => stamp !== undefined && this.stampedBy(stamp).length === 0,
+      (timestamp): timestamp is number =>
+        timestamp !== undefined && this.timestampedBy(timestamp).length === 0,
     );
   }
 }
@@ -56,8 +58,8 @@ export function logicalWrites({ operations, replicas }: History): ReadonlyMap<st
     write.attempts.push(operation);
     if (outcome !== "not-applied") write.effective.push(operation);
   }
-  const sight = (key: string, { version, stamp }: Present): void => {
-    if (version !== undefined) byKey.get(key)?.get(version)?.sighted.add(stamp);
+  const sight = (key: string, { version, timestamp }: Present): void => {
+    if (version !== undefined) byKey.get(key)?.get(version)?.sighted.add(timestamp);
   };
   for (const operation of operations) {
     const { key, kind, outcome, condition, found } = operation;
@@ -66,8 +68,8 @@ export function logicalWrites({ operations, replicas }: History): ReadonlyMap<st
     if (found !== undefined) sight(key, found);
   }
   for (const { records } of replicas) {
-    for (const [key, { version, stamp }] of records) {
-      byKey.get(key)?.get(version)?.sighted.add(stamp);
+    for (const [key, { version, timestamp }] of records) {
+      byKey.get(key)?.get(version)?.sighted.add(timestamp);
     }
   }
   return byKey;

@@ -19,16 +19,16 @@ function* getsOf(operation: Operation): Generator<Operation> {
     yield operation;
     return;
   }
-  for (const { version, stamp, expiresAt, expired } of causality.siblings) {
-    yield { ...operation, version, stamp, expiresAt, expired };
+  for (const { version, timestamp, expiresAt, expired } of causality.siblings) {
+    yield { ...operation, version, timestamp, expiresAt, expired };
   }
 }
 
 function* replicasOf({ node, records }: ReplicaState): Generator<ReplicaState> {
   for (const [key, record] of records) {
     for (const it of record.siblings ?? [record]) {
-      const { version, stamp } = it;
-      yield { node, records: new Map([[key, { ...record, version, stamp }]]) };
+      const { version, timestamp } = it;
+      yield { node, records: new Map([[key, { ...record, version, timestamp }]]) };
     }
   }
 }

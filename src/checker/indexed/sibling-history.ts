@@ -78,7 +78,7 @@ interface Context {
   /**
    * The writes that the context covers. Computed on demand, and invalidated when another response adds information.
    */
-  told: readonly SiblingWrite[] | undefined;
+  covered: readonly SiblingWrite[] | undefined;
 }
 
 /**
@@ -185,7 +185,7 @@ export class SiblingHistory {
 
   /** Which of `others` have certainly been superseded wherever `sibling` is held. */
   *superseded(sibling: SeenSibling, others: readonly SeenSibling[]): Generator<SeenSibling> {
-    const oldest = Math.min(...others.map(({ stamp }) => stamp));
+    const oldest = Math.min(...others.map(({ timestamp }) => timestamp));
     const found = new Set<string>();
     const done = new Set<string>();
     const open = [sibling];
@@ -207,7 +207,7 @@ export class SiblingHistory {
           yield other;
         }
         // What it superseded is older still, so only a newer one can lead to any of `others`.
-        if (seen.stamp > oldest) open.push(seen);
+        if (seen.timestamp > oldest) open.push(seen);
       }
     }
   }
@@ -271,11 +271,11 @@ export class SiblingHistory {
   #observed(sent: string | undefined): readonly SiblingWrite[] {
     const context = sent === undefined ? undefined : this.#contexts.get(sent);
     if (context === undefined) return [];
-    context.told ??=
+    context.covered ??=
       context.shown.size === 0
         ? [...context.writtenBy]
         : [...context.shown.values()].flatMap(({ version }) => this.writes.get(version) ?? []);
-    return context.told;
+    return context.covered;
   }
 
   #see(operation: Operation, siblings: readonly SeenSibling[]): void {
@@ -299,10 +299,10 @@ export class SiblingHistory {
   #context(text: string): Context {
     let context = this.#contexts.get(text);
     if (context === undefined) {
-      context = { shown: new Map(), writtenBy: new Set(), told: undefined };
+      context = { shown: new Map(), writtenBy: new Set(), covered: undefined };
       this.#contexts.set(text, context);
     }
-    context.told = undefined;
+    context.covered = undefined;
     return context;
   }
 }

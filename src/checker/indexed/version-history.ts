@@ -27,8 +27,8 @@ export class VersionHistory {
   queriesFrom = 0;
   /** No attempt used `async` durability. A version that a power loss can lose is not guaranteed to be seen again. */
   sync = true;
-  stamp: number | undefined;
-  stampedBy: Operation | undefined;
+  timestamp: number | undefined;
+  timestampedBy: Operation | undefined;
   #seen: Zone | undefined;
 
   constructor(id: string | undefined) {
@@ -36,7 +36,7 @@ export class VersionHistory {
     if (id !== undefined) return;
     this.ackedAt = -Infinity;
     this.w = Infinity;
-    this.stamp = -Infinity;
+    this.timestamp = -Infinity;
   }
 
   attempt(operation: Operation): void {
@@ -88,24 +88,24 @@ export class VersionHistory {
   }
 
   hold(record: ReplicaRecord): void {
-    this.stamp ??= record.stamp;
+    this.timestamp ??= record.timestamp;
   }
 
   /** Records the timestamp that a condition, or the response to one, gave for this version. */
-  named({ stamp }: Present): void {
-    this.stamp ??= stamp;
+  named({ timestamp }: Present): void {
+    this.timestamp ??= timestamp;
   }
 
   #reportTimestamp(operation: Operation): void {
-    if (this.stamp !== undefined || operation.stamp === undefined) return;
-    this.stamp = operation.stamp;
-    this.stampedBy = operation;
+    if (this.timestamp !== undefined || operation.timestamp === undefined) return;
+    this.timestamp = operation.timestamp;
+    this.timestampedBy = operation;
   }
 }
 
 /** Whether this may be two versions: several attempts share the identity, and no timestamp is known. */
-export function isAmbiguous({ effective, stamp }: VersionHistory): boolean {
-  return effective > 1 && stamp === undefined;
+export function isAmbiguous({ effective, timestamp }: VersionHistory): boolean {
+  return effective > 1 && timestamp === undefined;
 }
 
 /** The quorums of any two such gets overlap. */

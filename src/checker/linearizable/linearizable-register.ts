@@ -198,8 +198,8 @@ function singleWrite(version: VersionHistory): readonly Operation[] {
   const end = isAcked ? ackedAt : undefined;
   const outcome = isAcked ? "ok" : "unknown";
   const { expiresAt } = version.ackedBy ?? written;
-  const { stamp } = version;
-  return [{ ...asWrite(written), call, end, outcome, stamp, expiresAt }];
+  const { timestamp } = version;
+  return [{ ...asWrite(written), call, end, outcome, timestamp, expiresAt }];
 }
 
 /** The write without `found`, which becomes a separate read-only operation. */

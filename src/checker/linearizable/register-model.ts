@@ -114,8 +114,8 @@ export class RegisterModel {
   }
 
   /** The writes whose timestamps are known, sorted by timestamp. */
-  stamped(): readonly number[] {
-    const timestampOf = (index: number): number => this.#operations[index]?.stamp ?? NaN;
+  timestamped(): readonly number[] {
+    const timestampOf = (index: number): number => this.#operations[index]?.timestamp ?? NaN;
     const known = [...this.#operations.keys()].filter(
       (index) => !this.isLook(index) && !Number.isNaN(timestampOf(index)),
     );

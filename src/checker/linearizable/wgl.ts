@@ -57,12 +57,12 @@ export function linearize(
   { stepsMax = STEPS_MAX, clockAhead = Infinity, plainValues = false }: SearchOptions = {},
 ): Linearization {
   const model = new RegisterModel(operations, { clockAhead, plainValues });
-  const stamped = model.stamped();
-  if (stamped.length > 1) {
-    const byTimestamps = new Search(operations, { model, stamped, plainValues }).run(stepsMax);
+  const timestamped = model.timestamped();
+  if (timestamped.length > 1) {
+    const byTimestamps = new Search(operations, { model, timestamped, plainValues }).run(stepsMax);
     if (byTimestamps.verdict === "true") return byTimestamps;
   }
-  return new Search(operations, { model, stamped: [], plainValues }).run(stepsMax);
+  return new Search(operations, { model, timestamped: [], plainValues }).run(stepsMax);
 }
 
 /** One choice of the search, and what the register held before it. */
@@ -92,7 +92,7 @@ class Search {
   readonly #unseen: ReadonlySet<number>;
   /** The unseen deletes and expiring puts without a condition. Only the first that is left is ever chosen. */
   readonly #interchangeable: Queue;
-  readonly #stamped: Queue;
+  readonly #timestamped: Queue;
   readonly #seen: Configurations;
   readonly #chosen: Choice[] = [];
   readonly #isChosen: Uint8Array;
@@ -105,9 +105,9 @@ class Search {
     operations: readonly Operation[],
     {
       model,
-      stamped,
+      timestamped,
       plainValues,
-    }: { model: RegisterModel; stamped: readonly number[]; plainValues: boolean },
+    }: { model: RegisterModel; timestamped: readonly number[]; plainValues: boolean },
   ) {
     this.#plainValues = plainValues;
     this.#model = model;
@@ -119,7 +119,7 @@ class Search {
     this.#interchangeable = new Queue(
       unseen.filter((index) => !model.isConditional(index) && model.mayLeaveAbsent(index)),
     );
-    this.#stamped = new Queue(stamped);
+    this.#timestamped = new Queue(timestamped);
     const optional = plainValues ? this.#timeline.open : [];
     this.#seen = new Configurations(operations.length, optional);
     const lastByEffect = new Map<string, number>();
@@ -187,7 +187,7 @@ class Search {
   }
 
   #isWorthwhile(index: number): boolean {
-    if (!this.#interchangeable.mayTake(index) || !this.#stamped.mayTake(index)) return false;
+    if (!this.#interchangeable.mayTake(index) || !this.#timestamped.mayTake(index)) return false;
     const last = this.#chosen.at(-1)?.index;
     const twin = this.#twins.get(index);
     if (twin !== undefined && this.#isChosen[twin] === 0) return false;
@@ -220,7 +220,7 @@ class Search {
   #count(index: number, change: number): void {
     const version = this.#model.versionOf(index);
     this.#interchangeable.count(index, change);
-    this.#stamped.count(index, change);
+    this.#timestamped.count(index, change);
     if (!this.#model.isLook(index)) this.#written[version] = (this.#written[version] ?? 0) + change;
   }
 

@@ -2,7 +2,13 @@ import type { CollectionOperation } from "../collection-operation.ts";
 import { isOfCollection } from "../history.ts";
 import type { History, Operation, ReplicaRecord, ReplicaState } from "../history.ts";
 import { LineReader } from "./line-reader.ts";
-import { operationLine, operationOf, siblingFields, siblingOf } from "./operation-line.ts";
+import {
+  lineFields,
+  operationLine,
+  operationOf,
+  siblingFields,
+  siblingOf,
+} from "./operation-line.ts";
 
 /**
  * A history as text: one JSON object a line, so that a harness can append while it runs, and a checker
@@ -53,7 +59,7 @@ export function* replicaLines({ node, records }: ReplicaState): Generator<string
   yield JSON.stringify({ type: "replica", node });
   for (const [key, record] of records) {
     const siblings = record.siblings?.map(siblingFields);
-    yield JSON.stringify({ type: "record", node, key, ...record, siblings });
+    yield JSON.stringify({ type: "record", node, key, ...lineFields(record), siblings });
   }
 }
 
@@ -140,7 +146,7 @@ class Parser {
     const key = reader.text("key");
     const record: ReplicaRecord = {
       version: reader.text("version"),
-      stamp: reader.number("stamp"),
+      timestamp: reader.number("stamp"),
       tombstone: reader.boolean("tombstone"),
       digest: reader.text("digest"),
       siblings: reader.objectsOrNone("siblings", siblingOf),

@@ -35,7 +35,7 @@ function collectionDetails(operation: CollectionOperation): object {
 }
 
 function details({
-  stamp,
+  timestamp,
   expiresAt,
   expires,
   expired,
@@ -50,7 +50,7 @@ function details({
   found,
 }: Operation): object {
   return {
-    stamp,
+    stamp: timestamp,
     expiresAt,
     expires: expires || undefined,
     expired: expired || undefined,
@@ -61,8 +61,8 @@ function details({
     mode,
     inSession,
     causality: causality && causalityFields(causality),
-    condition,
-    found,
+    condition: condition && lineFields(condition),
+    found: found && lineFields(found),
   };
 }
 
@@ -73,7 +73,14 @@ function causalityFields({ siblings, ...causality }: Causality): object {
 }
 
 export function siblingFields(sibling: SeenSibling): object {
-  return { ...sibling, expired: sibling.expired || undefined };
+  return { ...lineFields(sibling), expired: sibling.expired || undefined };
+}
+
+/** History files call the timestamp "stamp". The fields keep their order. */
+export function lineFields(fields: Present): object {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [name === "timestamp" ? "stamp" : name, value]),
+  );
 }
 
 /** The line's operation, or what is wrong with it. */
@@ -107,7 +114,7 @@ function registerOperation(
     ...common,
     kind: op,
     version: reader.textOrNull("value"),
-    stamp: reader.numberOrNone("stamp"),
+    timestamp: reader.numberOrNone("stamp"),
     expiresAt: reader.integerOrNone("expiresAt"),
     expires: reader.booleanOr("expires", false) || undefined,
     expired: reader.booleanOr("expired", false),
@@ -124,7 +131,7 @@ function registerOperation(
 }
 
 function presentOf(reader: LineReader): Present {
-  return { version: reader.textOrNone("version"), stamp: reader.numberOrNone("stamp") };
+  return { version: reader.textOrNone("version"), timestamp: reader.numberOrNone("stamp") };
 }
 
 function collectionOperation(
@@ -167,7 +174,7 @@ export function siblingOf(reader: LineReader): SeenSibling {
   return {
     version: reader.text("version"),
     dot: reader.text("dot"),
-    stamp: reader.number("stamp"),
+    timestamp: reader.number("stamp"),
     expiresAt: reader.integerOrNone("expiresAt"),
     expired: reader.booleanOr("expired", false),
   };
@@ -230,7 +237,7 @@ function contradictionOfWrite({
 function contradictionOfGet({
   version,
   outcome,
-  stamp,
+  timestamp,
   expired,
   causality,
   condition,
@@ -243,7 +250,7 @@ function contradictionOfGet({
   }
   if (outcome !== "ok" && version !== undefined)
     return "a get without a response must not have a value";
-  if (version === undefined && stamp !== undefined) return "a stamp needs a value";
+  if (version === undefined && timestamp !== undefined) return "a stamp needs a value";
   if (version === undefined && expired) return "an expired get needs a value";
   return undefined;
 }

@@ -57,16 +57,17 @@ function checkTimestamps(key: KeyHistory, { known, wrote }: Steps, evidence: Evi
   for (const written of wrote) {
     for (let it = known[next]; it !== undefined; it = known[++next]) {
       if (!(endOf(it) < written.call)) break;
-      const stamp = it.by.stamp ?? it.version.stamp;
-      if (stamp !== undefined) timestamps.note({ reach: it.reach, floor: 0 }, stamp, it);
+      const timestamp = it.by.timestamp ?? it.version.timestamp;
+      if (timestamp !== undefined)
+        timestamps.note({ reach: it.reach, threshold: 0 }, timestamp, it);
     }
-    const greatest = timestamps.highest({ reach: written.queriesFrom, floor: Infinity });
-    if (greatest === undefined || greatest.height < (written.stamp ?? Infinity)) continue;
+    const greatest = timestamps.highest({ reach: written.queriesFrom, threshold: Infinity });
+    if (greatest === undefined || greatest.height < (written.timestamp ?? Infinity)) continue;
     evidence.violation(
       key.key,
-      [greatest.by.by, written.attempted, written.stampedBy],
+      [greatest.by.by, written.attempted, written.timestampedBy],
       () =>
-        `${follows(greatest.by, written)}, but its timestamp, ${written.stamp}, is not above ` +
+        `${follows(greatest.by, written)}, but its timestamp, ${written.timestamp}, is not above ` +
         `${greatest.height}.`,
     );
   }
@@ -84,9 +85,9 @@ function checkSeen(key: KeyHistory, { known, wrote }: Steps, evidence: Evidence)
       if (!(endOf(it) < written.call)) break;
       const { firstEnd } = written.seen;
       if (!written.sync || firstEnd === Infinity) continue;
-      first.note({ reach: 0, floor: written.queriesFrom }, -firstEnd, written);
+      first.note({ reach: 0, threshold: written.queriesFrom }, -firstEnd, written);
     }
-    const written = first.highest({ reach: 0, floor: it.reach })?.by;
+    const written = first.highest({ reach: 0, threshold: it.reach })?.by;
     const { lastCall, lastCalled } = it.version.seen;
     if (written === undefined || !(written.seen.firstEnd < lastCall)) continue;
     evidence.violation(

@@ -35,8 +35,8 @@ function isCollected(
   let before = -Infinity;
   for (const other of versions.values()) {
     if (other === version || other.effective === 0) continue;
-    if (other.ackedAt < attempt.call) before = Math.max(before, other.stamp ?? -Infinity);
+    if (other.ackedAt < attempt.call) before = Math.max(before, other.timestamp ?? -Infinity);
     else if (other.call < until) between += 1;
   }
-  return between >= RECENT_MAX || (retry.stamp ?? -Infinity) - before > RECENT_TIMESTAMPS;
+  return between >= RECENT_MAX || (retry.timestamp ?? -Infinity) - before > RECENT_TIMESTAMPS;
 }

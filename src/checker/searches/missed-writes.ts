@@ -7,7 +7,7 @@ export interface MissedWrite {
   readonly read: Read;
   readonly write: Acknowledgement;
   /** How the version is known to be older: by real time or by timestamps. */
-  readonly older: "by-times" | "by-stamps";
+  readonly older: "by-times" | "by-timestamps";
 }
 
 /**
@@ -31,15 +31,15 @@ export function* missedWrites(
       note(ack, { calls, timestamps });
     }
     const reach = operation.n - operation.r + 1;
-    const later = version.sync ? calls.highest({ reach, floor: version.w }) : undefined;
+    const later = version.sync ? calls.highest({ reach, threshold: version.w }) : undefined;
     if (later !== undefined && later.height > version.surelyAckedAt) {
       yield { read, write: later.by, older: "by-times" };
       continue;
     }
-    const stamp = operation.stamp ?? version.stamp;
-    const greater = timestamps.highest({ reach, floor: Infinity });
-    if (greater !== undefined && stamp !== undefined && greater.height > stamp) {
-      yield { read, write: greater.by, older: "by-stamps" };
+    const timestamp = operation.timestamp ?? version.timestamp;
+    const greater = timestamps.highest({ reach, threshold: Infinity });
+    if (greater !== undefined && timestamp !== undefined && greater.height > timestamp) {
+      yield { read, write: greater.by, older: "by-timestamps" };
     }
   }
 }
@@ -51,6 +51,7 @@ function note(
   { calls, timestamps }: { calls: AckPeaks; timestamps: AckPeaks },
 ) {
   const { version, by } = ack;
-  calls.note({ reach: by.w, floor: version.queriesFrom }, version.call, ack);
-  if (version.stamp !== undefined) timestamps.note({ reach: by.w, floor: 0 }, version.stamp, ack);
+  calls.note({ reach: by.w, threshold: version.queriesFrom }, version.call, ack);
+  if (version.timestamp !== undefined)
+    timestamps.note({ reach: by.w, threshold: 0 }, version.timestamp, ack);
 }

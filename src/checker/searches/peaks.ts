@@ -1,7 +1,7 @@
-/** The greatest height in one class, which is one pair of `reach` and `floor`, and what reached it. */
+/** The greatest height in one class, which is one pair of `reach` and `threshold`, and what reached it. */
 export interface Peak<T> {
   readonly reach: number;
-  readonly floor: number;
+  readonly threshold: number;
   height: number;
   by: T;
 }
@@ -14,23 +14,23 @@ export interface Peak<T> {
 export class Peaks<T> {
   readonly #peaks: Peak<T>[] = [];
 
-  note({ reach, floor }: { reach: number; floor: number }, height: number, by: T): void {
+  note({ reach, threshold }: { reach: number; threshold: number }, height: number, by: T): void {
     for (const peak of this.#peaks) {
-      if (peak.reach !== reach || peak.floor !== floor) continue;
+      if (peak.reach !== reach || peak.threshold !== threshold) continue;
       if (height > peak.height) {
         peak.height = height;
         peak.by = by;
       }
       return;
     }
-    this.#peaks.push({ reach, floor, height, by });
+    this.#peaks.push({ reach, threshold, height, by });
   }
 
-  /** The highest among those that reach at least `reach` and whose floor is at most `floor`. */
-  highest({ reach, floor }: { reach: number; floor: number }): Peak<T> | undefined {
+  /** The highest among those that reach at least `reach` and whose threshold is at most `threshold`. */
+  highest({ reach, threshold }: { reach: number; threshold: number }): Peak<T> | undefined {
     let highest: Peak<T> | undefined;
     for (const peak of this.#peaks) {
-      if (peak.reach < reach || peak.floor > floor) continue;
+      if (peak.reach < reach || peak.threshold > threshold) continue;
       if (highest === undefined || peak.height > highest.height) highest = peak;
     }
     return highest;

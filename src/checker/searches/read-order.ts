@@ -35,14 +35,17 @@ function checkPairs({ key, byCall, byEnd }: Reads, evidence: Evidence): void {
       if (ended.version.sync) noteSeen(ended, timestamps, calls);
     }
     evidence.examine();
-    const stamp = operation.stamp ?? version.stamp;
-    const greater = timestamps.highest({ reach: operation.n - operation.r + 1, floor: Infinity });
-    if (greater !== undefined && stamp !== undefined && greater.height > stamp) {
+    const timestamp = operation.timestamp ?? version.timestamp;
+    const greater = timestamps.highest({
+      reach: operation.n - operation.r + 1,
+      threshold: Infinity,
+    });
+    if (greater !== undefined && timestamp !== undefined && greater.height > timestamp) {
       wentBack(key, { earlier: greater.by, later: read }, evidence);
       continue;
     }
     if (!version.sync || !isMajority(operation)) continue;
-    const newer = calls.highest({ reach: 0, floor: version.w });
+    const newer = calls.highest({ reach: 0, threshold: version.w });
     if (newer !== undefined && newer.height > version.surelyAckedAt) {
       wentBack(key, { earlier: newer.by, later: read }, evidence);
     }
@@ -51,10 +54,11 @@ function checkPairs({ key, byCall, byEnd }: Reads, evidence: Evidence): void {
 
 function noteSeen(read: Read, timestamps: Peaks<Read>, calls: Peaks<Read>): void {
   const { operation, version } = read;
-  const stamp = operation.stamp ?? version.stamp;
-  if (stamp !== undefined) timestamps.note({ reach: operation.r, floor: 0 }, stamp, read);
+  const timestamp = operation.timestamp ?? version.timestamp;
+  if (timestamp !== undefined)
+    timestamps.note({ reach: operation.r, threshold: 0 }, timestamp, read);
   if (isMajority(operation)) {
-    calls.note({ reach: 0, floor: version.queriesFrom }, version.call, read);
+    calls.note({ reach: 0, threshold: version.queriesFrom }, version.call, read);
   }
 }
 

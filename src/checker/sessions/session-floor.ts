@@ -3,7 +3,7 @@ import type { Finding, History, Operation } from "../history.ts";
 import { wording } from "../wording.ts";
 
 interface Floor {
-  readonly stamp: number;
+  readonly timestamp: number;
   readonly by: Operation;
 }
 
@@ -36,17 +36,19 @@ export function sessionFloor({ operations }: History): Finding {
 }
 
 function check(operation: Operation, { seen, tried, written }: Known, evidence: Evidence): void {
-  const { kind, key, outcome, version, stamp } = operation;
+  const { kind, key, outcome, version, timestamp } = operation;
   if (outcome !== "ok") return;
   // A retry may have been deduplicated, and then has the timestamp of the earlier attempt.
   if (kind !== "get" && written.has(version)) return;
   const floor = kind === "get" ? seen : tried;
   // A version without a timestamp proves nothing. Neither does absence, if the version seen may have expired.
-  const isKnown = version === undefined ? seen?.by.expiresAt === undefined : stamp !== undefined;
+  const isKnown =
+    version === undefined ? seen?.by.expiresAt === undefined : timestamp !== undefined;
   if (!isKnown) return;
   evidence.examine();
-  const isOlder = (stamp ?? -Infinity) < (floor?.stamp ?? -Infinity);
-  if (floor === undefined || !(isOlder || (kind !== "get" && stamp === floor.stamp))) return;
+  const isOlder = (timestamp ?? -Infinity) < (floor?.timestamp ?? -Infinity);
+  if (floor === undefined || !(isOlder || (kind !== "get" && timestamp === floor.timestamp)))
+    return;
   evidence.violation(
     key,
     [floor.by, operation],
@@ -55,10 +57,10 @@ function check(operation: Operation, { seen, tried, written }: Known, evidence: 
 }
 
 function note(operation: Operation, known: Known): void {
-  const { kind, outcome, version, stamp } = operation;
+  const { kind, outcome, version, timestamp } = operation;
   if (kind !== "get") known.written.add(version);
-  if (stamp === undefined || outcome === "not-applied") return;
-  const floor = { stamp, by: operation };
-  if (stamp > (known.tried?.stamp ?? -Infinity)) known.tried = floor;
-  if (outcome === "ok" && stamp > (known.seen?.stamp ?? -Infinity)) known.seen = floor;
+  if (timestamp === undefined || outcome === "not-applied") return;
+  const floor = { timestamp, by: operation };
+  if (timestamp > (known.tried?.timestamp ?? -Infinity)) known.tried = floor;
+  if (outcome === "ok" && timestamp > (known.seen?.timestamp ?? -Infinity)) known.seen = floor;
 }

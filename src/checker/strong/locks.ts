@@ -14,7 +14,7 @@ export interface LeaseMargins {
   /** How much later than its length a lease may end. */
   readonly lateMs: number;
   /** The periods without a restart or a failover, either of which may begin a lease again. Clocks may be wrong. */
-  readonly calm: readonly QuiescentPeriod[];
+  readonly quiescent: readonly QuiescentPeriod[];
 }
 
 /** All guarantees of locks. A holder must renew with the TTL with which it acquired. */
@@ -106,17 +106,17 @@ export function leaseRenewal(attempts: readonly LockAttempt[]): Finding<LockAtte
 
 /**
  * Whatever the wall clocks do, a version is gone once its TTL and the margin have passed since a response first showed
- * it. Only what lies within one calm period is checked. The longest TTL that the key was given applies.
+ * it. Only what lies within one quiescent period is checked. The longest TTL that the key was given applies.
  */
 export function leaseLength(
   attempts: readonly LockAttempt[],
-  { lateMs, calm }: Pick<LeaseMargins, "lateMs" | "calm">,
+  { lateMs, quiescent }: Pick<LeaseMargins, "lateMs" | "quiescent">,
 ): Finding<LockAttempt> {
   const evidence = new Evidence<LockAttempt>("lease-length");
   for (const key of byKey(attempts)) {
     const ttlMs = key.attempts.reduce((longest, it) => Math.max(longest, it.ttlMs ?? 0), 0);
     const all = sightingsOf(key);
-    for (const period of calm) {
+    for (const period of quiescent) {
       const within = all.filter(({ from, to }) => from >= period.from && to <= period.to);
       for (const sightings of grouped(within, ({ token }) => token).values()) {
         evidence.examine();

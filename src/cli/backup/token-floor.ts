@@ -39,22 +39,22 @@ export async function tokenFloorOf(access: ClusterAccess): Promise<TokenFloor> {
 /**
  * Resolves once every new token of this cluster will be above those of the cluster that was backed up.
  *
- * @param given the user's floor, which replaces the recorded one
+ * @param override the user's floor, which replaces the recorded one
  * @throws CliError if that would take too long
  */
 export async function awaitTokenFloor(
   {
     recorded,
-    given,
-  }: { readonly recorded: TokenFloor | undefined; readonly given: number | undefined },
+    override,
+  }: { readonly recorded: TokenFloor | undefined; readonly override: number | undefined },
   access: ClusterAccess,
   output: Output,
 ): Promise<void> {
-  const floor = given ?? recorded?.floor ?? 0;
+  const floor = override ?? recorded?.floor ?? 0;
   if (floor === 0) return;
   const { identity, timestamps } = await clocksOf(access, "before");
   // Within one cluster tokens grow whatever its clocks do.
-  if (given === undefined && identity !== undefined && identity === recorded?.identity) return;
+  if (override === undefined && identity !== undefined && identity === recorded?.identity) return;
   const floorMs = msOfTimestamp(floor as HlcTimestamp) + 1;
   const behindMs = floorMs - msOfTimestamp(Math.min(...timestamps) as HlcTimestamp);
   if (behindMs > WAIT_MS_MAX) {
@@ -65,7 +65,7 @@ export async function awaitTokenFloor(
     );
   }
   if (behindMs > 0) await sleep(behindMs, undefined, { signal: access.signal });
-  if (given !== undefined || recorded === undefined || recorded.aheadMs <= WAIT_MS_MAX) return;
+  if (override !== undefined || recorded === undefined || recorded.aheadMs <= WAIT_MS_MAX) return;
   await output.warn(
     `the old cluster's clocks were ${Math.round(recorded.aheadMs / 1_000)} s ahead of the machine that took the backup; if it kept running, keep lock clients stopped until that long after its end`,
   );

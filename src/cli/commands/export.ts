@@ -8,7 +8,7 @@ import type { Output } from "../output/output.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
-import { givenTimeout, isBucketTyped } from "../settings/apply.ts";
+import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exportRows } from "../rows/export-rows.ts";
 import type { ExportTally } from "../rows/export-rows.ts";
 import { Progress } from "../rows/progress.ts";
@@ -92,7 +92,7 @@ async function exportTo(
     const tally = await exportRows(entries, client, {
       buckets,
       r,
-      timeoutMs: givenTimeout(command) ?? ROW_TIMEOUT_MS,
+      timeoutMs: explicitTimeout(command) ?? ROW_TIMEOUT_MS,
       concurrency,
       signal,
       onRow: (row) => sink.write(`${rowText(row)}\n`),

@@ -7,7 +7,7 @@ import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
-import { givenTimeout, isBucketTyped } from "../settings/apply.ts";
+import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
 import { DryWriter } from "../rows/dry-writer.ts";
 import { exitCodeAfter, importRows } from "../rows/import-rows.ts";
 import type { ImportTally } from "../rows/import-rows.ts";
@@ -108,7 +108,7 @@ async function importFrom(
   bar = progress;
   const errors = new RowErrors(output, progress);
   const { w, durability } = flags;
-  const timeoutMs = givenTimeout(command) ?? ROW_TIMEOUT_MS;
+  const timeoutMs = explicitTimeout(command) ?? ROW_TIMEOUT_MS;
   const writer =
     client === undefined
       ? new DryWriter(note)

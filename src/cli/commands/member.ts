@@ -11,7 +11,7 @@ import { okToStop, STOP_WAIT_MS } from "../member/ok-to-stop.ts";
 import type { StopFlags } from "../member/ok-to-stop.ts";
 import { showMembers } from "../member/show.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
-import { givenTimeout } from "../settings/apply.ts";
+import { explicitTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
 import { makePlan } from "../plan/make.ts";
 import type { PlanFlags } from "../plan/make.ts";
@@ -86,9 +86,9 @@ function addAdd(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void
     );
   addChangeOptions(command);
   command.action(
-    wrapAction((output, given: Member, _flags: unknown, self: Command) => {
+    wrapAction((output, spec: Member, _flags: unknown, self: Command) => {
       const flags = changeFlags<ChangeFlags & { readonly weight?: number }>(self);
-      const member = { ...given, weight: flags.weight };
+      const member = { ...spec, weight: flags.weight };
       return changeMembers({ kind: "add-member", member }, { flags, output, shell });
     }),
   );
@@ -152,8 +152,8 @@ function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
       }
       const [id, ...others] = ids;
       if (dead || id === undefined || others.length > 0) {
-        const given = dead ? { dead: ids, acceptDataLoss } : { leave: ids };
-        return makePlan(given, { flags, output, shell });
+        const spec = dead ? { dead: ids, acceptDataLoss } : { leave: ids };
+        return makePlan(spec, { flags, output, shell });
       }
       if (flags.yes !== true && flags.dryRun !== true) {
         const advice = "To confirm, add --yes; --dry-run shows what would move.";
@@ -205,5 +205,5 @@ function addChangeOptions(command: KvCommand): KvCommand {
 }
 
 function changeFlags<Flags extends ChangeFlags>(command: Command): Flags {
-  return { ...command.optsWithGlobals<Flags>(), timeout: givenTimeout(command) };
+  return { ...command.optsWithGlobals<Flags>(), timeout: explicitTimeout(command) };
 }

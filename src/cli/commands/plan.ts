@@ -72,12 +72,12 @@ function addMake(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
   command.action(
     wrapAction((output, _flags: unknown, self: Command) => {
       const flags = planFlags<MakeFlags>(self);
-      return makePlan(givenBy(flags), { flags, output, shell });
+      return makePlan(planFrom(flags), { flags, output, shell });
     }),
   );
 }
 
-function givenBy(flags: MakeFlags): PlanRequest {
+function planFrom(flags: MakeFlags): PlanRequest {
   const { acceptDataLoss, add = [], dead, n = new Map(), rm, weight = new Map() } = flags;
   const zone = flags.zone ?? new Map<string, string | null>();
   const placeOf = (id: string) => ({
@@ -89,17 +89,17 @@ function givenBy(flags: MakeFlags): PlanRequest {
   const adjusted = [...new Set([...zone.keys(), ...weight.keys()])].filter(
     (id) => !joining.has(id),
   );
-  const given: PlanRequest = {
+  const spec: PlanRequest = {
     ...(add.length > 0 && { join: add.map((member) => ({ ...member, ...placeOf(member.id) })) }),
     ...(rm && { leave: rm }),
     ...(dead && { dead }),
     ...(adjusted.length > 0 && { adjust: adjusted.map(placeOf) }),
     ...(n.size > 0 && { sizes: Object.fromEntries([...n].map(([name, to]) => [name, { n: to }])) }),
   };
-  if (Object.keys(given).length === 0) {
+  if (Object.keys(spec).length === 0) {
     throw new CliError(EXIT.usage, "nothing to change", "`--help` lists what a plan can change.");
   }
-  return acceptDataLoss === true ? { ...given, acceptDataLoss } : given;
+  return acceptDataLoss === true ? { ...spec, acceptDataLoss } : spec;
 }
 
 function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {

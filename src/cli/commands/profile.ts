@@ -3,7 +3,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import { addBucketOptions } from "../key-options.ts";
-import { givenFlags } from "../settings/apply.ts";
+import { explicitFlags } from "../settings/apply.ts";
 import type { Env } from "../settings/effective.ts";
 import { NO_PROFILE, ProfileFile, profileOf } from "../settings/profile-file.ts";
 import { isProfileName } from "../settings/profiles.ts";
@@ -56,8 +56,8 @@ function addSave(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): v
           `A name consists of letters, digits, dots, underscores and hyphens, begins with a letter or digit, and is not '${NO_PROFILE}'.`,
         );
       }
-      const given = givenFlags(self);
-      if (given.size === 0) {
+      const explicit = explicitFlags(self);
+      if (explicit.size === 0) {
         throw new CliError(
           EXIT.usage,
           "nothing to save",
@@ -66,7 +66,7 @@ function addSave(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): v
       }
       // Opening a client validates the settings, so that an unusable profile is not saved.
       await using _client = await openClient(self.optsWithGlobals<GlobalFlags>());
-      const texts = new Map([...given].map(([setting, value]) => [setting, String(value)]));
+      const texts = new Map([...explicit].map(([setting, value]) => [setting, String(value)]));
       const file = fileOf(env);
       await file.change(({ current, profiles }) => ({
         current,

@@ -8,7 +8,7 @@ import { wholeNumber } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
-import { givenTimeout } from "../settings/apply.ts";
+import { explicitTimeout } from "../settings/apply.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";
@@ -40,7 +40,7 @@ export function addRepair(program: KvCommand, shell: Shell, wrapAction: ActionWr
       wrapAction(async (output, _flags: unknown, self: Command) => {
         const flags = self.optsWithGlobals<RepairFlags>();
         const { signal } = shell;
-        const timeoutMs = givenTimeout(self);
+        const timeoutMs = explicitTimeout(self);
         const deadline = performance.now() + (timeoutMs ?? Infinity);
         const endpoints = await supportingEndpoints(flags, signal);
         await using client = await openClient({ ...flags, endpoints: endpoints.join() });

@@ -28,10 +28,10 @@ export function addServe(program: KvCommand, shell: Shell, wrapAction: ActionWra
   --peers n1=127.0.0.1:7180,n2=127.0.0.1:7181,n3=127.0.0.1:7182`)
     .action(
       wrapAction(async (_output, flags: Record<string, unknown>) => {
-        const given = new Map(Object.entries(flags));
-        const configFile = given.get("config") ?? shell.env["KV_CONFIG"];
+        const entries = new Map(Object.entries(flags));
+        const configFile = entries.get("config") ?? shell.env["KV_CONFIG"];
         const file = typeof configFile === "string" ? await readConfigFile(configFile) : new Map();
-        const config = parseServeOptions({ flags: given, env: shell.env, file });
+        const config = parseServeOptions({ flags: entries, env: shell.env, file });
         // Loaded here, so that the other commands start without a storage engine.
         const { startNode } = await import("../../node/main.ts");
         // An IPC channel means that a parent started this process: `kv dev`, or an unrelated program.

@@ -11,7 +11,7 @@ import type { KvCommand } from "../kv-command.ts";
 import { queryStatuses } from "../status/wait-for-rebalance.ts";
 import type { Output } from "../output/output.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
-import { givenTimeout } from "../settings/apply.ts";
+import { explicitTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
 import { rollbackTargetOf, timeText, upgradeOf, rollbackAdvice } from "../../health/upgrade.ts";
 import type { Upgrade } from "../../health/upgrade.ts";
@@ -82,7 +82,7 @@ function addFinalise(group: KvCommand, shell: Shell, wrapAction: ActionWrapper):
       }
       // The other endpoints may run a release that does not have this route.
       await using client = await openClient({ ...flags, endpoints: endpoint });
-      const options = { timeoutMs: givenTimeout(self), signal: shell.signal };
+      const options = { timeoutMs: explicitTimeout(self), signal: shell.signal };
       await sentChange(client.admin.finaliseUpgrade(release, options), "kv upgrade status");
       await output.note(`the upgrade to ${release} is final`);
       return EXIT.ok;

@@ -93,10 +93,10 @@ function optionOf({ short, long, description, flags, required, optional, argChoi
 }
 
 function argumentOf({ registeredArguments }: Command): Word {
-  const given: readonly Argument[] = registeredArguments;
+  const args: readonly Argument[] = registeredArguments;
   return {
-    values: given.flatMap(({ argChoices }) => argChoices ?? []),
-    files: given.some((argument) => namesFile(argument.name())),
+    values: args.flatMap(({ argChoices }) => argChoices ?? []),
+    files: args.some((argument) => namesFile(argument.name())),
   };
 }
 

@@ -15,20 +15,20 @@ export function peer(text: string): Member {
   return first;
 }
 
-interface GivenMember {
+interface MemberSpec {
   readonly id: string;
   readonly address: string;
   readonly zone: string | null;
   readonly weight?: number;
 }
 
-export function peers(text: string, before: readonly GivenMember[] = []): readonly GivenMember[] {
-  return [...before, ...asArgument(() => parsePeers(text)).map(givenMember)];
+export function peers(text: string, before: readonly MemberSpec[] = []): readonly MemberSpec[] {
+  return [...before, ...asArgument(() => parsePeers(text)).map(memberSpec)];
 }
 
-export function givenMember({ address, id, weight: share, zone: place }: Member): GivenMember {
-  const given = { id, address: addressText(address), zone: place ?? null };
-  return share === undefined ? given : { ...given, weight: share };
+export function memberSpec({ address, id, weight: share, zone: place }: Member): MemberSpec {
+  const spec = { id, address: addressText(address), zone: place ?? null };
+  return share === undefined ? spec : { ...spec, weight: share };
 }
 
 export function nodeId(text: string): NodeId {
@@ -61,7 +61,7 @@ export function weights(text: string, before?: Pairs<number>): Pairs<number> {
 }
 
 export function replicaCounts(text: string, before?: Pairs<number>): Pairs<number> {
-  const name = (given: string): string => asArgument(() => parseBucketName(given));
+  const name = (word: string): string => asArgument(() => parseBucketName(word));
   return pairs(text, before, { name, value: replicas, looks: "BUCKET=N" });
 }
 

@@ -16,7 +16,7 @@ import { newestOf } from "../../health/progress.ts";
 import { waitForRebalance, queryStatuses } from "../status/wait-for-rebalance.ts";
 import { printPlan } from "../plan/show.ts";
 import { supportsPlans } from "../../health/plan-support.ts";
-import { givenMember } from "./arguments.ts";
+import { memberSpec } from "./arguments.ts";
 import { movesIn, movesOf } from "./moves.ts";
 import { showMembers } from "./show.ts";
 
@@ -128,7 +128,7 @@ function stateText({ members }: MemberList, id: string): string {
 function planOf(requested: RequestedChange): PlanRequest {
   return requested.kind === "remove-member"
     ? { leave: [requested.id] }
-    : { join: [givenMember(requested.member)] };
+    : { join: [memberSpec(requested.member)] };
 }
 
 /** @param preview the nodes' dry run of the plan; undefined if their release does not support plans */

@@ -49,8 +49,8 @@ export function connectionArguments(
     "--key": key,
     "--token-file": tokenFile,
   });
-  const given = files.flatMap(([flag, file]) => (file === undefined ? [] : [flag, file]));
-  return ["-e", endpoints.join(","), ...given];
+  const args = files.flatMap(([flag, file]) => (file === undefined ? [] : [flag, file]));
+  return ["-e", endpoints.join(","), ...args];
 }
 
 /** A failure of the nemesis is not a bug in kv. Other errors are returned unchanged. */

@@ -5,12 +5,12 @@ import type { Output } from "./output.ts";
 
 /** Chooses the write id before the write is sent, so that a user who interrupts it can be shown how to retry it. */
 export async function withWriteId<T>(
-  { writeId: given, newWriteId }: { readonly writeId?: string; readonly newWriteId?: string },
+  { writeId: explicit, newWriteId }: { readonly writeId?: string; readonly newWriteId?: string },
   write: (identity: { writeId: string; isRetry: boolean }) => Promise<T>,
 ): Promise<T> {
-  const writeId = given ?? newWriteId ?? crypto.randomUUID();
+  const writeId = explicit ?? newWriteId ?? crypto.randomUUID();
   try {
-    return await write({ writeId, isRetry: given !== undefined });
+    return await write({ writeId, isRetry: explicit !== undefined });
   } catch (error) {
     throw error instanceof Interrupted ? new Interrupted(error.message, { writeId }) : error;
   }

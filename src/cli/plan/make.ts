@@ -30,14 +30,14 @@ export interface PlanContext {
 
 /** Previews a plan, checks that it is confirmed, and applies it. @returns the exit code */
 export async function makePlan(
-  given: PlanRequest,
+  spec: PlanRequest,
   { flags, output, shell }: PlanContext,
 ): Promise<number> {
   const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
   const deadline = performance.now() + (flags.timeout ?? Infinity);
   await using client = await openClient(flags);
   const preview = await requirePlanSupport(() =>
-    client.admin.makePlan({ ...given, dryRun: true }, options),
+    client.admin.makePlan({ ...spec, dryRun: true }, options),
   );
   const isDry = flags.dryRun === true;
   // JSON output has only one document: the preview or the applied plan.
@@ -48,8 +48,8 @@ export async function makePlan(
     await output.note(`${nothing}nothing was changed`);
     return EXIT.ok;
   }
-  checkConfirmed(given, flags);
-  const begun = await sentChange(client.admin.makePlan(given, options), "kv plan show");
+  checkConfirmed(spec, flags);
+  const begun = await sentChange(client.admin.makePlan(spec, options), "kv plan show");
   if (output.forPrograms) await showPlan(output, begun);
   if (begun.plan === null) {
     await output.note("the cluster is already in that state, and no rebalance is in progress");
@@ -103,8 +103,8 @@ export async function warnOfLowerN(
   }
 }
 
-function checkConfirmed(given: PlanRequest, { yes = false }: PlanFlags): void {
-  const confirmed = yes ? undefined : toConfirm(given);
+function checkConfirmed(spec: PlanRequest, { yes = false }: PlanFlags): void {
+  const confirmed = yes ? undefined : toConfirm(spec);
   if (confirmed === undefined) return;
   const { advice, what } = confirmed;
   throw new CliError(EXIT.usage, what, `${advice} To confirm, add --yes.`.trimStart());

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { addTimeout } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import { givenTimeout } from "../settings/apply.ts";
+import { explicitTimeout } from "../settings/apply.ts";
 import type { PlanFlags } from "./make.ts";
 
 export function addPlanOptions(command: KvCommand): KvCommand {
@@ -19,5 +19,5 @@ export function addPlanOptions(command: KvCommand): KvCommand {
 }
 
 export function planFlags<Flags extends PlanFlags>(command: Command): Flags {
-  return { ...command.optsWithGlobals<Flags>(), timeout: givenTimeout(command) };
+  return { ...command.optsWithGlobals<Flags>(), timeout: explicitTimeout(command) };
 }

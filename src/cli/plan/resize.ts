@@ -8,24 +8,24 @@ import { printPlan } from "./show.ts";
 
 interface Resized {
   readonly name: string;
-  readonly given: BucketSettings;
+  readonly properties: BucketSettings;
 }
 
 /** Shows what another N of a bucket would move, and changes nothing. @returns the exit code */
-export function dryResize({ name, given }: Resized, context: PlanContext): Promise<number> {
-  return makePlan({ sizes: sizesOf(name, given) }, context);
+export function dryResize({ name, properties }: Resized, context: PlanContext): Promise<number> {
+  return makePlan({ sizes: sizesOf(name, properties) }, context);
 }
 
 /** Shows what a change of N will move. Nodes that cannot preview it reject the change itself, so their error is ignored here. */
 export async function previewResize(
   client: KvClient,
   output: Output,
-  { name, given, ...options }: Resized & RequestOptions,
+  { name, properties, ...options }: Resized & RequestOptions,
 ): Promise<void> {
-  if (given.n === undefined || output.forPrograms) return;
+  if (properties.n === undefined || output.forPrograms) return;
   try {
     const { plan } = await client.admin.makePlan(
-      { sizes: sizesOf(name, given), dryRun: true },
+      { sizes: sizesOf(name, properties), dryRun: true },
       options,
     );
     await printPlan(output, plan);

@@ -140,8 +140,8 @@ export class RowClient implements AsyncDisposable {
   }
 
   /** @param value null: deletes the key */
-  async put(key: Uint8Array, value: Uint8Array | null, given: RowPutOptions): Promise<WriteResult> {
-    const { timeoutMs, writeId = crypto.randomUUID(), ...options } = given;
+  async put(key: Uint8Array, value: Uint8Array | null, input: RowPutOptions): Promise<WriteResult> {
+    const { timeoutMs, writeId = crypto.randomUUID(), ...options } = input;
     const deadline = this.timeouts.now() + timeoutMs;
     const operation: BatchOperation =
       value === null

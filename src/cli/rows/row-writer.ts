@@ -57,13 +57,13 @@ export class RowWriter {
     return this.#write(row, guard);
   }
 
-  async #write(row: BucketRow, given: Guard | undefined): Promise<RowResult> {
+  async #write(row: BucketRow, explicit: Guard | undefined): Promise<RowResult> {
     const { bucket } = row;
     const contents = unexpiredOf(row, this.#client.now());
     if (contents.length === 0) return { retried: false, expired: true };
     const deadline = this.#client.timeouts.now() + this.#options.timeoutMs;
     const leftMs = () => Math.max(1, deadline - this.#client.timeouts.now());
-    const guard = given ?? { context: await this.#contextOf(row, leftMs()) };
+    const guard = explicit ?? { context: await this.#contextOf(row, leftMs()) };
     const count = contents.length;
     if (guard.context === undefined && count > 1) {
       const detail = `bucket '${bucket}' keeps a single version of each key, but the row has ${count} siblings`;

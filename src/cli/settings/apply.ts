@@ -22,7 +22,7 @@ export async function applySettings(command: Command, env: Env): Promise<void> {
   const chain = chainOf(command);
   const needsProfile = !WITHOUT_PROFILE.has(chain.at(-2)?.name() ?? "");
   const profile = needsProfile ? await profileFor(command, env) : undefined;
-  const flags = givenFlags(command);
+  const flags = explicitFlags(command);
   for (const { name, value, origin } of effectiveSettings({ flags, env, profile })) {
     if (origin === "flag" || value === null) continue;
     const owner = chain.find(({ options }) => options.some((one) => one.attributeName() === name));
@@ -36,11 +36,11 @@ export async function settingsOf(
   env: Env,
 ): Promise<{ profile: Profile | undefined; settings: readonly Effective[] }> {
   const profile = await profileFor(command, env);
-  const settings = effectiveSettings({ flags: givenFlags(command), env, profile });
+  const settings = effectiveSettings({ flags: explicitFlags(command), env, profile });
   return { profile, settings };
 }
 
-export function givenFlags(command: Command): ReadonlyMap<SettingName, string | number> {
+export function explicitFlags(command: Command): ReadonlyMap<SettingName, string | number> {
   const values = new Map(Object.entries(command.optsWithGlobals()));
   return new Map(
     SETTING_NAMES.flatMap((name): [SettingName, string | number][] => {
@@ -52,14 +52,14 @@ export function givenFlags(command: Command): ReadonlyMap<SettingName, string | 
 }
 
 /** For commands that take long: a timeout that was saved for short ones must not end them. */
-export function givenTimeout(command: Command): number | undefined {
-  const timeout = givenFlags(command).get("timeout");
+export function explicitTimeout(command: Command): number | undefined {
+  const timeout = explicitFlags(command).get("timeout");
   return typeof timeout === "number" ? timeout : undefined;
 }
 
 /** Whether the bucket was given on the command line, where it overrides the buckets named in a file. */
 export function isBucketTyped(command: Command): boolean {
-  return givenFlags(command).has("bucket");
+  return explicitFlags(command).has("bucket");
 }
 
 function profileFor(command: Command, env: Env): Promise<Profile | undefined> {

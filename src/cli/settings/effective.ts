@@ -10,7 +10,7 @@ export interface Profile {
   readonly name: string;
   readonly file: string;
   /** `--profile` names it. */
-  readonly isGiven: boolean;
+  readonly isExplicit: boolean;
   readonly texts: ReadonlyMap<SettingName, string>;
 }
 
@@ -38,11 +38,11 @@ export function effectiveSettings({
 }): readonly Effective[] {
   return SETTING_NAMES.map((name): Effective => {
     const { flag, variable, default: value = null } = SETTINGS[name];
-    const given = flags.get(name);
-    if (given !== undefined) return { name, value: given, origin: "flag", from: flag };
+    const explicit = flags.get(name);
+    if (explicit !== undefined) return { name, value: explicit, origin: "flag", from: flag };
     const text = env[variable] ?? "";
     const kept = profile?.texts.get(name);
-    if (text !== "" && (profile?.isGiven !== true || kept === undefined)) {
+    if (text !== "" && (profile?.isExplicit !== true || kept === undefined)) {
       return { name, value: parsed(name, text, variable), origin: "variable", from: variable };
     }
     if (profile === undefined || kept === undefined) {

@@ -53,18 +53,18 @@ export const NO_PROFILE = "none";
 
 /** Precedence: `--profile`, KV_PROFILE, then the default from `kv profile use`. */
 export async function chosenProfile(
-  given: string | undefined,
+  explicit: string | undefined,
   env: Env,
 ): Promise<Profile | undefined> {
   const variable = env["KV_PROFILE"] ?? "";
-  const requested = given ?? (variable === "" ? undefined : variable);
+  const requested = explicit ?? (variable === "" ? undefined : variable);
   if (requested === NO_PROFILE) return undefined;
   const file = ProfileFile.of(env);
   const { current, profiles } = (await file?.read()) ?? { current: undefined, profiles: new Map() };
   const name = requested ?? current;
   if (name === undefined) return undefined;
   const texts = profileOf(profiles, name);
-  return { name, file: file?.path ?? "", isGiven: given !== undefined, texts };
+  return { name, file: file?.path ?? "", isExplicit: explicit !== undefined, texts };
 }
 
 /** @throws CliError that lists the names that there are. */

@@ -31,9 +31,9 @@ export async function planTest(flags: RunFlags, shell: Shell): Promise<Plan> {
   const driver = await driverOf(flags);
   const nemesis =
     flags.nemesis === undefined ? undefined : await openNemesis(flags.nemesis, flags, shell);
-  const given = endpointsOf(flags);
+  const urls = endpointsOf(flags);
   // One endpoint is enough to name the whole cluster of `kv dev`.
-  const endpoints = given.length === 1 ? (nemesis?.control.endpoints ?? given) : given;
+  const endpoints = urls.length === 1 ? (nemesis?.control.endpoints ?? urls) : urls;
   const id = randomBytes(4).toString("hex");
   const namespace = `kv-test-${id}`;
   const name = `${driver.name.replaceAll(/[^\w-]/g, "_")}-${flags.workload}`;

@@ -56,7 +56,7 @@ export async function forwardGroup(
   }
   await new GroupRound<Forward, SequencerResponse, ProposerWrites>(
     {
-      name: "mint",
+      name: "forward",
       quorums: [...byProposer.values()],
       deadline,
       send: (_replica, forwards, onResponse, span, node) => {

@@ -93,7 +93,10 @@ export async function replicateGroup<W extends PlannedRecord>(
         const own = responseAt(response, at);
         return own.kind === "ok" ? [] : [{ node, failure: own.reason }];
       });
-      onEnd(write, replicationFailure(plan, { end, quorum, round, stamp: record.stamp, failed }));
+      onEnd(
+        write,
+        replicationFailure(plan, { end, quorum, round, timestamp: record.timestamp, failed }),
+      );
     });
   }
 

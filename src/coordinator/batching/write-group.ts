@@ -91,7 +91,7 @@ export function writeGroup(
   });
   return new GroupRound<KeyWrite, TimestampQueryResponse, SubgroupQuery>(
     {
-      name: "learn",
+      name: "timestamp",
       lingerMs: QUERY_LINGER_MS,
       quorums,
       deadline,
@@ -130,7 +130,7 @@ async function writeQueried(
   }
   await replicateGroup(quorums, modules, ({ grouped, plan, record }, acked) => {
     if (acked instanceof KvError) return run.settle(grouped, { kind: "failed", error: acked });
-    const version = { stamp: record.stamp, writeId: plan.identity.writeId };
+    const version = { timestamp: record.timestamp, writeId: plan.identity.writeId };
     const quorum = { needed: plan.w, acked, epoch: grouped.target.epoch };
     run.settle(grouped, { kind: "write", result: { version, context: undefined, quorum } });
   });

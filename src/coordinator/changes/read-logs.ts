@@ -41,7 +41,7 @@ export async function readLogs(
     return { page: undefined, queried, silent };
   const shares = sharesOf(responses, plan.limit);
   const { replicaVersions, clock } = await collectVersions(shares, {
-    answers: responses,
+    responses,
     plan,
     modules,
   });
@@ -133,13 +133,13 @@ interface Known {
 /** Collects the replicas' record metadata for every key that appears in any of the logs. */
 async function collectVersions(
   shares: ReadonlyMap<NodeId, LogShare>,
-  given: {
-    readonly answers: ReadonlyMap<NodeId, LogResponse>;
+  args: {
+    readonly responses: ReadonlyMap<NodeId, LogResponse>;
     readonly plan: ChangesPlan;
     readonly modules: ChangesModules;
   },
 ): Promise<{ readonly replicaVersions: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
-  const { answers: responses, plan, modules } = given;
+  const { responses, plan, modules } = args;
   const { bucket, partitionSegments } = plan.followed;
   const known = new Map<string, Known>();
   // Interleave the logs, so that a truncated page advances in all of them.

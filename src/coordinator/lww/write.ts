@@ -81,7 +81,7 @@ async function writeAbove(
   const assigned = await assignPromptly(plan, modules.timestamps);
   const above = newest > newestSeen ? newest : newestSeen;
   const record = recordAbove(plan, { newest: above, recent }, assigned);
-  const { stamp } = record;
-  const acked = await replicate(plan, order, { record, stamp, purpose: "client" }, modules);
-  return { version: { stamp, writeId: plan.identity.writeId }, acked };
+  const { timestamp } = record;
+  const acked = await replicate(plan, order, { record, timestamp, purpose: "client" }, modules);
+  return { version: { timestamp, writeId: plan.identity.writeId }, acked };
 }

@@ -115,7 +115,7 @@ export class RecordWriter {
     const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
     const bySet = new Map<string, { plan: SequencerPlan; writes: PlannedRecord[] }>();
     for (const { key, record } of group) {
-      if (record.mode === "lww" && record.stamp <= fence) continue;
+      if (record.mode === "lww" && record.timestamp <= fence) continue;
       const { list, n, w } = layout.replicaSet(partitionOfRecordKey(key), properties);
       const id = `${n} ${w} ${list.join()}`;
       const subgroup = bySet.get(id) ?? { plan: this.#plan(key, write, deadline), writes: [] };
@@ -164,7 +164,7 @@ export class RecordWriter {
       w: Math.max(w, majority(n)),
       deadline,
       properties,
-      documentVersion: config.version,
+      configVersion: config.version,
       mirror: config.mirrors?.get(bucket),
       isMirrored: origin === "peer",
       ...NO_REQUEST,

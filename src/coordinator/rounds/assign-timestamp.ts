@@ -21,7 +21,7 @@ export interface WriteModules extends RoundModules {
 }
 
 export interface AssignedTimestamp {
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   /** The highest timestamp that a correct clock could have shown at that moment. */
   readonly latest: HlcTimestamp;
 }
@@ -38,7 +38,7 @@ export async function assignTimestamp(
   timestamps: Timestamps,
 ): Promise<AssignedTimestamp> {
   return {
-    stamp: aboveFloor(plan, await assigned(plan, () => timestamps.assign())),
+    timestamp: aboveFloor(plan, await assigned(plan, () => timestamps.assign())),
     latest: timestamps.latest(END_OF_TIME),
   };
 }
@@ -53,8 +53,8 @@ export async function assignPromptly(
   plan: WritePlan,
   timestamps: Timestamps,
 ): Promise<AssignedTimestamp & Dot> {
-  const { stamp, actor } = await assigned(plan, () => timestamps.assignPromptly());
-  return { stamp, actor, latest: timestamps.latest(END_OF_TIME) };
+  const { timestamp, actor } = await assigned(plan, () => timestamps.assignPromptly());
+  return { timestamp, actor, latest: timestamps.latest(END_OF_TIME) };
 }
 
 /** The other site of a mirror may have used, or stopped accepting, the timestamps up to the bucket's floor. */
@@ -107,11 +107,11 @@ export function recordAbove(
   { newest, recent }: Pick<QueryQuorum, "newest" | "recent">,
   assigned: AssignedTimestamp & Dot,
 ): LwwRecord {
-  const stamp = timestampAfter({ own: aboveFloor(plan, assigned.stamp), newest });
-  const version = versionOf(plan, { stamp, actor: assigned.actor, latest: assigned.latest });
+  const timestamp = timestampAfter({ own: aboveFloor(plan, assigned.timestamp), newest });
+  const version = versionOf(plan, { timestamp, actor: assigned.actor, latest: assigned.latest });
   // Include the recent writes from the local replica, so that replicas with the same history can store these bytes
   // unchanged.
-  return encodeRecord(plan.key, version, mergeRecent(recentOf(stamp, plan.identity), recent));
+  return encodeRecord(plan.key, version, mergeRecent(recentOf(timestamp, plan.identity), recent));
 }
 
 /**
@@ -120,13 +120,13 @@ export function recordAbove(
  */
 export function versionOf(
   { content, identity, ttlSeconds, bucketTtlSeconds, leasing }: WritePlan,
-  { stamp, latest, actor }: AssignedTimestamp & Pick<Version, "actor">,
+  { timestamp, latest, actor }: AssignedTimestamp & Pick<Version, "actor">,
   ballot?: Ballot,
 ): Version {
-  const begin = stamp < latest ? stamp : latest;
+  const begin = timestamp < latest ? timestamp : latest;
   const seconds = content === undefined ? undefined : (ttlSeconds ?? bucketTtlSeconds);
   const expiresAt = seconds === undefined ? undefined : msOfTimestamp(begin) + ttlMsOf(seconds);
-  const version = { stamp, actor, writeId: identity.writeId, content, expiresAt };
+  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
   if (seconds === undefined || leasing === undefined) return version;
   return {
     ...version,

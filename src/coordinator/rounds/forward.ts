@@ -73,7 +73,7 @@ async function forwardTo(
   const quorum = new SequencerQuorum();
   const round = new Round<SequencerResponse>(
     {
-      name: "mint",
+      name: "forward",
       replicas: [replica],
       first: 1,
       quorum,
@@ -125,8 +125,8 @@ export function attemptOf(
 ): Attempt {
   const { identity, intent } = plan;
   if (quorum.end?.kind === "written") {
-    const { stamp, acked, context: seen, effects } = quorum.end;
-    const version = { stamp, writeId: identity.writeId };
+    const { timestamp, acked, context: seen, effects } = quorum.end;
+    const version = { timestamp, writeId: identity.writeId };
     return { kind: "written", version, acked, context: seen, effects };
   }
   if (quorum.end?.kind === "unmet") return quorum.end;

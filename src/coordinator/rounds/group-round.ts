@@ -25,7 +25,7 @@ export interface Ended<Q> {
 }
 
 interface GroupRoundPlan<I, T, Q> {
-  readonly name: "read" | "learn" | "write" | "mint" | "promise" | "accept";
+  readonly name: "read" | "timestamp" | "write" | "forward" | "promise" | "accept";
   readonly quorums: readonly (Q & SubgroupQuorum<I, T>)[];
   readonly deadline: Deadline;
   /** How long subgroups that have ended may wait for the others. */
@@ -122,7 +122,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     this.#monitor.begin(now);
     if (deadline.passed) return this.#expire();
     for (const subgroup of this.#subgroups) this.#queryEnough(subgroup, now);
-    if (name !== "write" && name !== "mint") {
+    if (name !== "write" && name !== "forward") {
       // The more messages a round has, the more often one of them is slow.
       const messages = this.#outbox.size + this.#digestOutbox.size;
       this.#modules.hedging.begun(messages / (quorums[0]?.first ?? 1));

@@ -25,26 +25,26 @@ export async function confirmKnown(
 ): Promise<Written> {
   const { writeId, contentHash } = plan.identity;
   const same = witnesses.filter(({ write }) => write.contentHash === contentHash);
-  const newest = same.toSorted((a, b) => b.write.stamp - a.write.stamp)[0];
+  const newest = same.toSorted((a, b) => b.write.timestamp - a.write.timestamp)[0];
   if (newest === undefined) {
     const detail = `the write id '${writeId}' was already used for a write with different content`;
     throw new KvError("write-id-reused", detail, { writeId });
   }
-  const { stamp } = newest.write;
-  const holders = same.filter(({ write }) => write.stamp === stamp).map(({ node }) => node);
+  const { timestamp } = newest.write;
+  const holders = same.filter(({ write }) => write.timestamp === timestamp).map(({ node }) => node);
   modules.telemetry.metrics.knownWrites.with().add();
-  const record = await recordOfAny(plan, { stamp, holders }, modules);
+  const record = await recordOfAny(plan, { timestamp, holders }, modules);
   // A replica has the write, so there was an earlier attempt, even if the client calls this one the first. A rejection
   // of this attempt therefore does not prove that the write was not applied.
   const further = { ...plan, attempt: 2 };
-  const acked = await replicate(further, order, { record, stamp, purpose: "repair" }, modules);
-  return { version: { stamp, writeId }, acked };
+  const acked = await replicate(further, order, { record, timestamp, purpose: "repair" }, modules);
+  return { version: { timestamp, writeId }, acked };
 }
 
 /** Fetches the record from any replica that has the write. */
 async function recordOfAny(
   plan: WritePlan,
-  { stamp, holders }: { readonly stamp: HlcTimestamp; readonly holders: readonly NodeId[] },
+  { timestamp, holders }: { readonly timestamp: HlcTimestamp; readonly holders: readonly NodeId[] },
   modules: RoundModules,
 ): Promise<KvRecord> {
   const { key, deadline } = plan;
@@ -76,7 +76,7 @@ async function recordOfAny(
     outcome: "unknown",
     needed: 1,
     acked: 0,
-    stamp,
+    timestamp,
     detail: "a replica has already applied this write, but its record could not be fetched",
   });
 }

@@ -27,7 +27,7 @@ export async function queryTimestamp(
   const query = { key, idHash: identity.idHash };
   const round = new Round<TimestampQueryResponse>(
     {
-      name: "learn",
+      name: "timestamp",
       replicas: order,
       first: needed,
       quorum,

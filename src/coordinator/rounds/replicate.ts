@@ -50,7 +50,7 @@ export interface Written {
 export interface Replicated {
   readonly record: KvRecord;
   /** The timestamp of this write. The record may contain a newer version that superseded it. */
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   readonly purpose: ReplicaWrite["purpose"];
   /**
    * Receives the local replica's response. If set, the local replica is sent the write first, because failures may end
@@ -68,7 +68,7 @@ export interface Replicated {
 export async function replicate(
   plan: WritePlan,
   order: readonly NodeId[],
-  { record, stamp, purpose, watchOwn }: Replicated,
+  { record, timestamp, purpose, watchOwn }: Replicated,
   modules: RoundModules,
 ): Promise<number> {
   const { key, deadline, durability, extra } = plan;
@@ -113,7 +113,7 @@ export async function replicate(
   );
   const end = await round.run();
   if (end === "met") return quorum.acked - extra;
-  throw replicationFailure(plan, { end, quorum, round, stamp });
+  throw replicationFailure(plan, { end, quorum, round, timestamp });
 }
 
 /** The error of a write phase that did not meet its quorum. */
@@ -123,13 +123,13 @@ export function replicationFailure(
     end,
     quorum,
     round,
-    stamp,
+    timestamp,
     failed,
   }: {
     readonly end: RoundEnd;
     readonly quorum: WriteQuorum;
     readonly round: Pick<Round<unknown>, "failure">;
-    readonly stamp: HlcTimestamp;
+    readonly timestamp: HlcTimestamp;
     /** The failures of this key, if the round had several keys. */
     readonly failed?: readonly ReplicaFailure[];
   },
@@ -142,7 +142,7 @@ export function replicationFailure(
     needed,
     acked,
     isOutOfSpace,
-    stamp,
+    timestamp,
     detail,
   });
 }
@@ -188,11 +188,11 @@ export function writeFailure(
     readonly acked: number;
     readonly detail: string;
     readonly isOutOfSpace?: boolean;
-    readonly stamp?: HlcTimestamp;
+    readonly timestamp?: HlcTimestamp;
     readonly cause?: unknown;
   },
 ): KvError {
-  const { outcome, needed, acked, stamp, cause } = facts;
+  const { outcome, needed, acked, timestamp: stamp, cause } = facts;
   const data = { needed, acked, writeId: identity.writeId, ...(stamp !== undefined && { stamp }) };
   if (outcome === "not-applied" && attempt === 1) {
     const code = facts.isOutOfSpace === true ? "no-space" : "write-unavailable";

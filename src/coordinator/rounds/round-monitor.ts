@@ -12,8 +12,8 @@ import type { SentRequest } from "./replica-selector.ts";
 
 export type RoundName =
   | "read"
-  | "learn"
-  | "mint"
+  | "timestamp"
+  | "forward"
   | "promise"
   | "accept"
   | "write"
@@ -21,6 +21,12 @@ export type RoundName =
   | "explain"
   | "list";
 export type RoundEnd = "met" | "unreachable" | "deadline";
+
+/** A round's name in metrics and logs, which keep the names of earlier releases. */
+function labelOf(name: RoundName): string {
+  if (name === "timestamp") return "learn";
+  return name === "forward" ? "mint" : name;
+}
 
 export interface MonitorModules {
   readonly clock: Clock;
@@ -86,7 +92,7 @@ export class RoundMonitor {
   sending(request: SentRequest): void {
     const { node, reason } = request;
     const { replicas, telemetry } = this.#modules;
-    if (reason !== "initial") telemetry.metrics.spareRequests.with(this.#name).add();
+    if (reason !== "initial") telemetry.metrics.spareRequests.with(labelOf(this.#name)).add();
     request.span = this.#span?.child(
       `${spanNameOf(this.#name)} on ${node}${reason === "initial" ? "" : ` (${reason})`}`,
       { "quorate.replica": node, "quorate.request": reason },
@@ -104,14 +110,14 @@ export class RoundMonitor {
     const { hedging, replicas, telemetry } = this.#modules;
     const { node } = request;
     request.failure = response.kind === "ok" ? undefined : response.reason;
-    telemetry.metrics.replicaAnswers.with(node, name, request.failure ?? "ok").add();
+    telemetry.metrics.replicaAnswers.with(node, labelOf(name), request.failure ?? "ok").add();
     request.span?.end(request.failure);
     if (request.failure !== undefined) return;
     const tookMs = now - request.sentAt;
     request.tookMs = tookMs;
-    telemetry.metrics.replicaDuration.with(node, name).observe(tookMs / 1_000);
+    telemetry.metrics.replicaDuration.with(node, labelOf(name)).observe(tookMs / 1_000);
     if (node === replicas.self || request.reason === "hedged") return;
-    if (name === "read" || name === "learn" || name === "list") hedging.recordResponse(tookMs);
+    if (name === "read" || name === "timestamp" || name === "list") hedging.recordResponse(tookMs);
   }
 
   end(end: RoundEnd, requests: readonly SentRequest[], now: Instant): void {
@@ -119,9 +125,9 @@ export class RoundMonitor {
     const ms = now - this.#begunAt;
     this.#hasEnded = true;
     this.#timer?.cancel();
-    roundDuration.with(this.#name, end).observe(ms / 1_000);
+    roundDuration.with(labelOf(this.#name), end).observe(ms / 1_000);
     this.#deadline.spent((): Phase => ({
-      phase: this.#name,
+      phase: labelOf(this.#name),
       ms: Math.round(ms),
       end,
       replicas: Object.fromEntries(requests.map(logged)),

@@ -15,7 +15,7 @@ import type { MonitorModules, RoundEnd, RoundName } from "./round-monitor.ts";
 export type { RoundEnd };
 
 /** Rounds that are followed by further requests, which must not be sent after the deadline. */
-const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["learn", "promise"]);
+const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["timestamp", "promise"]);
 
 export interface Quorum<T> {
   add(node: NodeId, response: ReplicaResponse<T>, now: Instant): void;

@@ -283,7 +283,7 @@ function planOf(
     extra: replicas.extra,
     deadline,
     properties,
-    documentVersion: version,
+    configVersion: version,
     mirror: mirrorOfKey({ mirrors }, key),
   };
 }

@@ -48,7 +48,7 @@ export function readFrom(
   );
   for (const { node, response } of replies) quorum.add(node, response);
   const action = quorum.verdict() === "met" ? quorum.finalAction() : undefined;
-  if (action?.kind !== "answer") return undefined;
+  if (action?.kind !== "respond") return undefined;
   const acked = quorum.acked - extra;
   const found = { record: action.record, needed: r, acked, holders: acked, clock: quorum.clock };
   return resultOf(found, { target, session: undefined, contextOf }, modules);

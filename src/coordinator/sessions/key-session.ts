@@ -68,8 +68,8 @@ export class KeySession {
   }
 
   /** The token after a write with an unknown outcome: the client's next write will supersede this timestamp. */
-  tokenAfterUnknownWrite(stamp: HlcTimestamp): string {
-    return this.#tokens.tokenOf(this.#session.at(stamp));
+  tokenAfterUnknownWrite(timestamp: HlcTimestamp): string {
+    return this.#tokens.tokenOf(this.#session.at(timestamp));
   }
 
   /**

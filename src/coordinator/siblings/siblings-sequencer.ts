@@ -63,7 +63,7 @@ export class SiblingsSequencer {
       const { version, acked, context } = await this.#write(plan, (response) => {
         own = response;
       });
-      return { kind: "written", stamp: version.stamp, acked, context };
+      return { kind: "written", timestamp: version.timestamp, acked, context };
     } finally {
       if (own === undefined) unlock();
       else {
@@ -106,16 +106,16 @@ export class SiblingsSequencer {
     if (plan.content !== undefined) {
       checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
     }
-    const stamp = timestampAfter({
-      own: assigned.stamp,
+    const timestamp = timestampAfter({
+      own: assigned.timestamp,
       newest: newestKnown(newest, before, context),
     });
     const version = versionOf(plan, {
-      stamp,
+      timestamp,
       latest: assigned.latest,
       actor: modules.timestamps.actor,
     });
-    const recent = recentOf(stamp, plan.identity);
+    const recent = recentOf(timestamp, plan.identity);
     const record = successor(plan.key, before, { version, context, recent, clock });
     // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
     // would have to become a new actor, which adds a permanent entry to the causal context of every key it writes.
@@ -123,7 +123,7 @@ export class SiblingsSequencer {
     if (reason !== undefined) {
       throw notSequenced(plan, reasonText(reason));
     }
-    const written = { record, stamp, purpose: "client", watchOwn } as const;
+    const written = { record, timestamp, purpose: "client", watchOwn } as const;
     plan.deadline.extend();
     const acked = await replicate(plan, order, written, modules);
     return { version, acked, context: seenBy(version, { context, before, record }) };

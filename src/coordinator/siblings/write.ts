@@ -22,7 +22,7 @@ export async function write(
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
   const context = contextOf(operation, modules);
-  const order = queryOrder(modules.replicas, preferenceList, "mint");
+  const order = queryOrder(modules.replicas, preferenceList, "forward");
   const forwardPlan = { ...plan, intent: "write", context, condition: undefined } as const;
   const forwarded = await forward(forwardPlan, order, modules);
   assert(forwarded.kind === "written", "no condition was set");

@@ -66,7 +66,7 @@ export class Combiner {
   }
 
   #canJoin({ leader, joined, writes }: Group, plan: SequencerPlan): boolean {
-    if (plan.documentVersion !== leader.documentVersion || plan.w !== leader.w) return false;
+    if (plan.configVersion !== leader.configVersion || plan.w !== leader.w) return false;
     if (joined.length + 1 >= COMBINED_MAX) return false;
     if (isIncrement(plan)) return true;
     if (plan.intent === "write" && writes >= COMBINED_WRITES_MAX) return false;

@@ -33,7 +33,7 @@ export interface IncrementModules extends Pick<WriteModules, "telemetry" | "time
 type Register = Pick<RegisterState, "held" | "window">;
 
 type Outcome =
-  | { readonly kind: "counted" | "known"; readonly stamp: HlcTimestamp; readonly value: number }
+  | { readonly kind: "counted" | "known"; readonly timestamp: HlcTimestamp; readonly value: number }
   | { readonly kind: "unmet" }
   | Rejection;
 
@@ -97,7 +97,7 @@ export class IncrementBatch implements OperationBatch {
     const counter = this.#counterIn(register, present);
     const { actor } = this.#modules.timestamps;
     let version = present;
-    let { stamp } = assigned;
+    let { timestamp } = assigned;
     for (const member of this.#members) {
       const outcome = evaluate(member, counter);
       if (outcome.kind !== "new") {
@@ -110,12 +110,12 @@ export class IncrementBatch implements OperationBatch {
       // Only the increment that creates the counter sets its TTL.
       version =
         version === undefined
-          ? versionOf({ ...plan, content }, { stamp, latest: assigned.latest, actor })
-          : { ...version, stamp, actor, writeId: identity.writeId, content };
+          ? versionOf({ ...plan, content }, { timestamp, latest: assigned.latest, actor })
+          : { ...version, timestamp, actor, writeId: identity.writeId, content };
       counter.value = value;
-      counter.window.add(identity, { stamp, value, isRetry: increment.attempt === "retry" });
-      record(member, { kind: "counted", stamp, value }, version);
-      stamp = (stamp + 1) as HlcTimestamp;
+      counter.window.add(identity, { timestamp, value, isRetry: increment.attempt === "retry" });
+      record(member, { kind: "counted", timestamp, value }, version);
+      timestamp = (timestamp + 1) as HlcTimestamp;
     }
     const key = this.#members[0]?.plan.key;
     if (key === undefined || version === undefined || version === present) return undefined;
@@ -125,7 +125,7 @@ export class IncrementBatch implements OperationBatch {
 
   markUnknown(): void {
     for (const member of this.#members) {
-      if (member.outcome?.kind === "counted") markUnknown(member, member.outcome.stamp);
+      if (member.outcome?.kind === "counted") markUnknown(member, member.outcome.timestamp);
     }
   }
 
@@ -133,11 +133,17 @@ export class IncrementBatch implements OperationBatch {
     return this.#members.map(({ plan, outcome = UNMET, expiresAt }) => {
       if (outcome.kind === "unmet") return { kind: "unmet", record: decided, acked };
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
-      if (!("stamp" in outcome)) {
+      if (!("timestamp" in outcome)) {
         return { kind: "failed", error: incrementError(outcome, plan, expiresAt) };
       }
       const effects = { counter: outcome.value, expiresAt };
-      return { kind: "written", stamp: outcome.stamp, acked, context: NOTHING_SEEN, effects };
+      return {
+        kind: "written",
+        timestamp: outcome.timestamp,
+        acked,
+        context: NOTHING_SEEN,
+        effects,
+      };
     });
   }
 
@@ -175,7 +181,7 @@ function evaluate(
 function record(member: Member, outcome: Outcome, current: Version | undefined): void {
   member.outcome = outcome;
   // The key may have been touched or created again since a known increment.
-  const isOutdated = outcome.kind === "known" && outcome.stamp !== current?.stamp;
+  const isOutdated = outcome.kind === "known" && outcome.timestamp !== current?.timestamp;
   member.expiresAt = isOutdated ? undefined : current?.expiresAt;
-  if (outcome.kind === "known") markUnknown(member, outcome.stamp);
+  if (outcome.kind === "known") markUnknown(member, outcome.timestamp);
 }

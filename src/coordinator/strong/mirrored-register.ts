@@ -1,7 +1,7 @@
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
-import type { Ground } from "./ground.ts";
+import type { Prepared } from "./prepared.ts";
 import type { Applied, OperationBatch } from "./operation-batch.ts";
 
 /** A proposal that keeps the higher timestamp. An expiry's tombstone is as old as its value, so it passes the fence. */
@@ -9,15 +9,18 @@ export function mirroredRegister(
   { held, window }: StrongRecord,
   fence: () => HlcTimestamp,
 ): OperationBatch {
-  const apply = (ground: Ground): Applied | undefined => {
+  const apply = (prepared: Prepared): Applied | undefined => {
     const fenced = fence();
-    if (held === undefined || held.stamp <= (ground.held?.stamp ?? NO_TIMESTAMP)) return undefined;
-    return held.isDeleted || held.stamp > fenced ? { held, ...(window && { window }) } : undefined;
+    if (held === undefined || held.timestamp <= (prepared.held?.timestamp ?? NO_TIMESTAMP))
+      return undefined;
+    return held.isDeleted || held.timestamp > fenced
+      ? { held, ...(window && { window }) }
+      : undefined;
   };
   return {
     purpose: "repair",
     apply,
-    changesNothing: (ground) => apply(ground) === undefined,
+    changesNothing: (prepared) => apply(prepared) === undefined,
     markUnknown: () => {},
     responses: () => [],
     failures: (error) => [{ kind: "failed", error }],

@@ -9,7 +9,7 @@ import type { Version } from "../../core/version/version.ts";
 import type { AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
-import type { Ground } from "./ground.ts";
+import type { Prepared } from "./prepared.ts";
 
 /** The register's next value. */
 export interface Applied {
@@ -27,14 +27,14 @@ export interface OperationBatch {
   /** Operations that do not write count as repairs, which a nearly full disk still accepts. */
   readonly purpose: WritePurpose;
   /** Whether no member needs a proposal, provided that the register is still decided. */
-  changesNothing(ground: Ground, present: Version | undefined): boolean;
+  changesNothing(prepared: Prepared, present: Version | undefined): boolean;
   /**
-   * @param ground an expired value in it is already replaced by its tombstone
+   * @param prepared an expired value in it is already replaced by its tombstone
    * @param assigned its timestamp is above the stored version's, and goes to the first member that is applied
    * @returns undefined if no member is applied
    */
   apply(
-    ground: Ground,
+    prepared: Prepared,
     present: Version | undefined,
     assigned: AssignedTimestamp,
   ): Applied | undefined;
@@ -53,20 +53,27 @@ export interface BatchMember {
 }
 
 /** A later round may start from an older version, and so assign a lower timestamp. */
-export function markUnknown(member: BatchMember, stamp: HlcTimestamp): void {
-  if (member.unknownSince === undefined || stamp < member.unknownSince) member.unknownSince = stamp;
+export function markUnknown(member: BatchMember, timestamp: HlcTimestamp): void {
+  if (member.unknownSince === undefined || timestamp < member.unknownSince)
+    member.unknownSince = timestamp;
 }
 
 /** What a failed proposal means for one member. */
 export function failureOf(
-  { plan, unknownSince: stamp }: BatchMember,
+  { plan, unknownSince: timestamp }: BatchMember,
   { code, message, data }: KvError,
-  outcome: Outcome = stamp === undefined ? "not-applied" : "unknown",
+  outcome: Outcome = timestamp === undefined ? "not-applied" : "unknown",
 ): SequencerResponse {
   const { needed = plan.w, acked = 0 } = data;
   const error =
     outcome === "not-applied"
       ? new KvError(code, message, { ...data, writeId: plan.identity.writeId })
-      : writeFailure(plan, { outcome, needed, acked, detail: message, ...(stamp && { stamp }) });
+      : writeFailure(plan, {
+          outcome,
+          needed,
+          acked,
+          detail: message,
+          ...(timestamp && { timestamp }),
+        });
   return { kind: "failed", error };
 }

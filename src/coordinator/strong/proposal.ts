@@ -19,8 +19,8 @@ import { assignTimestamp } from "../rounds/assign-timestamp.ts";
 import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
-import { expiryOf, timestampOn, withoutCollectable } from "./ground.ts";
-import type { Ground } from "./ground.ts";
+import { expiryOf, timestampOn, withoutCollectable } from "./prepared.ts";
+import type { Prepared } from "./prepared.ts";
 import type { IncrementModules } from "./increment-batch.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import type { VoteRounds } from "./vote-rounds.ts";
@@ -37,7 +37,7 @@ export interface Decided {
   readonly record: StrongRecord;
   /** The replicas' votes on the record. Late responses are still counted. */
   readonly votes: VoteQuorum;
-  /** As in {@link Ground}, for the record. */
+  /** As in {@link Prepared}, for the record. */
   readonly leaseEndsAt: number | undefined;
 }
 
@@ -78,12 +78,15 @@ export class Proposal {
    * @returns undefined if preempted
    * @throws KvError if no majority responds
    */
-  async prepare(): Promise<Ground | undefined> {
+  async prepare(): Promise<Prepared | undefined> {
     const { highestWatermark, timestamps } = this.#modules;
     this.#assigned = await assignTimestamp(this.#plan, timestamps);
-    const { stamp: own } = this.#assigned;
-    const { stamp: newest } = dotOfBallot(this.#preemptedBy);
-    const ballot = ballotOf({ stamp: timestampAfter({ own, newest }), actor: timestamps.actor });
+    const { timestamp: own } = this.#assigned;
+    const { timestamp: newest } = dotOfBallot(this.#preemptedBy);
+    const ballot = ballotOf({
+      timestamp: timestampAfter({ own, newest }),
+      actor: timestamps.actor,
+    });
     const { key, mirror } = this.#plan;
     const quorum = await this.#vote({ kind: "promise", key, ballot, purpose: this.#batch.purpose });
     const held = withoutCollectable(
@@ -103,26 +106,26 @@ export class Proposal {
    * @returns undefined if preempted
    * @throws KvError if no majority responds
    */
-  async decide(ground: Ground): Promise<Decided | undefined> {
-    const { ballot } = ground;
+  async decide(prepared: Prepared): Promise<Decided | undefined> {
+    const { ballot } = prepared;
     const { buggify, clock } = this.#modules;
     const { key, deadline } = this.#plan;
     const { purpose } = this.#batch;
-    const { expired, present } = this.#currentIn(ground);
+    const { expired, present } = this.#currentIn(prepared);
     // A value is about to expire permanently, so assign a new timestamp: that checks the clock, which may have jumped.
     const early = expired === undefined ? this.#assigned : undefined;
-    const { stamp, latest } =
+    const { timestamp, latest } =
       early ?? (await assignTimestamp(this.#plan, this.#modules.timestamps));
     // Once a client has seen the version as expired, no node may return it, whatever its clock says.
-    const found = expired === undefined ? ground : { ...ground, held: expiryOf(key, expired) };
+    const found = expired === undefined ? prepared : { ...prepared, held: expiryOf(key, expired) };
     const applied = this.#batch.apply(found, present, {
-      stamp: timestampOn(ground, stamp),
+      timestamp: timestampOn(prepared, timestamp),
       latest,
     });
     const next = (applied ?? found).held;
     // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too.
-    const window = applied?.window ?? withoutAged(ground.window, this.#modules.windowLimits);
-    const leaseEndsAt = leaseEndOf(next, ground, awakeNow(clock));
+    const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
+    const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
     deadline.extend();
     const promised = ballotAfter(ballot);
@@ -138,14 +141,14 @@ export class Proposal {
     );
   }
 
-  /** Whether the operation is a no-op if the register still contains the ground's value. */
-  changesNothing(ground: Ground): boolean {
-    const { expired, present } = this.#currentIn(ground);
-    return expired === undefined && this.#batch.changesNothing(ground, present);
+  /** Whether the operation is a no-op if the register still contains the value that the prepare phase found. */
+  changesNothing(prepared: Prepared): boolean {
+    const { expired, present } = this.#currentIn(prepared);
+    return expired === undefined && this.#batch.changesNothing(prepared, present);
   }
 
   /** Both are undefined for a tombstone, and for a key that was never written. */
-  #currentIn({ held, leaseEndsAt }: Ground): {
+  #currentIn({ held, leaseEndsAt }: Prepared): {
     readonly expired: LwwRecord | undefined;
     readonly present: Version | undefined;
   } {
@@ -198,9 +201,13 @@ export class Proposal {
   }
 }
 
-/** By when the lease in the proposed value ends. A new one starts now, and the ground's own keeps its end. */
-function leaseEndOf(next: LwwRecord | undefined, ground: Ground, now: number): number | undefined {
+/** By when the lease in the proposed value ends. A new one starts now, and an existing one keeps its end. */
+function leaseEndOf(
+  next: LwwRecord | undefined,
+  prepared: Prepared,
+  now: number,
+): number | undefined {
   const lease = next?.expires === true ? next.version.lease : undefined;
   if (lease === undefined) return undefined;
-  return lease.id === ground.held?.version.lease?.id ? ground.leaseEndsAt : now + lease.ms;
+  return lease.id === prepared.held?.version.lease?.id ? prepared.leaseEndsAt : now + lease.ms;
 }

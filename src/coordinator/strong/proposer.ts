@@ -12,7 +12,7 @@ import type { SequencerPlan } from "../key-sequencer.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import type { WriteModules } from "../rounds/assign-timestamp.ts";
 import { checkConnected } from "../rounds/replicate.ts";
-import type { Ground } from "./ground.ts";
+import type { Prepared } from "./prepared.ts";
 import { queryRegister } from "./query-register.ts";
 import { Proposal } from "./proposal.ts";
 import type { Decided, ProposalModules } from "./proposal.ts";
@@ -48,7 +48,7 @@ export interface ProposerModules extends Omit<ProposalModules, "voteRounds"> {
   readonly rng: Rng;
 }
 
-type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "documentVersion">;
+type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "configVersion">;
 
 /**
  * Updates the registers of `strong` buckets with CASPaxos (Rystsov, "CASPaxos: Replicated State Machines without logs",
@@ -89,28 +89,28 @@ export class Proposer {
   async #decide(plan: ProposerPlan, batch: OperationBatch): Promise<Decided> {
     const modules = this.#modules;
     checkConnected(plan, modules);
-    const { documentVersion } = plan;
-    this.#useConfigVersion(documentVersion);
+    const { configVersion } = plan;
+    this.#useConfigVersion(configVersion);
     const prePromised = this.#take(plan.key);
     const preemptedBy = prePromised?.votes.preemptedBy ?? NO_BALLOT;
     const proposal = new Proposal(plan, modules, preemptedBy, batch);
     // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that case,
     // start with a prepare phase above that ballot.
-    let ground = prePromised && preemptedBy === NO_BALLOT ? groundOf(prePromised) : undefined;
-    if (ground !== undefined && prePromised !== undefined && proposal.changesNothing(ground)) {
+    let prepared = prePromised && preemptedBy === NO_BALLOT ? preparedOf(prePromised) : undefined;
+    if (prepared !== undefined && prePromised !== undefined && proposal.changesNothing(prepared)) {
       if (await isStillDecided(prePromised.record, plan, modules)) {
-        this.#keepPrePromised(plan.key, prePromised, documentVersion);
+        this.#keepPrePromised(plan.key, prePromised, configVersion);
         return prePromised;
       }
     }
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      ground ??= await proposal.prepare();
-      const decided = ground && (await proposal.decide(ground));
+      prepared ??= await proposal.prepare();
+      const decided = prepared && (await proposal.decide(prepared));
       if (decided !== undefined) {
-        this.#keepPrePromised(plan.key, decided, documentVersion);
+        this.#keepPrePromised(plan.key, decided, configVersion);
         return decided;
       }
-      ground = undefined;
+      prepared = undefined;
       const pauseMs = Math.min(PAUSE_MS * 2 ** round, PAUSE_MS_MAX);
       await sleep(modules.clock, pauseMs * modules.rng.fraction());
     }
@@ -128,15 +128,15 @@ export class Proposer {
     return ageMs <= PRE_PROMISED_MS_MAX ? prePromised : undefined;
   }
 
-  #useConfigVersion(documentVersion: number): void {
-    if (documentVersion === this.#configVersion) return;
-    this.#configVersion = documentVersion;
+  #useConfigVersion(configVersion: number): void {
+    if (configVersion === this.#configVersion) return;
+    this.#configVersion = configVersion;
     this.#prePromised.clear();
     this.#prePromisedBytes = 0;
   }
 
-  #keepPrePromised(key: RecordKey, decided: PrePromised, documentVersion: number): void {
-    if (documentVersion !== this.#configVersion) return;
+  #keepPrePromised(key: RecordKey, decided: PrePromised, configVersion: number): void {
+    if (configVersion !== this.#configVersion) return;
     const id = latin1Text(key);
     this.#prePromised.set(id, decided);
     this.#prePromisedBytes += sizeOf(id, decided);
@@ -166,7 +166,7 @@ async function isStillDecided(
   return end === "met" && digestOf(quorum.decided.record) === digest;
 }
 
-function groundOf({ record, leaseEndsAt }: PrePromised): Ground {
+function preparedOf({ record, leaseEndsAt }: PrePromised): Prepared {
   return { ballot: record.promised, held: record.held, window: record.window, leaseEndsAt };
 }
 

@@ -78,13 +78,13 @@ async function readRegister(
 ): Promise<RegisterRead> {
   for (let queries = 1; queries <= QUERIES_MAX; queries++) {
     const { quorum, end, failures } = await queryRegister(plan, modules);
-    const { told } = quorum;
+    const { responded } = quorum;
     const needed = plan.w + plan.extra;
-    if (end === "deadline" || told < needed) {
+    if (end === "deadline" || responded < needed) {
       throw new KvError(
         end === "deadline" ? "read-timeout" : "read-unavailable",
-        `${told} of ${needed} required replicas responded${failures}`,
-        { needed, acked: told },
+        `${responded} of ${needed} required replicas responded${failures}`,
+        { needed, acked: responded },
       );
     }
     if (end !== "met") continue;

@@ -19,7 +19,7 @@ import { versionOf } from "../rounds/assign-timestamp.ts";
 import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
-import type { Ground } from "./ground.ts";
+import type { Prepared } from "./prepared.ts";
 import { effectsOf, planOver } from "./next-version.ts";
 import { failureOf, markUnknown } from "./operation-batch.ts";
 import type { Applied, BatchMember, OperationBatch } from "./operation-batch.ts";
@@ -27,7 +27,7 @@ import type { Applied, BatchMember, OperationBatch } from "./operation-batch.ts"
 type Outcome =
   | {
       readonly kind: "written" | "known";
-      readonly stamp: HlcTimestamp;
+      readonly timestamp: HlcTimestamp;
       readonly effects: WriteEffects | undefined;
     }
   /** `found` is the key's state at the member's turn, which later members may replace. */
@@ -54,7 +54,7 @@ export class WriteBatch implements OperationBatch {
     this.#modules = modules;
   }
 
-  changesNothing({ held }: Ground, present: Version | undefined): boolean {
+  changesNothing({ held }: Prepared, present: Version | undefined): boolean {
     return this.#members.every(
       ({ plan }) =>
         plan.intent !== "repair" && !writesOver(plan, present) && knownIn(held, plan) === undefined,
@@ -62,40 +62,40 @@ export class WriteBatch implements OperationBatch {
   }
 
   apply(
-    ground: Ground,
+    prepared: Prepared,
     initial: Version | undefined,
     assigned: AssignedTimestamp,
   ): Applied | undefined {
     const { actor } = this.#modules.timestamps;
-    let { held } = ground;
+    let { held } = prepared;
     let present = initial;
-    let { stamp } = assigned;
+    let { timestamp } = assigned;
     for (const member of this.#members) {
       const { plan } = member;
       if (plan.intent !== "write") continue;
       // Earlier members may have evicted this write id, or may be another attempt of the same write.
       const known =
-        knownIn(ground.held, plan) ?? (held === ground.held ? undefined : knownIn(held, plan));
-      member.outcome = known ? recognise(member, known, present) : evictionOf(member, ground);
+        knownIn(prepared.held, plan) ?? (held === prepared.held ? undefined : knownIn(held, plan));
+      member.outcome = known ? recognise(member, known, present) : evictionOf(member, prepared);
       if (member.outcome !== undefined) continue;
       if (!writesOver(plan, present)) {
         member.outcome = { kind: "unmet", found: held };
         continue;
       }
-      const dot = { stamp, latest: assigned.latest, actor };
-      const version = versionOf(planOver(plan, present), dot, ground.ballot);
-      const recent = mergeRecent(recentOf(stamp, plan.identity), held?.recent ?? EMPTY_BYTES);
-      member.outcome = { kind: "written", stamp, effects: effectsOf(version, present) };
+      const dot = { timestamp, latest: assigned.latest, actor };
+      const version = versionOf(planOver(plan, present), dot, prepared.ballot);
+      const recent = mergeRecent(recentOf(timestamp, plan.identity), held?.recent ?? EMPTY_BYTES);
+      member.outcome = { kind: "written", timestamp, effects: effectsOf(version, present) };
       held = encodeRecord(plan.key, version, recent);
       present = version.content === undefined ? undefined : version;
-      stamp = (stamp + 1) as HlcTimestamp;
+      timestamp = (timestamp + 1) as HlcTimestamp;
     }
-    return held === ground.held ? undefined : held && { held };
+    return held === prepared.held ? undefined : held && { held };
   }
 
   markUnknown(): void {
     for (const member of this.#members) {
-      if (member.outcome?.kind === "written") markUnknown(member, member.outcome.stamp);
+      if (member.outcome?.kind === "written") markUnknown(member, member.outcome.timestamp);
     }
   }
 
@@ -109,7 +109,13 @@ export class WriteBatch implements OperationBatch {
       if (outcome.kind === "failed") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
       const effects = plan.withEffects === true ? outcome.effects : undefined;
-      return { kind: "written", stamp: outcome.stamp, acked, context: NOTHING_SEEN, effects };
+      return {
+        kind: "written",
+        timestamp: outcome.timestamp,
+        acked,
+        context: NOTHING_SEEN,
+        effects,
+      };
     });
   }
 
@@ -134,22 +140,31 @@ function recognise(member: Member, known: KnownWrite, present: Version | undefin
     const detail = `the write id '${writeId}' was already used for a write with different content`;
     return { kind: "failed", error: new KvError("write-id-reused", detail, { writeId }) };
   }
-  const { stamp } = known;
-  markUnknown(member, stamp);
+  const { timestamp } = known;
+  markUnknown(member, timestamp);
   const effects: WriteEffects =
-    present?.stamp === stamp
+    present?.timestamp === timestamp
       ? { expiresAt: present.expiresAt, earlier: "current" }
       : { earlier: "superseded" };
-  return { kind: "known", stamp, effects };
+  return { kind: "known", timestamp, effects };
 }
 
 /** Fails a member that an earlier round may have applied, if the recent writes no longer show whether it did. */
-function evictionOf({ plan, unknownSince: stamp }: Member, { held }: Ground): Outcome | undefined {
-  if (stamp === undefined || held === undefined || !hasEvicted(held.recent, stamp))
+function evictionOf(
+  { plan, unknownSince: timestamp }: Member,
+  { held }: Prepared,
+): Outcome | undefined {
+  if (timestamp === undefined || held === undefined || !hasEvicted(held.recent, timestamp))
     return undefined;
   const detail =
     "later writes evicted this write id from the key's history, so its outcome is unknown";
-  const error = writeFailure(plan, { outcome: "unknown", needed: plan.w, acked: 0, stamp, detail });
+  const error = writeFailure(plan, {
+    outcome: "unknown",
+    needed: plan.w,
+    acked: 0,
+    timestamp,
+    detail,
+  });
   return { kind: "failed", error };
 }
 

@@ -69,7 +69,7 @@ export function writeResultOf(
     removed: effects?.removed,
     counter: effects?.counter,
     context: undefined,
-    fencingToken: version.stamp,
+    fencingToken: version.timestamp,
     waitedMs: isWaiting && effects?.earlier === undefined ? 0 : undefined,
     session: session?.token,
     quorum: { needed: w, acked, epoch: target.epoch },

@@ -13,7 +13,7 @@ const EXPIRED: Failure = { kind: "refused", reason: "expired" };
 /** What the local replica stores for a key. It may be out of date: only the write that follows a turn decides. */
 export interface KeyState {
   /** Identifies the key's last version, including a tombstone. */
-  readonly stamp: number;
+  readonly timestamp: number;
   /** undefined: the key has no value. */
   readonly holder: { readonly writeId: WriteId; readonly leftMs: number } | undefined;
 }
@@ -37,7 +37,7 @@ export class WaitQueue {
   readonly #modules: WaitQueueModules;
   readonly #waiters = new Map<WriteId, Waiter>();
   /** The waiter that was woken for the version with this timestamp. */
-  #turn: { readonly writeId: WriteId; readonly stamp: number } | undefined;
+  #turn: { readonly writeId: WriteId; readonly timestamp: number } | undefined;
   /** Fires at the end of the turn, or when the value expires. */
   #timer: Timer | undefined;
 
@@ -68,8 +68,8 @@ export class WaitQueue {
     if (this.#turn?.writeId === writeId) this.#endTurn();
   }
 
-  advance({ stamp, holder }: KeyState): void {
-    if (holder === undefined && this.#turn?.stamp === stamp) return;
+  advance({ timestamp, holder }: KeyState): void {
+    if (holder === undefined && this.#turn?.timestamp === timestamp) return;
     const { clock, refresh } = this.#modules;
     this.#timer?.cancel();
     this.#turn = undefined;
@@ -80,7 +80,7 @@ export class WaitQueue {
     }
     for (const [writeId, { respond }] of this.#waiters) {
       if (respond === undefined) continue;
-      this.#turn = { writeId, stamp };
+      this.#turn = { writeId, timestamp };
       this.#timer = clock.after(TURN_MS, () => this.#endTurn());
       return this.#respond(writeId, TURN);
     }

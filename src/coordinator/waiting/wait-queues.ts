@@ -133,15 +133,15 @@ export class WaitQueues {
 
   #stateOf(key: RecordKey, record: KvRecord | undefined): KeyState {
     const [version] = record?.versions ?? [];
-    const stamp = version?.stamp ?? NO_TIMESTAMP;
-    if (version?.content === undefined) return { stamp, holder: undefined };
+    const timestamp = version?.timestamp ?? NO_TIMESTAMP;
+    if (version?.content === undefined) return { timestamp, holder: undefined };
     const { clock, leaseLeftMs } = this.#modules;
     const { writeId } = version;
     const leftMs = expiresInMs(version, {
       leftMs: leaseLeftMs(key, version),
       wallMs: clock.wallMs(),
     });
-    if (leftMs <= 0) return { stamp, holder: undefined };
-    return { stamp, holder: { writeId, leftMs: Math.min(leftMs, EXPIRY_TIMER_MS_MAX) } };
+    if (leftMs <= 0) return { timestamp, holder: undefined };
+    return { timestamp, holder: { writeId, leftMs: Math.min(leftMs, EXPIRY_TIMER_MS_MAX) } };
   }
 }

@@ -137,7 +137,7 @@ export function parseProperties(json: unknown): Partial<BucketProperties> {
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw invalid("the properties must be a JSON object");
   }
-  const given = Object.entries(json).map(([key, value]: [string, unknown]) => {
+  const input = Object.entries(json).map(([key, value]: [string, unknown]) => {
     const name = NAMES.find((candidate) => candidate === key);
     if (name === undefined)
       throw invalid(
@@ -145,7 +145,7 @@ export function parseProperties(json: unknown): Partial<BucketProperties> {
       );
     return [name, parseProperty(name, value)];
   });
-  return Object.fromEntries(given) as Partial<BucketProperties>;
+  return Object.fromEntries(input) as Partial<BucketProperties>;
 }
 
 function parseProperty(name: PropertyName, value: unknown): unknown {
@@ -182,11 +182,11 @@ export function defaultBucketProperties(members: number): BucketProperties {
 }
 
 /** All properties of a new bucket. @throws KvError `bucket-property-invalid` */
-export function newBucket(given: Partial<BucketProperties>, members: number): BucketProperties {
-  const n = given.n ?? PROPERTIES.n.default({ members, n: 0 });
+export function newBucket(input: Partial<BucketProperties>, members: number): BucketProperties {
+  const n = input.n ?? PROPERTIES.n.default({ members, n: 0 });
   const defaults = NAMES.map((name) => [name, PROPERTIES[name].default({ members, n })]);
-  const bucket = { ...Object.fromEntries(defaults), ...given } as BucketProperties;
-  checkMode(bucket, given);
+  const bucket = { ...Object.fromEntries(defaults), ...input } as BucketProperties;
+  checkMode(bucket, input);
   return checked(bucket, members);
 }
 
@@ -196,10 +196,10 @@ export function hasProperty(mode: string, name: PropertyName): boolean {
 }
 
 /** Rejects a property that has no effect in this mode, because setting it must be a mistake. */
-function checkMode({ mode, n }: BucketProperties, given: Partial<BucketProperties>): void {
+function checkMode({ mode, n }: BucketProperties, input: Partial<BucketProperties>): void {
   // Defaults are allowed, so that a client can send back all the properties that it has read.
   const isChosen = (name: PropertyName): boolean =>
-    given[name] !== undefined && given[name] !== PROPERTIES[name].default({ members: 0, n });
+    input[name] !== undefined && input[name] !== PROPERTIES[name].default({ members: 0, n });
   const idle = NAMES.find((name) => !hasProperty(mode, name) && isChosen(name));
   if (idle === undefined) return;
   throw invalid(
@@ -210,19 +210,19 @@ function checkMode({ mode, n }: BucketProperties, given: Partial<BucketPropertie
 /** The bucket with the given properties changed. @throws KvError `bucket-property-invalid`, `bucket-exists` */
 export function changedBucket(
   bucket: BucketProperties,
-  given: Partial<BucketProperties>,
+  input: Partial<BucketProperties>,
   members: number,
 ): BucketProperties {
   for (const name of NAMES) {
-    if (PROPERTIES[name].fixed && name in given && given[name] !== bucket[name]) {
+    if (PROPERTIES[name].fixed && name in input && input[name] !== bucket[name]) {
       throw new KvError(
         "bucket-exists",
         `the bucket's ${name} is ${bucket[name] ?? "none"} and cannot change after the bucket is created`,
       );
     }
   }
-  checkMode(bucket, given);
-  return checked({ ...bucket, ...given }, members);
+  checkMode(bucket, input);
+  return checked({ ...bucket, ...input }, members);
 }
 
 function checked(bucket: BucketProperties, members: number): BucketProperties {

@@ -22,18 +22,18 @@ export function joinContexts(a: CausalContext, b: CausalContext): CausalContext 
   if (b.size === 0) return a;
   if (a.size === 0) return b;
   const joined = new Map(a);
-  for (const [actor, stamp] of b) {
+  for (const [actor, timestamp] of b) {
     const other = joined.get(actor);
-    if (other === undefined || stamp > other) joined.set(actor, stamp);
+    if (other === undefined || timestamp > other) joined.set(actor, timestamp);
   }
   return joined;
 }
 
 export function encodeContext(context: CausalContext): Uint8Array {
   const writer = new ByteWriter(context.size * CONTEXT_ENTRY_BYTES);
-  for (const [actor, stamp] of [...context].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+  for (const [actor, timestamp] of [...context].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
     writer.hex(actor);
-    writer.u64(stamp);
+    writer.u64(timestamp);
   }
   return writer.written();
 }

@@ -174,9 +174,9 @@ function checkDirectories(
 }
 
 function timestampIn(reader: ByteReader): HlcTimestamp {
-  const stamp = reader.u64();
-  if (!isTimestamp(stamp)) throw new DecodeError("invalid timestamp");
-  return stamp;
+  const timestamp = reader.u64();
+  if (!isTimestamp(timestamp)) throw new DecodeError("invalid timestamp");
+  return timestamp;
 }
 
 function keyIn(reader: ByteReader, shared: Uint8Array): Key | undefined {

@@ -1,8 +1,8 @@
 import { NO_TIMESTAMP } from "../hlc.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 
-/** No log entry up to `number` has a timestamp above `stamp`. */
-export type LogMark = readonly [number: number, stamp: HlcTimestamp];
+/** No log entry up to `number` has a timestamp above `timestamp`. */
+export type LogMark = readonly [number: number, timestamp: HlcTimestamp];
 
 /** Minimum number of log entries between marks. */
 const ENTRIES_PER_MARK = 256;
@@ -25,19 +25,19 @@ export class LogMarks {
   }
 
   /** To be called for each entry, in order. */
-  add(number: number, stamp: HlcTimestamp): void {
+  add(number: number, timestamp: HlcTimestamp): void {
     const last = this.#marks.at(-1);
     // Place the mark just before the entry that raises the highest timestamp.
-    if (stamp > this.#highest && number - 1 >= (last?.[0] ?? 0) + ENTRIES_PER_MARK) {
+    if (timestamp > this.#highest && number - 1 >= (last?.[0] ?? 0) + ENTRIES_PER_MARK) {
       this.#marks.push([number - 1, this.#highest]);
       if (this.#marks.length > MARKS_MAX) this.#thin();
     }
-    if (stamp > this.#highest) this.#highest = stamp;
+    if (timestamp > this.#highest) this.#highest = timestamp;
   }
 
   /** The last marked entry up to which no timestamp is above the fence; undefined if there is none. */
   before(fence: HlcTimestamp): number | undefined {
-    return this.#marks.findLast(([, stamp]) => stamp <= fence)?.[0];
+    return this.#marks.findLast(([, timestamp]) => timestamp <= fence)?.[0];
   }
 
   /** An upper bound on the timestamps of the entries up to this one. */

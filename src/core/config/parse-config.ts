@@ -55,10 +55,10 @@ export function parseConfig(origins: {
     values.set("recordCacheBytes", recordCacheBytes);
   }
   if (values.get("role") === "coordinator") {
-    const given = UNUSED_BY_COORDINATORS.find((name) =>
+    const input = UNUSED_BY_COORDINATORS.find((name) =>
       layers.some(({ texts }) => texts.has(name)),
     );
-    if (given !== undefined) throw new KvError("option-invalid", unusedOption(given));
+    if (input !== undefined) throw new KvError("option-invalid", unusedOption(input));
     values.set("id", values.get("id") ?? parseNodeId("coordinator"));
     values.set("data", "");
   }
@@ -132,9 +132,9 @@ function checkRelations(config: Config): void {
       );
     }
   }
-  for (const [given, needed] of NEEDED) {
-    if (config[given] !== undefined && config[needed] === undefined) {
-      throw new KvError("option-invalid", `${flagOf(given)} needs ${flagOf(needed)}`);
+  for (const [input, needed] of NEEDED) {
+    if (config[input] !== undefined && config[needed] === undefined) {
+      throw new KvError("option-invalid", `${flagOf(input)} needs ${flagOf(needed)}`);
     }
   }
   if (config.tlsOptional !== "none" && config.tlsCert === undefined) {
@@ -145,7 +145,7 @@ function checkRelations(config: Config): void {
 }
 
 function checkSecrets(config: Config): void {
-  const given = (["secret", "secretFormer"] as const).map((name) => {
+  const input = (["secret", "secretFormer"] as const).map((name) => {
     const file = `${name}File` as const;
     if (config[name] !== undefined && config[file] !== undefined) {
       throw new KvError(
@@ -155,7 +155,7 @@ function checkSecrets(config: Config): void {
     }
     return config[name] ?? config[file];
   });
-  if (given[0] === undefined && given[1] !== undefined) {
+  if (input[0] === undefined && input[1] !== undefined) {
     const detail = `a previous secret (${flagOf("secretFormer")}) needs a current one (${flagOf("secret")})`;
     throw new KvError("option-invalid", detail);
   }

@@ -110,8 +110,8 @@ export class Mac {
   readonly #outer: Uint8Array;
 
   constructor(secret: string) {
-    const given = utf8(secret);
-    const key = given.length > BLOCK_BYTES ? sha256(given) : given;
+    const raw = utf8(secret);
+    const key = raw.length > BLOCK_BYTES ? sha256(raw) : raw;
     this.#inner = padded(key, INNER_PAD);
     this.#outer = padded(key, OUTER_PAD);
   }

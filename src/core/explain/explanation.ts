@@ -44,17 +44,17 @@ export interface Responses {
   /** The clock of the coordinator. */
   readonly clock: HlcTimestamp;
   /** Every replica's response, in preference list order. */
-  readonly answers: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>;
+  readonly responses: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>;
 }
 
 /** Replicas that reject reads for these reasons still accept repairs. */
 const TAKES_REPAIRS: ReadonlySet<Refusal> = new Set<Refusal>(["damaged-record", "resynchronising"]);
 
-export function explain({ key, properties, clock, answers }: Responses): Explanation {
+export function explain({ key, properties, clock, responses }: Responses): Explanation {
   const { mode, n, r, w, readRepair } = properties;
   const sizes = hasProperty(mode, "r") ? Array.from({ length: n }, (_, i) => i + 1) : [r];
   const known = new Map(
-    [...answers].flatMap(([node, response]) =>
+    [...responses].flatMap(([node, response]) =>
       response.kind === "ok" ? [[node, response.value] as const] : [],
     ),
   );
@@ -76,9 +76,9 @@ export function explain({ key, properties, clock, answers }: Responses): Explana
       record: record && recordFacts(record, { replica, coordinator: clock }),
     };
   };
-  const repairable = [...answers.values()].filter(takesRepairs).length;
+  const repairable = [...responses.values()].filter(takesRepairs).length;
   return {
-    replicas: [...answers].map(([node, response]) => factsOf(node, response)),
+    replicas: [...responses].map(([node, response]) => factsOf(node, response)),
     newest: dotsOf(merged),
     reads: readForecasts({
       key,
@@ -87,7 +87,7 @@ export function explain({ key, properties, clock, answers }: Responses): Explana
       w,
       readRepair,
       clock,
-      answers: known,
+      responses: known,
       repairable,
     }),
   };

@@ -49,7 +49,7 @@ export interface ForecastInput {
   /** The clock of the coordinator. */
   readonly clock: HlcTimestamp;
   /** In the order of the preference list. */
-  readonly answers: ReadonlyMap<NodeId, ReadResponse>;
+  readonly responses: ReadonlyMap<NodeId, ReadResponse>;
   /** How many replicas would accept a repair, which may be more than serve reads. */
   readonly repairable: number;
 }
@@ -60,7 +60,7 @@ export interface ForecastInput {
  * @returns undefined above {@link FORECAST_REPLICAS_MAX}.
  */
 export function readForecasts(input: ForecastInput): readonly ReadForecast[] | undefined {
-  const nodes = [...input.answers.keys()];
+  const nodes = [...input.responses.keys()];
   if (nodes.length > FORECAST_REPLICAS_MAX) return undefined;
   return input.sizes.map((r) => {
     const results = combinations(nodes, r).map((from) => resultOf(input, from));
@@ -84,10 +84,10 @@ function combinations<T>(items: readonly T[], count: number): readonly (readonly
 }
 
 function resultOf(input: ForecastInput, from: readonly NodeId[]): ReadResult {
-  const { answers, key } = input;
+  const { responses, key } = input;
   const quorum = new ReadQuorum(key, { replicas: from, needed: from.length });
   for (const node of from) {
-    const value = answers.get(node);
+    const value = responses.get(node);
     assert(value !== undefined, "only replicas that answered are combined");
     quorum.add(node, { kind: "ok", value });
   }

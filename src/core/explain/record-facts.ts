@@ -58,11 +58,11 @@ export function dotsOf(record: KvRecord | undefined): readonly Dot[] {
 }
 
 function versionFacts(version: Version, clocks: ExpiryClocks): VersionFacts {
-  const { actor, stamp, writeId, content, expiresAt } = version;
+  const { actor, timestamp, writeId, content, expiresAt } = version;
   const owners = ["replica", "coordinator"] as const;
   return {
     actor,
-    stamp,
+    timestamp,
     writeId,
     content: content === undefined ? undefined : contentFacts(content),
     expiresAt,

@@ -23,7 +23,7 @@ export type BucketChange =
   | {
       readonly kind: "put";
       readonly name: BucketName;
-      readonly given: Partial<BucketProperties>;
+      readonly properties: Partial<BucketProperties>;
       /**
        * `absent`: create the bucket; if it exists, it must already have these properties. `present`: modify an existing
        * bucket.
@@ -59,7 +59,7 @@ export function changedBuckets(config: ClusterConfig, change: BucketChange): Clu
 
 function withBucket(
   config: ClusterConfig,
-  { name, given, expect }: Extract<BucketChange, { kind: "put" }>,
+  { name, properties: wanted, expect }: Extract<BucketChange, { kind: "put" }>,
 ): ClusterConfig {
   const members = config.layout.replicasMax;
   const before = config.buckets.get(name);
@@ -71,7 +71,7 @@ function withBucket(
   }
   const isNew = before === undefined || expect === "absent";
   // Validate against the bucket's own N, which may exceed the future number of members if the same plan lowers it.
-  const properties = isNew ? newBucket(given, members) : changedBucket(before, given, before.n);
+  const properties = isNew ? newBucket(wanted, members) : changedBucket(before, wanted, before.n);
   if (!isNew) checkSizesKept(name, before, properties);
   if (
     properties.partitionSegments !== undefined &&
@@ -183,9 +183,11 @@ export function changedMirror(
   if (next === undefined || next.phase === "removed") return { ...changed, version };
   if ([...mirrors.values()].filter(({ phase }) => phase !== "removed").length > MIRRORS_MAX)
     throw new KvError("mirror-refused", `a cluster has at most ${MIRRORS_MAX} mirrors`);
-  const given = { ...create, changes: "on" } as const;
+  const properties = { ...create, changes: "on" } as const;
   const expect = create === undefined ? "present" : "absent";
-  const buckets = new Map(changedBuckets(changed, { kind: "put", name, given, expect }).buckets);
+  const buckets = new Map(
+    changedBuckets(changed, { kind: "put", name, properties, expect }).buckets,
+  );
   const bucket = buckets.get(name);
   // The old copy was deleted without tombstones, so the bucket's subscribers must start again.
   if (bucket !== undefined && current?.phase === "clearing" && next.phase === "copying")
@@ -232,5 +234,5 @@ export function parseBucketChange(json: unknown): BucketChange | undefined {
   if (kind === "remove") return { kind, name: parseBucketName(name) };
   if (kind !== "put") return undefined;
   if (expect !== "any" && expect !== "absent" && expect !== "present") return undefined;
-  return { kind, name: parseBucketName(name), given: parseProperties(given), expect };
+  return { kind, name: parseBucketName(name), properties: parseProperties(given), expect };
 }

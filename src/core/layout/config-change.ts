@@ -111,20 +111,23 @@ function putBucket(
   change: Extract<BucketChange, { readonly kind: "put" }>,
   away: readonly NodeId[],
 ): ClusterConfig {
-  const { name, given, expect } = change;
+  const { name, properties, expect } = change;
   const before = config.buckets.get(name);
-  const { n, r, w, ...others } = given;
+  const { n, r, w, ...others } = properties;
   const isResized =
     before !== undefined && expect !== "absent" && n !== undefined && n !== before.n;
   if (!isResized) return changedBuckets(config, change);
-  const changed = changedBuckets(config, { ...change, given: others });
+  const changed = changedBuckets(config, { ...change, properties: others });
   const sizes = { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
   const resized = planned(changed, { ...NO_PLAN, sizes: new Map([[name, sizes]]) }, away);
   return resized === config ? config : { ...resized, version: config.version + 1 };
 }
 
 export function changeJson(change: ConfigChange): unknown {
-  if (change.kind === "put") return { ...change, given: propertiesJson(change.given) };
+  if (change.kind === "put") {
+    const { kind, name, properties, expect } = change;
+    return { kind, name, given: propertiesJson(properties), expect };
+  }
   if (change.kind === "add-member") return { ...change, member: memberJson(change.member) };
   if (change.kind === "plan") return planJson(change);
   if (change.kind === "introduce") return voterChangeJson(change);

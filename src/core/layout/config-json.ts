@@ -161,19 +161,19 @@ function parseBuckets(
   if (sizes === undefined) return undefined;
   const members = fullMembers.length;
   const bucketOf = memoised(
-    ([given, next]: readonly [unknown, ReplicaSizes | undefined]): Bucket => {
-      const { changesSince, ...properties } = Object.fromEntries(fieldsOf(given) ?? []);
+    ([raw, next]: readonly [unknown, ReplicaSizes | undefined]): Bucket => {
+      const { changesSince, ...properties } = Object.fromEntries(fieldsOf(raw) ?? []);
       return {
         ...newBucket(parseProperties(properties), members),
         ...(typeof changesSince === "number" && { changesSince }),
         ...(next && { next: { ...next } }),
       };
     },
-    (given) => JSON.stringify(given),
+    (raw) => JSON.stringify(raw),
   );
-  const entries = [...named].map(([text, given]) => {
+  const entries = [...named].map(([text, raw]) => {
     const name = parseBucketName(text);
-    return [name, bucketOf([given, sizes.get(name)])] as const;
+    return [name, bucketOf([raw, sizes.get(name)])] as const;
   });
   return new Map(entries);
 }

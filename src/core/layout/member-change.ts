@@ -170,11 +170,11 @@ export function parseMember(json: unknown): Member | undefined {
 }
 
 /** @throws KvError */
-export function parseWeight(given: unknown): number {
-  if (typeof given === "number" && Number.isInteger(given) && given >= 1 && given <= WEIGHT_MAX)
-    return given;
+export function parseWeight(value: unknown): number {
+  if (typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= WEIGHT_MAX)
+    return value;
   throw new KvError(
     "option-invalid",
-    `${JSON.stringify(given).slice(0, 80)} is not a weight: use an integer from 1 to ${WEIGHT_MAX}`,
+    `${JSON.stringify(value).slice(0, 80)} is not a weight: use an integer from 1 to ${WEIGHT_MAX}`,
   );
 }

@@ -62,8 +62,8 @@ function adjustmentOf(json: unknown): Adjustment | undefined {
 
 function sizesOf(json: unknown): PlanChange["sizes"] | undefined {
   if (json === undefined) return new Map();
-  const entries = [...(fieldsOf(json) ?? [[]])].map(([name, given]) => {
-    const fields = fieldsOf(given);
+  const entries = [...(fieldsOf(json) ?? [[]])].map(([name, raw]) => {
+    const fields = fieldsOf(raw);
     const [n, r, w] = ["n", "r", "w"].map((size) => fields?.get(size));
     if (name === undefined || !isSize(n)) return undefined;
     if (r !== undefined && !isSize(r)) return undefined;

@@ -48,8 +48,8 @@ export function parseSizes(json: unknown): ReadonlyMap<BucketName, ReplicaSizes>
   if (json === undefined) return new Map();
   const named = fieldsOf(json);
   if (named === undefined) return undefined;
-  const entries = [...named].flatMap(([name, given]) => {
-    const fields = fieldsOf(given);
+  const entries = [...named].flatMap(([name, raw]) => {
+    const fields = fieldsOf(raw);
     const [n, r, w] = ["n", "r", "w"].map((size) => Number(fields?.get(size)));
     const isValid = [n, r, w].every((size) => Number.isInteger(size) && Number(size) >= 1);
     return isValid ? [[parseBucketName(name), { n, r, w } as ReplicaSizes] as const] : [];

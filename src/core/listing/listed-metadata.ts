@@ -33,8 +33,8 @@ export class ListedSizes {
 }
 
 function idOf(key: Key, versions: readonly Version[]): string {
-  const dots = versions.flatMap(({ actor, content, stamp }) =>
-    content ? `${stamp}@${actor}` : [],
+  const dots = versions.flatMap(({ actor, content, timestamp }) =>
+    content ? `${timestamp}@${actor}` : [],
   );
   return `${dots.toSorted().join()} ${latin1Text(key)}`;
 }

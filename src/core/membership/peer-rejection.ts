@@ -1,11 +1,11 @@
-import type { Introduction } from "../releases/features.ts";
+import type { NodeInfo } from "../releases/features.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
 import { isEarlier, SILENT_RELEASE } from "../releases/release.ts";
 import { refusalKindOf } from "./refusal-kind.ts";
 
-/** What a node knows when a peer introduces itself. */
-interface Host extends Pick<Introduction, "directoryId" | "remembered"> {
+/** What a node knows when it receives a peer's node info. */
+interface Host extends Pick<NodeInfo, "directoryId" | "remembered"> {
   readonly id: NodeId;
   readonly finality: Finalisation | undefined;
   /** The id of the data directory with which the peer has presented another cluster's configuration. */
@@ -20,12 +20,9 @@ interface Host extends Pick<Introduction, "directoryId" | "remembered"> {
  */
 export function removalOf(
   { gone, layout }: Pick<ClusterConfig, "gone" | "layout">,
-  {
-    peer,
-    introduction,
-  }: { readonly peer: NodeId; readonly introduction: Introduction | undefined },
+  { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
-  const directory = introduction?.directoryId;
+  const directory = nodeInfo?.directoryId;
   // The data directory of a member that is still leaving is already listed as removed.
   const isGone = directory !== undefined && gone?.has(directory) === true;
   if (!layout.isDead(peer) && (!isGone || layout.isFullMember(peer))) return undefined;
@@ -42,10 +39,10 @@ export function isRemovalOf(node: NodeId, reason: string): boolean {
  * disk and restarted with a stale `--peers` list, and must stop serving. A mere invitation says nothing about this node:
  * `kv member add` accepts any address, including that of a node in another cluster.
  */
-export function claimsAsMember(introduction: Introduction | undefined): boolean {
-  if (introduction?.established !== undefined) return introduction.established;
+export function claimsAsMember(nodeInfo: NodeInfo | undefined): boolean {
+  if (nodeInfo?.established !== undefined) return nodeInfo.established;
   // Releases up to 0.5.0 do not send this field, but they record the data directory of every member that they have met.
-  return introduction?.identity === undefined || introduction.remembered !== undefined;
+  return nodeInfo?.identity === undefined || nodeInfo.remembered !== undefined;
 }
 
 /** Whether this reason is sent to a non-member, because it is more specific than "not a member". */
@@ -54,40 +51,32 @@ export function isSentToUnknownPeer(node: NodeId, reason: string): boolean {
 }
 
 /**
- * The reason for rejecting a peer with this introduction, worded for the operators of both nodes; undefined to accept
+ * The reason for rejecting a peer with this node info, worded for the operators of both nodes; undefined to accept
  * it.
  */
 export function refusalOfPeer(
   host: Host,
-  {
-    peer,
-    introduction,
-  }: { readonly peer: NodeId; readonly introduction: Introduction | undefined },
+  { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   const { id, finality } = host;
-  if (introduction !== undefined && isUnrecognised(host, introduction)) {
-    const [its, own] = [introduction.identity, finality?.identity].map(
-      (it) => it ?? "still to come",
-    );
+  if (nodeInfo !== undefined && isUnrecognised(host, nodeInfo)) {
+    const [its, own] = [nodeInfo.identity, finality?.identity].map((it) => it ?? "still to come");
     return `'${peer}' belongs to another cluster of the same name (its identity is ${its}, that of '${id}' is ${own}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
   if (finality === undefined) return undefined;
   const { release } = finality;
-  const running = introduction?.release ?? SILENT_RELEASE;
+  const running = nodeInfo?.release ?? SILENT_RELEASE;
   if (!isEarlier(running, release)) return undefined;
   return `'${peer}' runs release ${running}, and this cluster's upgrade to ${release} is final: start '${peer}' with ${release} or a later release`;
 }
 
-function isUnrecognised(host: Host, introduction: Introduction): boolean {
+function isUnrecognised(host: Host, nodeInfo: NodeInfo): boolean {
   const identity = host.finality?.identity;
-  if (introduction.identity === identity) return false;
-  if (introduction.identity !== undefined && identity !== undefined) return true;
+  if (nodeInfo.identity === identity) return false;
+  if (nodeInfo.identity !== undefined && identity !== undefined) return true;
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
-  const isForeign =
-    introduction.directoryId !== undefined && introduction.directoryId === host.strangeId;
-  return (
-    isForeign || (isNew(introduction.directoryId, host) && isNew(host.directoryId, introduction))
-  );
+  const isForeign = nodeInfo.directoryId !== undefined && nodeInfo.directoryId === host.strangeId;
+  return isForeign || (isNew(nodeInfo.directoryId, host) && isNew(host.directoryId, nodeInfo));
 }
 
 /**
@@ -96,7 +85,7 @@ function isUnrecognised(host: Host, introduction: Introduction): boolean {
  */
 function isNew(
   directoryId: string | undefined,
-  { remembered = [] }: Pick<Introduction, "remembered">,
+  { remembered = [] }: Pick<NodeInfo, "remembered">,
 ): boolean {
   return directoryId !== undefined && remembered.length > 0 && !remembered.includes(directoryId);
 }

@@ -21,12 +21,12 @@ export function recordHash(key: RecordKey, stored: KvRecord | MetadataRecord | u
     return record.held === undefined ? NO_HASH : combine(hash32(key), crc32OfText(record.accepted));
   }
   const tail = stored.kind === "metadata" ? stored.checksum : stored.bytes;
-  return combine(mix32(u32At(tail, tail.length - CHECKSUM_BYTES)), record.stamp);
+  return combine(mix32(u32At(tail, tail.length - CHECKSUM_BYTES)), record.timestamp);
 }
 
 /** When the record last changed in a way that its hash reflects. */
 export function changedAt(record: KvRecord): HlcTimestamp {
-  return record.mode === "strong" ? timestampOfBallot(record.accepted) : record.stamp;
+  return record.mode === "strong" ? timestampOfBallot(record.accepted) : record.timestamp;
 }
 
 /** CRCs are linear: without mixing, the same change to two records could cancel out in an XOR. */

@@ -17,7 +17,7 @@ import { errorBytes, parseError, parseJson } from "./error.ts";
 export type ConfigRequest =
   | VoteRequest
   /** Returns the receiver's configuration. With `toTake`, only a member with space to store another one responds. */
-  | { readonly ask: "tell"; readonly toTake?: boolean }
+  | { readonly ask: "get"; readonly toTake?: boolean }
   /** Adopts this configuration if it is newer, and responds once it is on disk. */
   | { readonly ask: "adopt"; readonly document: unknown }
   /** Applies this change. The receiver is the member that orders configuration changes. */
@@ -39,11 +39,12 @@ export function adoptRequest(clusterConfig: ClusterConfig): ConfigQuery {
   return { ask: "adopt", document: clusterConfigJson(clusterConfig) };
 }
 
-/** JSON with a CRC-32 before it. */
+/** JSON with a CRC-32 before it. On the wire, `get` is called `tell`. */
 export function encodeConfigRequest(writer: ByteWriter, request: ConfigRequest): void {
   const json =
     request.ask === "change" ? { ...request, change: changeJson(request.change) } : request;
-  writeSealed(writer, utf8(JSON.stringify(json)));
+  const ask = request.ask === "get" ? "tell" : request.ask;
+  writeSealed(writer, utf8(JSON.stringify({ ...json, ask })));
 }
 
 /** @throws DecodeError */
@@ -54,7 +55,7 @@ export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
   const { ask, toTake, document, change } = json as Readonly<Record<string, unknown>>;
   const voteRequest = parseVoteRequest(json);
   if (voteRequest !== undefined) return voteRequest;
-  if (ask === "tell") return { ask, ...(toTake === true && { toTake }) };
+  if (ask === "tell") return { ask: "get", ...(toTake === true && { toTake }) };
   if (ask === "adopt") return { ask, document };
   const parsed = ask === "change" ? readable(() => parseChange(change)) : undefined;
   if (parsed === undefined) throw new DecodeError("invalid configuration request");
@@ -67,8 +68,8 @@ export function encodeConfigResponse(writer: ByteWriter, response: ConfigRespons
     return writeSealed(writer, errorBytes(response.error));
   }
   writer.u8(response.kind === "document" ? CONFIG : VOTE);
-  const told = response.kind === "document" ? response.document : response.vote;
-  writeSealed(writer, utf8(JSON.stringify(told)));
+  const body = response.kind === "document" ? response.document : response.vote;
+  writeSealed(writer, utf8(JSON.stringify(body)));
 }
 
 /** @throws DecodeError */

@@ -7,7 +7,7 @@ import type { NodeId } from "../ids.ts";
 export interface CoordinatorHeartbeatMessage {
   /** Unique to one process; it is not reused after a restart. */
   readonly from: NodeId;
-  readonly documentVersion: number;
+  readonly configVersion: number;
   /** The node has stopped coordinating requests. */
   readonly isLeaving: boolean;
   /** The oldest layout epoch that its operations still use. Only for members with the feature `drain-reports`. */
@@ -18,9 +18,9 @@ export function encodeCoordinatorHeartbeat(
   writer: ByteWriter,
   heartbeat: CoordinatorHeartbeatMessage,
 ): void {
-  const { from, documentVersion, isLeaving, oldestEpoch } = heartbeat;
+  const { from, configVersion, isLeaving, oldestEpoch } = heartbeat;
   writer.shortText(from);
-  writer.u32(documentVersion);
+  writer.u32(configVersion);
   writer.u8(isLeaving ? 1 : 0);
   if (oldestEpoch !== undefined) writer.u32(oldestEpoch);
 }
@@ -29,10 +29,10 @@ export function encodeCoordinatorHeartbeat(
 export function decodeCoordinatorHeartbeat(reader: ByteReader): CoordinatorHeartbeatMessage {
   const from = reader.shortText();
   if (!isNodeId(from)) throw new DecodeError("invalid node id");
-  const documentVersion = reader.u32();
+  const configVersion = reader.u32();
   const leaving = reader.u8();
   if (leaving > 1) throw new DecodeError("invalid flag");
   const drain = reader.ended ? {} : { oldestEpoch: reader.u32() };
   reader.finish();
-  return { from, documentVersion, isLeaving: leaving === 1, ...drain };
+  return { from, configVersion, isLeaving: leaving === 1, ...drain };
 }

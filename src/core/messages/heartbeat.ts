@@ -44,7 +44,7 @@ export interface WatermarkState {
    */
   readonly compared: HlcTimestamp;
   /** The local GC watermark: up to here, the node's disk has everything that any replica has, or a newer version. */
-  readonly floor: HlcTimestamp;
+  readonly local: HlcTimestamp;
   /** The highest write fence that the node has seen from any node, in any run. */
   readonly highestFence: HlcTimestamp;
 }
@@ -62,7 +62,7 @@ export type DrainReport = { readonly oldestEpoch: number } & (
 export interface HeartbeatResponse {
   readonly directory: DirectoryState;
   /** The version of its cluster configuration; 0 if it does not yet know whether that is current. */
-  readonly documentVersion: number;
+  readonly configVersion: number;
   /** Its wall clock at the time of the response, in Unix milliseconds. */
   readonly wallMs: number;
   /** Its data directory may be missing acknowledged writes, so it counts in no read or query quorum. */
@@ -84,7 +84,7 @@ export interface HeartbeatResponse {
   readonly listening?: boolean | undefined;
   /** Requests a status report from the sender of the heartbeat. */
   readonly wantsReport?: boolean | undefined;
-  readonly floor: WatermarkState;
+  readonly watermark: WatermarkState;
   /** Only from and to peers with the feature `drain-reports`. */
   readonly drain?: DrainReport | undefined;
 }
@@ -150,11 +150,11 @@ function decodeRemembered(reader: ByteReader): RememberedDirectory {
 
 export function encodeHeartbeatResponse(writer: ByteWriter, response: HeartbeatResponse): void {
   encodeDirectory(writer, response.directory);
-  writer.u32(response.documentVersion);
+  writer.u32(response.configVersion);
   writer.u64(response.wallMs);
   writer.u8(flagsOf(response));
-  const { fence, compared, floor, highestFence } = response.floor;
-  for (const stamp of [fence, compared, floor, highestFence]) writer.u64(stamp);
+  const { fence, compared, local, highestFence } = response.watermark;
+  for (const timestamp of [fence, compared, local, highestFence]) writer.u64(timestamp);
   if (response.drain !== undefined) encodeDrainReport(writer, response.drain);
 }
 
@@ -197,13 +197,13 @@ export function isSameStatus(a: HeartbeatResponse, b: HeartbeatResponse): boolea
   return (
     a.directory.startEpoch === b.directory.startEpoch &&
     a.directory.directoryId === b.directory.directoryId &&
-    a.documentVersion === b.documentVersion &&
+    a.configVersion === b.configVersion &&
     flagsOf(a) === flagsOf(b) &&
     a.drain?.oldestEpoch === b.drain?.oldestEpoch &&
-    a.floor.fence === b.floor.fence &&
-    a.floor.compared === b.floor.compared &&
-    a.floor.floor === b.floor.floor &&
-    a.floor.highestFence === b.floor.highestFence
+    a.watermark.fence === b.watermark.fence &&
+    a.watermark.compared === b.watermark.compared &&
+    a.watermark.local === b.watermark.local &&
+    a.watermark.highestFence === b.watermark.highestFence
   );
 }
 
@@ -211,17 +211,17 @@ export function isSameStatus(a: HeartbeatResponse, b: HeartbeatResponse): boolea
 export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse {
   const reader = new ByteReader(payload);
   const directory = decodeDirectory(reader);
-  const documentVersion = reader.u32();
+  const configVersion = reader.u32();
   const wallMs = reader.u64();
   const flags = reader.u8();
   if ((flags & ~FLAGS_KNOWN) !== 0) throw new DecodeError("unknown flags");
-  const stamp = (): HlcTimestamp => reader.u64() as HlcTimestamp;
-  const floor = { fence: stamp(), compared: stamp(), floor: stamp(), highestFence: stamp() };
+  const read = (): HlcTimestamp => reader.u64() as HlcTimestamp;
+  const watermark = { fence: read(), compared: read(), local: read(), highestFence: read() };
   const drain = reader.ended ? undefined : decodeDrainReport(reader);
   reader.finish();
   return {
     directory,
-    documentVersion,
+    configVersion,
     wallMs,
     resynchronising: (flags & FLAG_RESYNCHRONISING) !== 0,
     readOnly: (flags & FLAG_READ_ONLY) !== 0,
@@ -231,7 +231,7 @@ export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse 
     ...((flags & FLAG_COUNTS) !== 0 && { counts: true }),
     ...((flags & FLAG_LAGGING) !== 0 && { lagging: true }),
     ...((flags & FLAG_WANTS_REPORT) !== 0 && { wantsReport: true }),
-    floor,
+    watermark,
     ...(drain !== undefined && { drain }),
   };
 }

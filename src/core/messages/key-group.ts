@@ -36,7 +36,7 @@ export interface GroupWrite {
 /** One request for several keys: their number, then the fields of each. Only for peers with the feature `key-groups`. */
 export type GroupRequest =
   | { readonly kind: "read-many" | "digest-many"; readonly keys: readonly RecordKey[] }
-  | { readonly kind: "learn-many"; readonly queries: readonly TimestampQuery[] }
+  | { readonly kind: "timestamp-many"; readonly queries: readonly TimestampQuery[] }
   | ({ readonly kind: "write-many" } & GroupWrite);
 
 export const ID_HASH_BYTES = 8;
@@ -63,7 +63,7 @@ export function encodeGroupRequest(writer: ByteWriter, request: GroupRequest): v
       writer.u16(request.keys.length);
       for (const key of request.keys) encodeKey(writer, key);
       return;
-    case "learn-many":
+    case "timestamp-many":
       writer.u16(request.queries.length);
       for (const { key, idHash } of request.queries) {
         encodeKey(writer, key);

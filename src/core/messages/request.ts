@@ -61,7 +61,7 @@ import type { TurnRequest } from "./turn.ts";
 export type ReplicaRequest =
   | { readonly kind: "read"; readonly key: RecordKey }
   | { readonly kind: "digest"; readonly key: RecordKey }
-  | { readonly kind: "learn"; readonly key: RecordKey; readonly idHash: WriteIdHash }
+  | { readonly kind: "timestamp"; readonly key: RecordKey; readonly idHash: WriteIdHash }
   | {
       readonly kind: "write";
       readonly key: RecordKey;
@@ -69,7 +69,7 @@ export type ReplicaRequest =
       readonly durability: Durability;
     }
   | GroupRequest
-  | { readonly kind: "mint"; readonly mint: SequencerRequest }
+  | { readonly kind: "forward"; readonly forward: SequencerRequest }
   | { readonly kind: "turn"; readonly turn: TurnRequest }
   | { readonly kind: "list"; readonly list: ListRequest }
   | { readonly kind: "log"; readonly log: LogRequest }
@@ -85,7 +85,7 @@ export type VoteRequest =
 
 /** The number of requests, then each one's length and body; a vote starts with its kind. Needs `strong-groups`. */
 export type StrongGroupRequest =
-  | { readonly kind: "mint-many"; readonly requests: readonly SequencerRequest[] }
+  | { readonly kind: "forward-many"; readonly requests: readonly SequencerRequest[] }
   | { readonly kind: "vote-many"; readonly requests: readonly VoteRequest[] };
 
 export interface PromiseRequest {
@@ -115,9 +115,9 @@ export type PeerRequest =
   /** A `MemberRequest` about a mirror. Requires the feature `mirrors`. */
   | { readonly kind: "mirror"; readonly json: Uint8Array }
   /** These three are sent by coordinator-only nodes. */
-  | { readonly kind: "attend"; readonly attendance: CoordinatorHeartbeatMessage }
+  | { readonly kind: "coordinator-heartbeat"; readonly heartbeat: CoordinatorHeartbeatMessage }
   | { readonly kind: "missed"; readonly missed: MissedWrites }
-  | { readonly kind: "tell"; readonly told: PeerReportMessage }
+  | { readonly kind: "peer-report"; readonly message: PeerReportMessage }
   | { readonly kind: "scan"; readonly scan: ScanRequest }
   | { readonly kind: "tree"; readonly tree: TreeRequest }
   | { readonly kind: "document"; readonly question: ConfigRequest };
@@ -170,7 +170,7 @@ const REQUEST_ACCEPT_REPAIR = 0x1e;
 const REQUEST_SEQUENCE = 0x18;
 const REQUEST_CONFIG = 0x1b;
 const REQUEST_LOG = 0x24;
-const REQUEST_ATTEND = 0x27;
+const REQUEST_COORDINATOR_HEARTBEAT = 0x27;
 const REQUEST_MISSED = 0x28;
 const REQUEST_REPORT = 0x2b;
 const REQUEST_PEER_REPORT = 0x2d;
@@ -222,8 +222,8 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
   switch (request.kind) {
     case "heartbeat":
       return encodeHeartbeat(writer, request.heartbeat);
-    case "attend":
-      return encodeCoordinatorHeartbeat(writer, request.attendance);
+    case "coordinator-heartbeat":
+      return encodeCoordinatorHeartbeat(writer, request.heartbeat);
     case "missed":
       return encodeMissed(writer, request.missed);
     case "report":
@@ -234,8 +234,8 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
       return writer.shortText(request.bucket);
     case "mirror":
       return writeSealed(writer, request.json);
-    case "tell":
-      return encodePeerReport(writer, request.told);
+    case "peer-report":
+      return encodePeerReport(writer, request.message);
     case "scan":
       return encodeScan(writer, request.scan);
     case "tree":
@@ -249,17 +249,17 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
     case "read":
     case "digest":
       return encodeKey(writer, request.key);
-    case "learn":
+    case "timestamp":
       encodeKey(writer, request.key);
       return writer.hex(request.idHash);
     case "read-many":
     case "digest-many":
-    case "learn-many":
+    case "timestamp-many":
     case "write-many":
       return encodeGroupRequest(writer, request);
-    case "mint":
-      return encodeForward(writer, request.mint);
-    case "mint-many":
+    case "forward":
+      return encodeForward(writer, request.forward);
+    case "forward-many":
       writer.u16(request.requests.length);
       return request.requests.forEach((each) => encodeSized(writer, each, encodeForward));
     case "vote-many":
@@ -295,20 +295,20 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_READ;
     case "digest":
       return REQUEST_DIGEST;
-    case "learn":
+    case "timestamp":
       return REQUEST_TIMESTAMP_QUERY;
     case "read-many":
       return REQUEST_READ_MANY;
     case "digest-many":
       return REQUEST_DIGEST_MANY;
-    case "learn-many":
+    case "timestamp-many":
       return REQUEST_TIMESTAMP_QUERY_MANY;
     case "write-many":
       if (request.isMirrored === true) return REQUEST_WRITE_MANY_MIRRORED;
       return request.durability === "sync" ? REQUEST_WRITE_MANY_SYNC : REQUEST_WRITE_MANY_ASYNC;
-    case "mint":
+    case "forward":
       return REQUEST_SEQUENCE;
-    case "mint-many":
+    case "forward-many":
       return REQUEST_SEQUENCE_MANY;
     case "vote-many":
       return REQUEST_VOTE_MANY;
@@ -324,8 +324,8 @@ function kindByte(request: PeerRequest): number {
       return request.durability === "sync" ? REQUEST_WRITE_SYNC : REQUEST_WRITE_ASYNC;
     case "heartbeat":
       return REQUEST_HEARTBEAT;
-    case "attend":
-      return REQUEST_ATTEND;
+    case "coordinator-heartbeat":
+      return REQUEST_COORDINATOR_HEARTBEAT;
     case "missed":
       return REQUEST_MISSED;
     case "report":
@@ -338,7 +338,7 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_SIZES;
     case "mirror":
       return REQUEST_MIRROR;
-    case "tell":
+    case "peer-report":
       return REQUEST_PEER_REPORT;
     case "scan":
       return REQUEST_SCAN;
@@ -387,7 +387,7 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
     case REQUEST_DIGEST_MANY:
       return { kind: "digest-many", keys: decodeGroupKeys(reader) };
     case REQUEST_TIMESTAMP_QUERY_MANY:
-      return { kind: "learn-many", queries: decodeGroupQueries(reader) };
+      return { kind: "timestamp-many", queries: decodeGroupQueries(reader) };
     case REQUEST_WRITE_MANY_SYNC:
       return { kind: "write-many", writes: decodeGroupWrites(reader), durability: "sync" };
     case REQUEST_WRITE_MANY_ASYNC:
@@ -397,9 +397,9 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
       return { kind: "write-many", writes, durability: "sync", isMirrored: true };
     }
     case REQUEST_SEQUENCE:
-      return { kind: "mint", mint: decodeForward(reader) };
+      return { kind: "forward", forward: decodeForward(reader) };
     case REQUEST_SEQUENCE_MANY:
-      return { kind: "mint-many", requests: decodeEachSized(reader, decodeForward) };
+      return { kind: "forward-many", requests: decodeEachSized(reader, decodeForward) };
     case REQUEST_VOTE_MANY:
       return { kind: "vote-many", requests: decodeEachSized(reader, decodeVoteRequest) };
     case REQUEST_TURN:
@@ -425,8 +425,8 @@ function decodeOtherBody(reader: ByteReader, kind: number): PeerRequest {
       return { kind: "mirror", json: copyBytes(readSealed(reader)) };
     case REQUEST_HEARTBEAT:
       return { kind: "heartbeat", heartbeat: decodeHeartbeat(reader) };
-    case REQUEST_ATTEND:
-      return { kind: "attend", attendance: decodeCoordinatorHeartbeat(reader) };
+    case REQUEST_COORDINATOR_HEARTBEAT:
+      return { kind: "coordinator-heartbeat", heartbeat: decodeCoordinatorHeartbeat(reader) };
     case REQUEST_MISSED:
       return { kind: "missed", missed: decodeMissed(reader) };
     case REQUEST_REPORT:
@@ -440,7 +440,7 @@ function decodeOtherBody(reader: ByteReader, kind: number): PeerRequest {
     case REQUEST_USAGE:
       return withoutBody(reader, { kind: "usage" });
     case REQUEST_PEER_REPORT:
-      return { kind: "tell", told: decodePeerReport(reader) };
+      return { kind: "peer-report", message: decodePeerReport(reader) };
     case REQUEST_SCAN:
       return { kind: "scan", scan: decodeScan(reader) };
     case REQUEST_TREE: {
@@ -472,7 +472,7 @@ function decodeTimestampQuery(reader: ByteReader): PeerRequest {
   const key = decodeKey(reader);
   const idHash = reader.hex(ID_HASH_BYTES) as WriteIdHash;
   reader.finish();
-  return { kind: "learn", key, idHash };
+  return { kind: "timestamp", key, idHash };
 }
 
 function decodeEachSized<T>(reader: ByteReader, decode: (item: ByteReader) => T): readonly T[] {

@@ -83,7 +83,7 @@ export function encodeTimestampQueryResponse(
   writer.u8(known === undefined ? RESPONSE_ABSENT : RESPONSE_OK);
   writer.u64(newest);
   if (known !== undefined) {
-    writer.u64(known.stamp);
+    writer.u64(known.timestamp);
     writer.u32(known.contentHash);
   }
   if (seen !== undefined) writer.bytes(encodeContext(seen));
@@ -178,7 +178,7 @@ export function decodeTimestampQueryResponse(
   const known =
     kind === RESPONSE_ABSENT
       ? undefined
-      : { stamp: reader.u64() as HlcTimestamp, contentHash: reader.u32() };
+      : { timestamp: reader.u64() as HlcTimestamp, contentHash: reader.u32() };
   if (reader.ended) return ok({ newest, known });
   return ok({ newest, known, seen: decodeContext(reader.rest()) });
 }

@@ -55,7 +55,7 @@ export interface SequencerRequest {
 export type SequencerResponse =
   | {
       readonly kind: "written";
-      readonly stamp: HlcTimestamp;
+      readonly timestamp: HlcTimestamp;
       readonly acked: number;
       /** What the client has seen by now. It includes this write if a causal context can express that. */
       readonly context: CausalContext;
@@ -164,7 +164,7 @@ function ttlUnitMs(withEffects: boolean): number {
 export function encodeSequencerResult(writer: ByteWriter, response: SequencerResponse): void {
   if (response.kind === "written") {
     writer.u8(RESULT_WRITTEN);
-    writer.u64(response.stamp);
+    writer.u64(response.timestamp);
     writer.u8(response.acked);
     writeContext(writer, response.context);
     if (response.effects !== undefined) writeJson(writer, response.effects);
@@ -188,12 +188,12 @@ export function decodeSequencerResult(
 ): ReplicaResponse<SequencerResponse> {
   const kind = reader.u8();
   if (kind === RESULT_WRITTEN) {
-    const stamp = reader.u64() as HlcTimestamp;
+    const timestamp = reader.u64() as HlcTimestamp;
     const acked = reader.u8();
     const context = readContext(reader);
     const effects = reader.ended ? undefined : (readJson(reader) as WriteEffects | undefined);
     reader.finish();
-    return { kind: "ok", value: { kind: "written", stamp, acked, context, effects } };
+    return { kind: "ok", value: { kind: "written", timestamp, acked, context, effects } };
   }
   if (kind === RESULT_UNMET) {
     const acked = reader.u8();

@@ -59,7 +59,7 @@ export function haveSameValues({ local, peer }: RecordPair, now: HlcTimestamp): 
 }
 
 function isSameWrite(a: Version, b: Version): boolean {
-  return a.stamp === b.stamp && a.actor === b.actor && a.writeId === b.writeId;
+  return a.timestamp === b.timestamp && a.actor === b.actor && a.writeId === b.writeId;
 }
 
 export interface ReconcileLimits {
@@ -78,20 +78,23 @@ export function reconciled(
   limits: ReconcileLimits,
 ): KvRecord | undefined {
   if (peer?.mode === "siblings") return merge(key, local, peer) === local ? undefined : peer;
-  const lowest = Math.max(limits.fence, local?.stamp ?? 0) + 1;
+  const lowest = Math.max(limits.fence, local?.timestamp ?? 0) + 1;
   if (peer?.mode === "lww") {
     const isNewer =
       local?.mode === "lww"
         ? !isSameWrite(mergeLww(key, local, peer).version, local.version)
         : !wasDeleted(peer.version, limits.local);
-    const stamp = Math.max(lowest, peer.stamp) as HlcTimestamp;
-    return isNewer ? encodeRecord(key, { ...peer.version, stamp }, peer.recent) : undefined;
+    const timestamp = Math.max(lowest, peer.timestamp) as HlcTimestamp;
+    return isNewer ? encodeRecord(key, { ...peer.version, timestamp }, peer.recent) : undefined;
   }
   if (local?.mode !== "lww" || !wasDeleted(local.version, limits.peer)) return undefined;
-  const tombstone = { stamp: lowest as HlcTimestamp, content: undefined, expiresAt: undefined };
+  const tombstone = { timestamp: lowest as HlcTimestamp, content: undefined, expiresAt: undefined };
   return encodeRecord(key, { ...local.version, ...tombstone }, local.recent);
 }
 
-function wasDeleted({ stamp, actor }: Version, { upTo, directories }: CollectedDeletes): boolean {
-  return stamp <= upTo || directories.some((directory) => actor.startsWith(directory));
+function wasDeleted(
+  { timestamp, actor }: Version,
+  { upTo, directories }: CollectedDeletes,
+): boolean {
+  return timestamp <= upTo || directories.some((directory) => actor.startsWith(directory));
 }

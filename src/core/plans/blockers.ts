@@ -18,7 +18,7 @@ export interface AwaitedMember {
 
 /** The state that a member reports about itself. */
 export interface MemberReport {
-  readonly documentVersion: number;
+  readonly configVersion: number;
   readonly resynchronising: boolean;
   readonly transferring: boolean;
 }
@@ -54,7 +54,7 @@ export function blockerOf(
   report: MemberReport | undefined,
 ): Blocker | undefined {
   if (report === undefined) return "unreachable";
-  if (report.documentVersion !== version) return "outdated";
+  if (report.configVersion !== version) return "outdated";
   if (report.resynchronising) return "resynchronising";
   if (!report.transferring) return undefined;
   return layout.transfer?.stage === "moving" ? "copying" : "dropping";

@@ -24,7 +24,7 @@ export interface DrainProgress {
 
 /** The part of a member's heartbeat response that concerns the drain. */
 export interface DrainState {
-  readonly documentVersion: number;
+  readonly configVersion: number;
   readonly drain?: DrainReport | undefined;
 }
 
@@ -38,9 +38,9 @@ export function undrainedOf(
   { epoch, version }: { readonly epoch: number; readonly version: number },
 ): UndrainedNode | undefined {
   if (state === undefined) return { node: member, why: "unreachable" };
-  const { documentVersion, drain } = state;
+  const { configVersion, drain } = state;
   if (drain === undefined) return { node: member, why: "older-release" };
   if (drain.oldestEpoch >= epoch) return undefined;
-  if (documentVersion < version) return { node: member, why: "outdated" };
+  if (configVersion < version) return { node: member, why: "outdated" };
   return { node: drain.cause === "coordinator" ? drain.coordinator : member, why: drain.cause };
 }

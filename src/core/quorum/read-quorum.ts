@@ -14,7 +14,7 @@ import type { QuorumSize, Verdict } from "./tally.ts";
 
 /** What the caller must do with the R responses of a read. */
 export type ReadAction =
-  | { readonly kind: "answer"; readonly record: KvRecord | undefined }
+  | { readonly kind: "respond"; readonly record: KvRecord | undefined }
   /** Replicas disagree, and those in `from` have sent only digests. */
   | { readonly kind: "fetch"; readonly from: readonly NodeId[] }
   /** Replicas disagree: only `holders` have `record`, the merge of all responses. */
@@ -120,7 +120,7 @@ export class ReadQuorum {
     assert(this.verdict() === "met", "an action needs the quorum");
     const [first] = this.#known;
     if (first !== undefined && this.#records.every(({ digest }) => digest === first.digest)) {
-      return { kind: "answer", record: first.record };
+      return { kind: "respond", record: first.record };
     }
     const from = this.#records.filter(({ digest }) => this.#recordOf(digest) === undefined);
     if (from.length > 0) return { kind: "fetch", from: from.map(({ node }) => node) };
@@ -131,7 +131,7 @@ export class ReadQuorum {
     assert(merged !== undefined, "replicas that disagree do not all hold nothing");
     const isGone = ({ record }: Known): boolean =>
       record === undefined || isCollectable(record, this.#clusterWatermark);
-    if (this.#known.every(isGone)) return { kind: "answer", record: merged };
+    if (this.#known.every(isGone)) return { kind: "respond", record: merged };
     const digest = digestOf(merged);
     const holders = this.#records.filter((records) => records.digest === digest);
     return {

@@ -59,15 +59,15 @@ export class RegisterQuorum {
     const { needed, outstanding } = this.#tally;
     const size = this.#largest?.size ?? 0;
     if (size >= needed) return this.#largest?.found === undefined ? "unreachable" : "met";
-    const { told } = this;
-    if (told + outstanding < needed) return "unreachable";
+    const { responded } = this;
+    if (responded + outstanding < needed) return "unreachable";
     // A majority must respond even if it disagrees, because the deciding proposal needs one.
     const mayAgree = size + outstanding >= needed && !this.#hurried;
-    return told < needed || mayAgree ? "pending" : "unreachable";
+    return responded < needed || mayAgree ? "pending" : "unreachable";
   }
 
   /** The number of replicas that reported their state. */
-  get told(): number {
+  get responded(): number {
     return this.#groups.reduce((sum, { size }) => sum + size, 0);
   }
 

@@ -56,7 +56,7 @@ export class Tally {
   }
 
   /** All responses so far, successful or not. */
-  get answered(): number {
+  get responded(): number {
     return this.#responded.length;
   }
 

@@ -40,8 +40,8 @@ export class WriteQuorum {
    */
   verdict(): Verdict {
     const verdict = this.#tally.verdict();
-    const provable = this.#tally.refused === this.#tally.answered;
-    const waiting = this.#tally.answered < this.#sent;
+    const provable = this.#tally.refused === this.#tally.responded;
+    const waiting = this.#tally.responded < this.#sent;
     return verdict === "unreachable" && provable && waiting ? "pending" : verdict;
   }
 

@@ -90,8 +90,8 @@ type FeatureSent<M extends Moment> = {
 /** A feature whose messages are sent to any peer that advertises it. */
 export type KnownFeature = FeatureSent<"known">;
 
-/** What a node reports about itself when a peer connection is opened. Release 0.1.0 sends no introduction. */
-export interface Introduction {
+/** What a node reports about itself when a peer connection is opened. Release 0.1.0 sends no node info. */
+export interface NodeInfo {
   readonly release: string;
   /** Names from {@link FEATURES}, and others that only later releases know. */
   readonly features: readonly string[];
@@ -117,8 +117,8 @@ export interface Introduction {
   readonly established?: boolean | undefined;
 }
 
-/** Whether messages of this feature may be sent to a peer with this introduction. */
-export function isKnownTo(peer: Introduction | undefined, feature: KnownFeature): boolean {
+/** Whether messages of this feature may be sent to a peer with this node info. */
+export function isKnownTo(peer: NodeInfo | undefined, feature: KnownFeature): boolean {
   return peer !== undefined && peer.features.includes(feature);
 }
 

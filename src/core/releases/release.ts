@@ -1,4 +1,4 @@
-/** The release assumed for a peer that sends no introduction. */
+/** The release assumed for a peer that sends no node info. */
 export const SILENT_RELEASE = "0.1.0";
 
 /** Whether a release came before another one: major, minor and patch number, in this order. */

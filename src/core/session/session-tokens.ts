@@ -42,7 +42,7 @@ export class SessionTokens {
     writer.u16(state.lacking);
     for (const seen of state.seen) {
       writer.hex(seen.key);
-      writer.u64(seen.stamp);
+      writer.u64(seen.timestamp);
       writer.u32(seen.writer);
       writer.u16(seen.lacking);
     }
@@ -71,9 +71,9 @@ function decode(body: Uint8Array): Session {
   const seen: Seen[] = [];
   while (!reader.ended) {
     const key = reader.hex(FINGERPRINT_BYTES) as Fingerprint;
-    const stamp = reader.u64() as HlcTimestamp;
+    const timestamp = reader.u64() as HlcTimestamp;
     const writer = reader.u32();
-    seen.push({ key, stamp, writer, lacking: reader.u16() });
+    seen.push({ key, timestamp, writer, lacking: reader.u16() });
   }
   if (seen.length > SEEN_MAX) throw new DecodeError("more keys than a session remembers");
   return new Session({ clock, lacking, seen });

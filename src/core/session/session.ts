@@ -23,7 +23,7 @@ export interface Seen {
   /** At most this many replicas may be missing what was seen, so any `lacking` + 1 of them include it. */
   readonly lacking: number;
   /** The timestamp of the newest version; NO_TIMESTAMP if no single version represents all that was seen. */
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   /** 32-bit hash of that version's write id, because two versions may have the same timestamp. */
   readonly writer: number;
 }
@@ -65,18 +65,19 @@ export class Session {
 
   /** The session's next write of the key must have a higher timestamp than this. */
   timestampOf(key: Fingerprint): HlcTimestamp {
-    const stamp = this.#find(key)?.stamp ?? NO_TIMESTAMP;
-    return stamp > this.state.clock ? stamp : this.state.clock;
+    const timestamp = this.#find(key)?.timestamp ?? NO_TIMESTAMP;
+    return timestamp > this.state.clock ? timestamp : this.state.clock;
   }
 
   /** Whether one replica may be enough, because its record can be the very version that was seen. */
   knowsVersionOf(key: Fingerprint): boolean {
-    return (this.#find(key)?.stamp ?? NO_TIMESTAMP) !== NO_TIMESTAMP;
+    return (this.#find(key)?.timestamp ?? NO_TIMESTAMP) !== NO_TIMESTAMP;
   }
 
   hasSeen(key: Fingerprint, record: KvRecord | undefined): boolean {
     const seen = this.#find(key);
-    if (seen === undefined || record?.mode !== "lww" || record.stamp !== seen.stamp) return false;
+    if (seen === undefined || record?.mode !== "lww" || record.timestamp !== seen.timestamp)
+      return false;
     return writerOf(record.version.writeId) === seen.writer;
   }
 
@@ -90,31 +91,31 @@ export class Session {
     record: KvRecord | undefined,
     clusterWatermark = NO_TIMESTAMP,
   ): boolean {
-    return (record?.stamp ?? clusterWatermark) < (this.#find(key)?.stamp ?? NO_TIMESTAMP);
+    return (record?.timestamp ?? clusterWatermark) < (this.#find(key)?.timestamp ?? NO_TIMESTAMP);
   }
 
   /** @param lacking the maximum number of replicas that may be missing the record */
   afterRead(key: Fingerprint, record: KvRecord | undefined, lacking: number): Session {
     if (record === undefined) return this;
     if (record.mode === "siblings") return this.#saw({ ...SEVERAL, key, lacking });
-    const { stamp, version } = record;
+    const { timestamp, version } = record;
     if (version === undefined) return this;
     const writer = writerOf(version.writeId);
     const known = this.#find(key);
-    if (known !== undefined && known.stamp > stamp) return this;
-    const isSame = known?.stamp === stamp && known.writer === writer;
+    if (known !== undefined && known.timestamp > timestamp) return this;
+    const isSame = known?.timestamp === timestamp && known.writer === writer;
     return this.#saw({
       key,
       lacking: isSame ? Math.min(lacking, known.lacking) : lacking,
-      stamp,
+      timestamp,
       writer,
     });
   }
 
-  afterWrite(key: Fingerprint, { stamp, writeId }: VersionIdentity, lacking: number): Session {
+  afterWrite(key: Fingerprint, { timestamp, writeId }: VersionIdentity, lacking: number): Session {
     // An earlier attempt wrote this version: what the session has seen since may be newer.
-    if (stamp <= this.timestampOf(key)) return this.afterWriteBeside(key, lacking);
-    return this.#saw({ key, lacking, stamp, writer: writerOf(writeId) });
+    if (timestamp <= this.timestampOf(key)) return this.afterWriteBeside(key, lacking);
+    return this.#saw({ key, lacking, timestamp, writer: writerOf(writeId) });
   }
 
   /**
@@ -139,7 +140,7 @@ export class Session {
     const costOf = ({ lacking }: Seen): number => Math.max(lacking, this.state.lacking);
     const evicted = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));
     return new Session({
-      clock: this.at(evicted.stamp).state.clock,
+      clock: this.at(evicted.timestamp).state.clock,
       lacking: Math.max(this.state.lacking, evicted.lacking),
       seen: [...others.filter((it) => it !== evicted), seen],
     });
@@ -153,7 +154,7 @@ export class Session {
 /** The session of a client that has seen nothing yet. */
 export const FRESH_SESSION = new Session({ clock: NO_TIMESTAMP, lacking: 0, seen: [] });
 
-const SEVERAL = { stamp: NO_TIMESTAMP, writer: 0 } as const;
+const SEVERAL = { timestamp: NO_TIMESTAMP, writer: 0 } as const;
 
 function writerOf(writeId: WriteId): number {
   return hash32(utf8(writeId));

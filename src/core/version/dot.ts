@@ -7,14 +7,14 @@ import type { ActorId } from "../ids.ts";
  */
 export interface Dot {
   readonly actor: ActorId;
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
 }
 
-export function dotOf({ actor, stamp }: Dot): Dot {
-  return { actor, stamp };
+export function dotOf({ actor, timestamp }: Dot): Dot {
+  return { actor, timestamp };
 }
 
 /** The dot as clients see it: opaque to them, and the same from every node. */
-export function dotText({ actor, stamp }: Dot): string {
-  return `${actor}-${stamp.toString(36)}`;
+export function dotText({ actor, timestamp }: Dot): string {
+  return `${actor}-${timestamp.toString(36)}`;
 }

@@ -8,21 +8,21 @@ const HALF_DIGITS = 5;
 const HALF = 36 ** HALF_DIGITS;
 
 /** A strong ETag: the same for one version on every node, and different for any two versions of a key. */
-export function etagOf({ stamp, writeId }: VersionIdentity): string {
-  return `"${base36(stamp)}-${base36(hash32(EMPTY_BYTES, crc32OfText(writeId)))}"`;
+export function etagOf({ timestamp, writeId }: VersionIdentity): string {
+  return `"${base36(timestamp)}-${base36(hash32(EMPTY_BYTES, crc32OfText(writeId)))}"`;
 }
 
 /** @returns undefined for text that cannot be a version's ETag. */
 export function timestampOfEtag(etag: string): HlcTimestamp | undefined {
   const [, digits = ""] = /^"([0-9a-z]{1,11})-[0-9a-z]{1,7}"$/.exec(etag) ?? [];
-  const stamp = Number.parseInt(digits, 36);
-  return Number.isSafeInteger(stamp) ? (stamp as HlcTimestamp) : undefined;
+  const timestamp = Number.parseInt(digits, 36);
+  return Number.isSafeInteger(timestamp) ? (timestamp as HlcTimestamp) : undefined;
 }
 
 /** `toString(36)` is slow for a number beyond 31 bits, so it gets two halves. */
-function base36(whole: number): string {
-  const low = whole % HALF;
-  const high = (whole - low) / HALF;
+function base36(integer: number): string {
+  const low = integer % HALF;
+  const high = (integer - low) / HALF;
   const lowText = (low | 0).toString(36);
   return high === 0 ? lowText : (high | 0).toString(36) + lowText.padStart(HALF_DIGITS, "0");
 }

@@ -18,7 +18,7 @@ import type { Version } from "./version.ts";
  * register, pass it through `TombstoneGc.watermarkFor` first.
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
-  if (record.mode === "siblings" || record.stamp > clusterWatermark) return false;
+  if (record.mode === "siblings" || record.timestamp > clusterWatermark) return false;
   if (record.mode === "strong" && timestampOfBallot(record.promised) > clusterWatermark)
     return false;
   return hasNoValue(record, clusterWatermark);
@@ -63,12 +63,12 @@ export function withoutExpired(
  * timestamp is above the watermark, because replicas accept no lower one, so the timestamp is checked too.
  */
 export function isExpiredEverywhere(
-  { stamp, expiresAt }: Version,
+  { timestamp, expiresAt }: Version,
   clusterWatermark: HlcTimestamp,
 ): boolean {
   return (
     expiresAt !== undefined &&
-    stamp <= clusterWatermark &&
+    timestamp <= clusterWatermark &&
     expiresAt <= msOfTimestamp(clusterWatermark)
   );
 }

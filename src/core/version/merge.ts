@@ -23,6 +23,6 @@ export function merge(key: RecordKey, stored: KvRecord | undefined, incoming: Kv
 
 /** Modes can differ if a restored data directory has a record of a removed bucket whose name has since been reused. */
 function ofLaterBucket(a: KvRecord, b: KvRecord): KvRecord {
-  if (a.stamp === b.stamp) return a.mode > b.mode ? a : b;
-  return a.stamp > b.stamp ? a : b;
+  if (a.timestamp === b.timestamp) return a.mode > b.mode ? a : b;
+  return a.timestamp > b.timestamp ? a : b;
 }

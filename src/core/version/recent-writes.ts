@@ -17,7 +17,7 @@ export type RecentWrites = Uint8Array;
 
 /** An entry among a record's recent writes. */
 export interface KnownWrite {
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   readonly contentHash: number;
 }
 
@@ -29,11 +29,11 @@ const ID_HASH_BYTES = 8;
 
 /** The single entry for a newly created version. */
 export function recentOf(
-  stamp: HlcTimestamp,
+  timestamp: HlcTimestamp,
   { idHash, contentHash }: WriteIdentity,
 ): RecentWrites {
   const writer = new ByteWriter(RECENT_ENTRY_BYTES);
-  writer.u64(stamp);
+  writer.u64(timestamp);
   writer.hex(idHash);
   writer.u32(contentHash);
   return writer.written();
@@ -56,9 +56,9 @@ export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | 
     if (recent[idAt] !== firstByte) continue;
     if (hex(recent.subarray(idAt, idAt + ID_HASH_BYTES)) !== id) continue;
     const reader = new ByteReader(recent, at);
-    const stamp = reader.u64() as HlcTimestamp;
+    const timestamp = reader.u64() as HlcTimestamp;
     reader.skip(ID_HASH_BYTES);
-    return { stamp, contentHash: reader.u32() };
+    return { timestamp, contentHash: reader.u32() };
   }
   return undefined;
 }
@@ -67,9 +67,9 @@ export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | 
  * Whether all writes since the one with this timestamp are listed. They are if that write is, because the oldest
  * entries are evicted first.
  */
-export function remembersSince(recent: RecentWrites, stamp: HlcTimestamp): boolean {
+export function remembersSince(recent: RecentWrites, timestamp: HlcTimestamp): boolean {
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
-    if (timestampAt(recent, at) === stamp) return true;
+    if (timestampAt(recent, at) === timestamp) return true;
   }
   return false;
 }
@@ -78,13 +78,13 @@ export function remembersSince(recent: RecentWrites, stamp: HlcTimestamp): boole
  * Whether a write with this timestamp that is not listed may have been merged and then evicted, by many newer writes or
  * by a single one whose clock was far ahead.
  */
-export function hasEvicted(recent: RecentWrites, stamp: HlcTimestamp): boolean {
+export function hasEvicted(recent: RecentWrites, timestamp: HlcTimestamp): boolean {
   if (recent.length === 0) return false;
   const isFull = recent.length === RECENT_MAX * RECENT_ENTRY_BYTES;
   const oldest = isFull
     ? timestampAt(recent, recent.length - RECENT_ENTRY_BYTES)
     : oldestKept(recent);
-  return stamp <= oldest;
+  return timestamp <= oldest;
 }
 
 /**

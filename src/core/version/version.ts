@@ -22,7 +22,7 @@ export interface Content {
 
 /** Distinguishes any two versions of a key for clients. Attempts of the same write differ in their timestamps. */
 export interface VersionIdentity {
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   readonly writeId: WriteId;
 }
 

@@ -39,7 +39,7 @@ export function viewOf(record: KvRecord | undefined, clock: HlcTimestamp): Recor
     return { version, expired, siblings: [], hidesExpired: expired };
   }
   const newestFirst = record.versions.toSorted(
-    (a, b) => b.stamp - a.stamp || (a.actor < b.actor ? 1 : -1),
+    (a, b) => b.timestamp - a.timestamp || (a.actor < b.actor ? 1 : -1),
   );
   const siblings = folded(newestFirst.filter((version) => isAlive(version, clock)));
   const hidesExpired = newestFirst.some((version) => isExpired(version, clock));

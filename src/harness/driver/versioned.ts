@@ -15,7 +15,7 @@ export interface BucketSettings {
 export interface Observed {
   /** The identity of the write, which may be a delete. */
   readonly version?: string | undefined;
-  readonly stamp?: number | undefined;
+  readonly timestamp?: number | undefined;
   /** Whether the key has exactly one value. */
   readonly hasValue?: boolean;
   readonly revision?: string | undefined;
@@ -56,7 +56,7 @@ export interface Failure {
   readonly code: string;
   readonly outcome: "not-applied" | "unknown";
   /** The timestamp that the write was assigned. */
-  readonly stamp?: number | undefined;
+  readonly timestamp?: number | undefined;
   /** What the key held instead of the version that the write required. */
   readonly found?: Observed | undefined;
 }

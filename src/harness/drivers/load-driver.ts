@@ -36,9 +36,9 @@ export async function loadDriver(name: string, settings: QuorateSettings): Promi
 }
 
 /** @throws Error if the driver does not know one of the options */
-export function checkDriverOptions(driver: Driver, given: Iterable<string>): void {
+export function checkDriverOptions(driver: Driver, names: Iterable<string>): void {
   const known = new Map(Object.entries(driver.options ?? {}));
-  const unknown = [...given].filter((name) => !known.has(name));
+  const unknown = [...names].filter((name) => !known.has(name));
   if (unknown.length === 0) return;
   const help = [...known].map(([name, doc]) => `\n  ${name}: ${doc}`).join("");
   throw new Error(

@@ -53,7 +53,7 @@ export function quorateConnection({ node, client }: Endpoint, bucket: TestBucket
       return written && { token: timestampOf(written.etag) ?? Number.NaN };
     },
     async release(key, owner, token) {
-      const ifMatch = etagOf({ stamp: token, writeId: owner } as VersionIdentity);
+      const ifMatch = etagOf({ timestamp: token, writeId: owner } as VersionIdentity);
       return (await unlessUnmet(client.delete(key, { ...options, ifMatch }))) !== undefined;
     },
   };
@@ -143,15 +143,15 @@ class VersionedBucket implements Versioned {
   async #written(key: string, write: Promise<WriteResult>): Promise<Observed> {
     try {
       const { etag, context } = await write;
-      return { stamp: timestampOf(etag), context };
+      return { timestamp: timestampOf(etag), context };
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       const { code, outcome } = error;
-      const { stamp, etag } = error.data;
+      const { stamp: timestamp, etag } = error.data;
       const isUnmet = this.#isStrong && code === "condition-unmet";
       const present = isUnmet ? this.#bucket.etags.presentOf(key, etag) : undefined;
       const found = present && { ...present, hasValue: etag !== undefined, revision: etag };
-      throw new OperationError(error.message, { code, outcome, stamp, found });
+      throw new OperationError(error.message, { code, outcome, timestamp, found });
     }
   }
 }
@@ -173,7 +173,12 @@ function observedOf(reading: ReadResult): Observed {
     case "value": {
       const { value, etag } = reading;
       const version = versionOf(value);
-      return { version, stamp: timestampOf(etag), hasValue: etag !== undefined, revision: etag };
+      return {
+        version,
+        timestamp: timestampOf(etag),
+        hasValue: etag !== undefined,
+        revision: etag,
+      };
     }
     case "absent":
       return { version: reading.writeId && deletedBy(reading.writeId) };
@@ -188,14 +193,14 @@ function siblingsOf(reading: ReadResult): Observed {
     case "absent":
       return { context, siblings: [] };
     case "value": {
-      const stamp = timestampOf(reading.etag) ?? 0;
+      const timestamp = timestampOf(reading.etag) ?? 0;
       const version = versionOf(reading.value);
-      return { context, siblings: [seen(version, { stamp, writeId: reading.writeId ?? "" })] };
+      return { context, siblings: [seen(version, { timestamp, writeId: reading.writeId ?? "" })] };
     }
     case "siblings": {
       const siblings = reading.siblings.map(({ version: dot, value, writeId }) => {
-        const stamp = Number.parseInt(dot.slice(dot.lastIndexOf("-") + 1), 36);
-        return seen(value === null ? deletedBy(writeId) : versionOf(value), { stamp, writeId });
+        const timestamp = Number.parseInt(dot.slice(dot.lastIndexOf("-") + 1), 36);
+        return seen(value === null ? deletedBy(writeId) : versionOf(value), { timestamp, writeId });
       });
       return { context, siblings };
     }
@@ -205,8 +210,8 @@ function siblingsOf(reading: ReadResult): Observed {
 /** Timestamp and write id identify a version on every replica. */
 export function seen(
   version: string,
-  { stamp, writeId }: { readonly stamp: number; readonly writeId: string },
+  { timestamp, writeId }: { readonly timestamp: number; readonly writeId: string },
 ): SeenSibling {
-  const dot = `${stamp.toString(36)}-${hash32(latin1(writeId)).toString(36)}`;
-  return { version, dot, stamp, expiresAt: undefined, expired: false };
+  const dot = `${timestamp.toString(36)}-${hash32(latin1(writeId)).toString(36)}`;
+  return { version, dot, timestamp, expiresAt: undefined, expired: false };
 }

@@ -154,10 +154,8 @@ function decode(call: Call, hasKeys: boolean): Decoded {
   }
   const isOk = keywordOf(completion?.entry.get("type")) === "ok";
   const source = kind === "read" && isOk ? (completion ?? invoke) : invoke;
-  const given = source.entry.get("value") ?? null;
-  const [key = null, value = null] = hasKeys
-    ? pairOf(given, source, "[key value]")
-    : [ONLY_KEY, given];
+  const raw = source.entry.get("value") ?? null;
+  const [key = null, value = null] = hasKeys ? pairOf(raw, source, "[key value]") : [ONLY_KEY, raw];
   if (kind === "write") return { ...call, kind, key, value, expected: null };
   if (kind === "read") return { ...call, kind, key, value: isOk ? value : null, expected: null };
   const [expected = null, next = null] = pairOf(value, source, "[old new]");
@@ -202,8 +200,8 @@ function operationOf(
     call: invoke.at,
     end: completion?.at,
     outcome: OUTCOMES.get(keywordOf(completion?.entry.get("type"))) ?? "unknown",
-    condition: kind === "cas" ? { version: valueName(expected), stamp: undefined } : undefined,
-    stamp: undefined,
+    condition: kind === "cas" ? { version: valueName(expected), timestamp: undefined } : undefined,
+    timestamp: undefined,
     expiresAt: undefined,
     expired: false,
     node: label("node"),

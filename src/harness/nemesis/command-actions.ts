@@ -76,9 +76,9 @@ function* fieldProblems(fields: Fields): Iterable<string> {
 }
 
 function* commandProblems(fields: Fields): Iterable<string> {
-  const given = ACTIONS.filter((action) => fields.has(action));
-  if (given.length === 0) yield "no fault is defined: add partition, kill or pause";
-  for (const action of given) {
+  const defined = ACTIONS.filter((action) => fields.has(action));
+  if (defined.length === 0) yield "no fault is defined: add partition, kill or pause";
+  for (const action of defined) {
     const command = fields.get(action);
     if (typeof command !== "string" || command.trim() === "") {
       yield `"${action}" must be a shell command`;

@@ -24,16 +24,16 @@ type Headers = Readonly<Record<string, string>>;
 
 /** Kills and pauses the nodes of `kv dev`. @throws InvalidNemesis if the endpoints are not its nodes */
 export async function devActions(
-  given: readonly string[],
+  input: readonly string[],
   token: string | undefined,
 ): Promise<FaultActions> {
   const headers: Headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const { nodes } = await statusOf(given, headers).catch((cause: unknown) => {
+  const { nodes } = await statusOf(input, headers).catch((cause: unknown) => {
     throw new InvalidNemesis(`--nemesis dev needs a running \`kv dev\`: ${messageOf(cause)}`);
   });
   if (nodes === null) {
     throw new InvalidNemesis(
-      `--nemesis dev controls only \`kv dev\`, which does not run ${given.join(", ")}; give a nemesis file instead`,
+      `--nemesis dev controls only \`kv dev\`, which does not run ${input.join(", ")}; give a nemesis file instead`,
     );
   }
   if (nodes.length < 2) throw new InvalidNemesis("--nemesis dev needs at least two nodes");
@@ -66,8 +66,8 @@ export async function devActions(
 
 /** The first response of any endpoint. */
 async function statusOf(endpoints: readonly string[], headers: Headers): Promise<Status> {
-  const query = async (given: string): Promise<Status> => {
-    const endpoint = given.includes("://") ? given : `http://${given}`;
+  const query = async (input: string): Promise<Status> => {
+    const endpoint = input.includes("://") ? input : `http://${input}`;
     const body = await request(new URL("/v1/nodes", endpoint), STATUS_TIMEOUT_MS, { headers });
     const { dev = null } = JSON.parse(body) as { dev?: Status["nodes"] };
     return { endpoint, nodes: dev };

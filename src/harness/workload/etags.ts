@@ -6,12 +6,12 @@ import type { Version } from "../../core/version/version.ts";
 import { identityOf } from "./identity.ts";
 
 /** How a history represents an absent version. */
-export const NO_VERSION: Present = { version: undefined, stamp: undefined };
+export const NO_VERSION: Present = { version: undefined, timestamp: undefined };
 
 /** A version as readers of a strong bucket see it. */
 interface Shown {
   readonly identity: string | undefined;
-  readonly stamp: number | undefined;
+  readonly timestamp: number | undefined;
   readonly expired: boolean;
 }
 
@@ -37,32 +37,35 @@ export class Etags {
   /** @returns undefined if the writer cannot be identified. */
   presentOf(key: string, etag: string | undefined): Present | undefined {
     if (etag === undefined) return NO_VERSION;
-    const [stamp = "", hash = ""] = etag.slice(1, -1).split("-");
+    const [timestamp = "", hash = ""] = etag.slice(1, -1).split("-");
     const version = this.#identities.get(`${key} ${hash}`) ?? undefined;
-    return version === undefined ? undefined : { version, stamp: Number.parseInt(stamp, 36) };
+    return version === undefined
+      ? undefined
+      : { version, timestamp: Number.parseInt(timestamp, 36) };
   }
 
   /** The precondition that holds only while the key has this version. */
-  conditionOf({ version, stamp }: Present): Condition {
+  conditionOf({ version, timestamp }: Present): Condition {
     if (version === undefined) return { ifNoneMatch: ["*"] };
     const writeId = this.#writeIds.get(version);
-    if (writeId === undefined || stamp === undefined) throw new Error("nobody saw that version");
-    return { ifMatch: [etagOf({ stamp, writeId } as Version)] };
+    if (writeId === undefined || timestamp === undefined)
+      throw new Error("nobody saw that version");
+    return { ifMatch: [etagOf({ timestamp, writeId } as Version)] };
   }
 
   /** An expired version is stored as a tombstone with the same write id and the next timestamp. */
   shown(key: string, version: Version | undefined): Shown {
     const identity = identityOf(version);
     if (version === undefined || version.content !== undefined) {
-      return { identity, stamp: version?.stamp, expired: false };
+      return { identity, timestamp: version?.timestamp, expired: false };
     }
     const written = this.#identities.get(`${key} ${hashOf(version.writeId)}`) ?? identity;
     const expired = written !== identity;
-    return { identity: written, stamp: version.stamp - (expired ? 1 : 0), expired };
+    return { identity: written, timestamp: version.timestamp - (expired ? 1 : 0), expired };
   }
 }
 
 function hashOf(writeId: WriteId): string {
-  const etag = etagOf({ stamp: 0, writeId } as Version);
+  const etag = etagOf({ timestamp: 0, writeId } as Version);
   return etag.slice(etag.indexOf("-") + 1, -1);
 }

@@ -80,7 +80,7 @@ export class Session {
       ...timed,
       ...this.#process.sizes,
       version: plan.kind === "get" ? result?.version : version,
-      stamp: (result ?? failure)?.stamp,
+      timestamp: (result ?? failure)?.timestamp,
       found: failure?.found && presentOf(failure.found),
       expiresAt: undefined,
       expired: false,
@@ -111,6 +111,6 @@ function registersOf(connection: Connection): Registers {
   return connection.versioned ?? plainRegisters(connection);
 }
 
-function presentOf({ hasValue, version, stamp }: Observed): Present {
-  return hasValue === true ? { version, stamp } : NO_VERSION;
+function presentOf({ hasValue, version, timestamp }: Observed): Present {
+  return hasValue === true ? { version, timestamp } : NO_VERSION;
 }

@@ -36,7 +36,7 @@ interface BallotsModules {
     readonly configLease: Pick<ConfigLease, "onAccepted">;
   };
   readonly resync: Pick<Resync, "hasListened">;
-  readonly store: Pick<Store, "directory" | "pledge" | "space">;
+  readonly store: Pick<Store, "directory" | "putTracked" | "space">;
 }
 
 /**
@@ -110,7 +110,7 @@ export class Ballots {
     const accepted =
       request.ask === "accept" ? { ballot, document: request.document } : entry?.accepted;
     const next = { version: request.version, promised: ballot, ...(accepted && { accepted }) };
-    await store.pledge({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
+    await store.putTracked({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
     this.#entry = next;
     if (accepted !== undefined) reportAccepted(next, this.#modules);
     return this.#voteOf({ granted: true, promised: ballot, accepted: entry?.accepted });

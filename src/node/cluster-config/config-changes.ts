@@ -166,7 +166,7 @@ export class ConfigChanges {
       const detail = `${this.#sequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
-    const responses = await this.#readFromOthers({ ask: "tell", toTake: true }, deadline);
+    const responses = await this.#readFromOthers({ ask: "get", toTake: true }, deadline);
     throwIfFailed(responses, "members-missing");
     const known = [...responses.values()].flatMap((response) =>
       response.kind === "ok" ? [response.value] : [],

@@ -25,7 +25,7 @@ interface ConfigManagerModules {
   readonly telemetry: Telemetry;
   readonly client: Pick<ConfigClient, "send">;
   readonly current: CurrentConfig;
-  readonly membership: Pick<Membership, "follow" | "introductionOf" | "isRemoved">;
+  readonly membership: Pick<Membership, "follow" | "nodeInfoOf" | "isRemoved">;
   readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;
 }
 
@@ -229,7 +229,7 @@ export class ConfigManager {
     this.#fetching = true;
     try {
       const { client, clock } = this.#modules;
-      const response = await client.send(peer, { ask: "tell" }, clock.now() + CATCH_UP_MS_MAX);
+      const response = await client.send(peer, { ask: "get" }, clock.now() + CATCH_UP_MS_MAX);
       if (response.kind !== "ok") return;
       if (
         response.value.version > this.current.version &&
@@ -253,7 +253,7 @@ export class ConfigManager {
     this.#peerVersions.delete(peer);
     this.#newestSeen = Math.max(0, ...this.#peerVersions.values());
     const { membership } = this.#modules;
-    const directoryId = membership.introductionOf(peer)?.directoryId;
+    const directoryId = membership.nodeInfoOf(peer)?.directoryId;
     if (directoryId !== undefined) this.#foreignDirectories.set(peer, directoryId);
     membership.follow();
     this.#notifyWaiters();

@@ -44,7 +44,7 @@ export class ConfigServer {
     const { changes, configManager, store } = this.#modules;
     const { layout } = configManager.current;
     if (request.ask === "change") return changes.inOrder(request.change, deadline);
-    if (request.ask === "tell" && request.toTake === true && !store.space.admits("upkeep")) {
+    if (request.ask === "get" && request.toTake === true && !store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",
         "this member has no disk space to store a new cluster configuration; free some space and retry",

@@ -18,7 +18,7 @@ const POLL_MS = 50;
 interface JoinCheckModules {
   readonly changes: Pick<ConfigChanges, "change">;
   readonly clock: Clock;
-  readonly membership: Pick<Membership, "introductionOf" | "view">;
+  readonly membership: Pick<Membership, "nodeInfoOf" | "view">;
 }
 
 /** Why a node cannot join as the operator asked. */
@@ -52,7 +52,7 @@ export class JoinCheck {
     const { clock, membership } = this.#modules;
     const until = clock.now() + CONNECT_MS_MAX;
     // A refusal does not end the wait: it may be left from an earlier attempt with another address.
-    const isSilent = ({ id }: Member): boolean => membership.introductionOf(id) === undefined;
+    const isSilent = ({ id }: Member): boolean => membership.nodeInfoOf(id) === undefined;
     while (joining.some(isSilent) && clock.now() < until) await sleep(clock, POLL_MS);
     const rejections = joining.flatMap((member): JoinRejection[] => {
       const reason = this.#wrongZone(member) ?? this.#wrongAddress(member, layout);
@@ -65,7 +65,7 @@ export class JoinCheck {
   }
 
   #wrongZone({ id, zone }: Member): string | undefined {
-    const own = this.#modules.membership.introductionOf(id)?.zone;
+    const own = this.#modules.membership.nodeInfoOf(id)?.zone;
     if (own === undefined || own === zone) return undefined;
     return `${id} was started in zone ${own}, but the change puts it in ${zone === undefined ? "no zone" : `zone ${zone}`}`;
   }

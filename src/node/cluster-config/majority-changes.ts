@@ -52,7 +52,7 @@ interface MajorityChangesModules {
 
 /** The members' responses to one request. */
 interface Votes {
-  readonly told: ReadonlyMap<NodeId, ConfigVote>;
+  readonly responses: ReadonlyMap<NodeId, ConfigVote>;
   /** How many voters granted the request. */
   readonly granted: number;
   readonly needed: number;
@@ -93,9 +93,9 @@ export class MajorityChanges {
     for (;;) {
       const base = configManager.current;
       await this.#untilInEffect(base, attempt);
-      const ground = await this.#prepare(base, attempt);
-      if (ground === undefined) continue;
-      const { ballot, accepted } = ground;
+      const prepared = await this.#prepare(base, attempt);
+      if (prepared === undefined) continue;
+      const { ballot, accepted } = prepared;
       const next =
         accepted === undefined
           ? changedConfig(base, change, this.#unreachable(base))
@@ -122,7 +122,7 @@ export class MajorityChanges {
     const request = { ask: "promise", version: base.version + 1, ballot } as const;
     const votes = await this.#requestVotes(base, request, attempt.deadline);
     if (!(await this.#isMet(votes, base, attempt))) return undefined;
-    const accepted = [...votes.told.values()]
+    const accepted = [...votes.responses.values()]
       .flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []))
       .reduce<AcceptedConfig | undefined>(
         (a, b) => (a === undefined || isLater(b.ballot, a.ballot) ? b : a),
@@ -150,7 +150,7 @@ export class MajorityChanges {
   /** Whether enough voters granted the request. If not, adopts a newer configuration from them, or backs off. */
   async #isMet(votes: Votes, base: ClusterConfig, attempt: Attempt): Promise<boolean> {
     const { clock, configManager, rng } = this.#modules;
-    const decided = [...votes.told.values()]
+    const decided = [...votes.responses.values()]
       .filter(({ version }) => version > base.version)
       .toSorted((a, b) => b.version - a.version)[0]?.decided;
     if (decided !== undefined) {
@@ -164,7 +164,7 @@ export class MajorityChanges {
     }
     if (votes.granted >= votes.needed) return true;
     attempt.failures = `the change got ${votes.granted} of the ${votes.needed} votes that it needs${votes.failures}`;
-    for (const { promised } of votes.told.values()) {
+    for (const { promised } of votes.responses.values()) {
       if (promised !== undefined) this.#round = Math.max(this.#round, promised.round);
     }
     const { begun, deadline, mayBeDecided } = attempt;
@@ -187,7 +187,7 @@ export class MajorityChanges {
     // The configuration is decided, whether or not this node can store it.
     await this.#modules.configManager.adopt(next).catch(notStored);
     const members = [...base.layout.members, ...next.layout.members].map(({ id }) => id);
-    const { told: responses } = await this.#queryMembers([...new Set(members)], next, {
+    const { responses } = await this.#queryMembers([...new Set(members)], next, {
       request,
       deadline,
     });
@@ -228,7 +228,7 @@ export class MajorityChanges {
     const { membership, self } = this.#modules;
     const behind = layout
       .others(self)
-      .filter((id) => (membership.responseOf(id)?.documentVersion ?? 0) < version);
+      .filter((id) => (membership.responseOf(id)?.configVersion ?? 0) < version);
     const which = mayBeDecided
       ? "the change"
       : "the previous change (or an earlier attempt of this one)";
@@ -306,7 +306,7 @@ export class MajorityChanges {
         vote.granted && isVoter(clusterConfig, id, vote);
       const each = [...failures].map(([id, why]) => `${id} ${why}`);
       return {
-        told: responses,
+        responses,
         granted: [...responses].filter(isGranted).length,
         needed: votesNeeded(voters, lostOf(voters, responses)),
         failures: each.length === 0 ? "" : ` (${each.join(", ")})`,

@@ -20,7 +20,7 @@ interface VoterEnrolmentModules {
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
-  readonly membership: Pick<Membership, "addressOf" | "introductionOf">;
+  readonly membership: Pick<Membership, "addressOf" | "nodeInfoOf">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
   readonly store: Pick<Store, "directory" | "put">;
@@ -81,7 +81,7 @@ export class VoterEnrolment {
     const { layout, voters } = configManager.current;
     for (const { id, address: before } of layout.members) {
       const address = membership.addressOf(id);
-      const directory = membership.introductionOf(id)?.directoryId;
+      const directory = membership.nodeInfoOf(id)?.directoryId;
       const isProven = directory !== undefined && voters?.get(id) === directory;
       if (isProven && address !== undefined && addressText(address) !== addressText(before)) {
         return { kind: "introduce", id, directory, address };

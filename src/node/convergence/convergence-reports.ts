@@ -17,7 +17,7 @@ interface ConvergenceReportsModules {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  readonly membership: Pick<Membership, "introductionOf" | "transport" | "view">;
+  readonly membership: Pick<Membership, "nodeInfoOf" | "transport" | "view">;
   /** undefined on a coordinator-only node. */
   readonly local?: Pick<LocalConvergence, "handle">;
 }
@@ -46,7 +46,7 @@ async function query(
 ): Promise<MemberConvergence> {
   const { release } = membership.view(peer);
   if (release === undefined) return unknown(peer, "it is unreachable");
-  if (!isKnownTo(membership.introductionOf(peer), "convergence")) {
+  if (!isKnownTo(membership.nodeInfoOf(peer), "convergence")) {
     return unknown(peer, `it runs release ${release}, which does not report or start repairs`);
   }
   const response = await requestPeer(

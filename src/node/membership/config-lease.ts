@@ -153,7 +153,7 @@ export class ConfigLease {
     const isOwn = isVoter(clusterConfig(), self, voter()) && this.#since <= before;
     const others = this.#others(voters).filter(
       ({ response, versionSeenAt }) =>
-        (response?.documentVersion ?? 0) >= version && versionSeenAt <= before,
+        (response?.configVersion ?? 0) >= version && versionSeenAt <= before,
     );
     return others.length + (isOwn ? 1 : 0) >= votesNeeded(voters, this.#lost(voters));
   }

@@ -83,8 +83,8 @@ export class ConfigurationPropagation {
     const { coordinators, clusterConfig, members, self } = this.#modules;
     const { layout, version } = clusterConfig();
     const hasVersion = (peer: NodeId): boolean => {
-      const { documentVersion = 0, lagging } = members.get(peer)?.response ?? {};
-      return documentVersion >= version && lagging !== true;
+      const { configVersion = 0, lagging } = members.get(peer)?.response ?? {};
+      return configVersion >= version && lagging !== true;
     };
     return layout.others(self).every(hasVersion) && coordinators?.areLagging !== true;
   }
@@ -95,7 +95,7 @@ export class ConfigurationPropagation {
     const { layout, version } = clusterConfig();
     return layout.others(self).every((peer) => {
       const response = monitor.lastResponse(peer);
-      return response !== undefined && response.documentVersion >= version;
+      return response !== undefined && response.configVersion >= version;
     });
   }
 }

@@ -29,7 +29,7 @@ export class CoordinatorHeartbeat {
     this.#sender = new HeartbeatSender(options, {
       ...modules,
       question: (peer) => {
-        const isKnown = isKnownTo(modules.membership.introductionOf(peer), "drain-reports");
+        const isKnown = isKnownTo(modules.membership.nodeInfoOf(peer), "drain-reports");
         const oldestEpoch = isKnown ? modules.running.oldestEpoch : undefined;
         return this.#buildRequest({ isLeaving: false, oldestEpoch });
       },
@@ -59,19 +59,22 @@ export class CoordinatorHeartbeat {
     const { transport } = membership;
     const request = this.#buildRequest({ isLeaving: true });
     const deadline = clock.now() + LEAVE_MS_MAX;
-    const told = membership.peers
+    const requests = membership.peers
       .filter((peer) => membership.isAtLeast(peer, "met"))
       .map((peer) =>
         requestPeer({ peer, request, deadline }, () => KNOWN, { clock, clusterConfig, transport }),
       );
-    await Promise.all(told);
+    await Promise.all(requests);
   }
 
   #buildRequest(
     state: Pick<CoordinatorHeartbeatMessage, "isLeaving" | "oldestEpoch">,
   ): PeerRequest {
-    const documentVersion = this.#modules.clusterConfig().version;
-    return { kind: "attend", attendance: { from: this.#self, documentVersion, ...state } };
+    const configVersion = this.#modules.clusterConfig().version;
+    return {
+      kind: "coordinator-heartbeat",
+      heartbeat: { from: this.#self, configVersion, ...state },
+    };
   }
 }
 

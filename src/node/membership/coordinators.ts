@@ -96,7 +96,7 @@ export class Coordinators {
    * once `HAD_COORDINATORS_KEY` is on disk: after a restart, that entry shows that such leases may still be valid.
    */
   recordRequest(heartbeat: CoordinatorHeartbeatMessage): boolean {
-    const { documentVersion, from, isLeaving, oldestEpoch = 0 } = heartbeat;
+    const { configVersion, from, isLeaving, oldestEpoch = 0 } = heartbeat;
     if (isLeaving) {
       this.#known.delete(from);
       this.#operations.delete(from);
@@ -108,7 +108,7 @@ export class Coordinators {
     }
     const now = this.#modules.clock.now();
     const known = this.#known.get(from);
-    const version = Math.max(documentVersion, known?.version ?? 0);
+    const version = Math.max(configVersion, known?.version ?? 0);
     // From now on, responses report the current configuration and extend no lease on an earlier one.
     const previousLeaseGrantedAt =
       version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;

@@ -29,14 +29,14 @@ export class FutureTimestamps {
   }
 
   note(record: KvRecord): void {
-    const { stamp } = record;
+    const { timestamp } = record;
     const { clock, telemetry } = this.#modules;
-    const aheadMs = msOfTimestamp(stamp) - clock.wallMs();
+    const aheadMs = msOfTimestamp(timestamp) - clock.wallMs();
     if (aheadMs <= this.#limitMs) return;
-    telemetry.metrics.stampsAhead.with().add();
+    telemetry.metrics.timestampsAhead.with().add();
     if (clock.now() - this.#loggedAt < LOG_EVERY_MS) return;
     this.#loggedAt = clock.now();
-    const actor = record.versions.find((version) => version.stamp === stamp)?.actor;
+    const actor = record.versions.find((version) => version.timestamp === timestamp)?.actor;
     telemetry.log.warn(
       { aheadMs, actor },
       "a new write has a timestamp ahead of this node's clock",

@@ -29,7 +29,7 @@ export interface HeartbeatSenderModules {
   /** Called with a response before `Membership` records it. */
   readonly onHeartbeatResponse: (peer: NodeId, response: HeartbeatResponse) => void;
   /** Called after `Membership` has recorded a response, to wake tasks that wait for other members. */
-  readonly onTold: () => void;
+  readonly onRecorded: () => void;
 }
 
 interface HeartbeatSource {
@@ -131,7 +131,7 @@ export class HeartbeatSender {
   }
 
   #onResponse(peer: NodeId, reported: Omit<ReceivedHeartbeat, "respondedAt">): void {
-    const { clock, membership, onHeartbeatResponse, onTold } = this.#modules;
+    const { clock, membership, onHeartbeatResponse, onRecorded } = this.#modules;
     const respondedAt = clock.now();
     onHeartbeatResponse(peer, reported.response);
     const isRoutine =
@@ -142,7 +142,7 @@ export class HeartbeatSender {
     if (isRoutine) return;
     this.#evaluatedAt = respondedAt;
     membership.evaluate();
-    onTold();
+    onRecorded();
   }
 }
 

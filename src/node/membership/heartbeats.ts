@@ -23,7 +23,7 @@ const HEARTBEATS_TO_KNOW = 2;
 interface SelfReport {
   readonly directory: DirectoryState;
   /** 0 while this node does not know whether it has the newest cluster configuration. */
-  readonly documentVersion: number;
+  readonly configVersion: number;
   readonly resynchronising: boolean;
   readonly readOnly: boolean;
   readonly transferring: boolean;
@@ -31,7 +31,7 @@ interface SelfReport {
   readonly counts?: boolean;
   readonly lagging?: boolean;
   readonly listening?: boolean;
-  readonly floor: WatermarkState;
+  readonly watermark: WatermarkState;
   readonly drain?: DrainReport;
 }
 
@@ -65,7 +65,7 @@ export class Heartbeats {
     this.#modules = modules;
     this.#idleMode = new IdleMode(options, {
       ...modules,
-      told: () => this.told(),
+      ownState: () => this.ownState(),
       onEnd: () => this.#sender.wake(),
     });
     this.#sender = new HeartbeatSender(options, {
@@ -121,15 +121,15 @@ export class Heartbeats {
     onHeartbeatRequest(heartbeat);
     membership.recordRequest(heartbeat.from);
     if (this.#stopping !== undefined) awaitLess(heartbeat.from, this.#stopping);
-    const ownState = this.told();
-    if (ownState.documentVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
+    const ownState = this.ownState();
+    if (ownState.configVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
     this.#idleMode.recordState(this.#self, ownState);
     this.#sender.echo(heartbeat.from);
     return ownState;
   }
 
   /** This node's current heartbeat response. */
-  told(): HeartbeatResponse {
+  ownState(): HeartbeatResponse {
     const { clock, report } = this.#modules;
     const reported = report();
     const readOnly = reported.readOnly || this.#stopping !== undefined;

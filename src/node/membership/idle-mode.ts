@@ -15,7 +15,7 @@ interface IdleModeModules {
   readonly membership: Membership;
   readonly telemetry: Telemetry;
   /** This node's current heartbeat response. */
-  readonly told: () => HeartbeatResponse;
+  readonly ownState: () => HeartbeatResponse;
   /** Called when idle mode ends. */
   readonly onEnd: () => void;
 }
@@ -74,10 +74,10 @@ export class IdleMode {
   }
 
   #scheduleCheck(): void {
-    const { clock, told } = this.#modules;
+    const { clock, ownState } = this.#modules;
     this.#checkTimer = clock.after(this.#options.heartbeatEveryMs, () => {
       this.#scheduleCheck();
-      this.recordState(this.#options.id, told());
+      this.recordState(this.#options.id, ownState());
     });
   }
 

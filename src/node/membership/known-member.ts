@@ -93,11 +93,11 @@ export class KnownMember {
     { response, sentAt, respondedAt, sentWallMs }: ReceivedHeartbeat,
     version: number,
   ): void {
-    const { documentVersion } = response;
-    if (documentVersion > 0 && documentVersion <= version) {
+    const { configVersion } = response;
+    if (configVersion > 0 && configVersion <= version) {
       this.confirmed = { at: sentAt, wallMs: sentWallMs };
     }
-    if (documentVersion !== this.response?.documentVersion) this.versionSeenAt = respondedAt;
+    if (configVersion !== this.response?.configVersion) this.versionSeenAt = respondedAt;
     const before = this.response?.directory;
     const { directory } = response;
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();

@@ -6,7 +6,7 @@ import type { Liveness } from "../../core/membership/liveness.ts";
 import { isSameStatus } from "../../core/messages/heartbeat.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import { VERSION } from "../../core/releases/build.ts";
-import type { Introduction } from "../../core/releases/features.ts";
+import type { NodeInfo } from "../../core/releases/features.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { MemberView } from "../../ports/node-view.ts";
@@ -158,7 +158,7 @@ export class Membership {
   recordResponse(peer: NodeId, heard: ReceivedHeartbeat): void {
     this.#members.get(peer)?.recordResponse(heard, this.#modules.clusterConfig().version);
     if (heard.response.counts === true)
-      this.propagation.recordInEffect(heard.response.documentVersion);
+      this.propagation.recordInEffect(heard.response.configVersion);
   }
 
   /** Whether this response, which is not recorded yet, reports nothing new, and no request is waiting for it. */
@@ -227,8 +227,8 @@ export class Membership {
   }
 
   /** What the peer reported about itself in the handshake. */
-  introductionOf(peer: NodeId): Introduction | undefined {
-    return this.transport.introductionOf(peer);
+  nodeInfoOf(peer: NodeId): NodeInfo | undefined {
+    return this.transport.nodeInfoOf(peer);
   }
 
   /** The address at which this node is connected to the peer; undefined if it is not connected. */
@@ -249,7 +249,7 @@ export class Membership {
   #releaseOf(node: NodeId): string | undefined {
     if (node === this.#self) return VERSION;
     if (!this.isAtLeast(node, "connected")) return undefined;
-    return this.introductionOf(node)?.release ?? SILENT_RELEASE;
+    return this.nodeInfoOf(node)?.release ?? SILENT_RELEASE;
   }
 
   /** After each check of the peers: is this node's clock wrong, or is this node partitioned from the others? */

@@ -37,7 +37,7 @@ export class PeerRanking {
     if (!isAtLeast(liveness, "met")) return COST.unreachable;
     const { response, isStopping } = this.#modules.members.get(peer) ?? {};
     if (isStopping === true || response?.resynchronising === true) return COST.likelyToRefuse;
-    if (purpose === "mint" && !this.acceptsForwardedWrites(peer)) return COST.likelyToRefuse;
+    if (purpose === "forward" && !this.acceptsForwardedWrites(peer)) return COST.likelyToRefuse;
     if (liveness !== "prompt") return liveness === "late" ? COST.slow : COST.unresponsive;
     // A peer that is still copying partitions may need a read repair first.
     const isSecondChoice = this.#isDistant(peer) || response?.transferring === true;

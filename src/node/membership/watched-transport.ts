@@ -1,4 +1,4 @@
-import type { Introduction } from "../../core/releases/features.ts";
+import type { NodeInfo } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Member } from "../../core/layout/layout.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -73,7 +73,7 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
     return this.#modules.transport.peerState(peer);
   }
 
-  introductionOf(peer: NodeId): Introduction | undefined {
-    return this.#modules.transport.introductionOf(peer);
+  nodeInfoOf(peer: NodeId): NodeInfo | undefined {
+    return this.#modules.transport.nodeInfoOf(peer);
   }
 }

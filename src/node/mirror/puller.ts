@@ -96,7 +96,7 @@ export class Puller {
   async #store({ records }: Pulled): Promise<void> {
     const { local, member, writer } = this.#modules;
     const [bucket, mirror] = [this.#bucket, this.#mirror];
-    const newest = records.reduce((max, { record }) => Math.max(max, record.stamp), 0);
+    const newest = records.reduce((max, { record }) => Math.max(max, record.timestamp), 0);
     if (newest > this.#storedCeiling) {
       // A two-way reseed treats a missing value below the ceiling as deleted, so that ceiling must be exact.
       const step = mirror.role === "two-way" ? 0 : CEILING_STEP;

@@ -59,7 +59,7 @@ export class MemberReplicas implements Replicas {
   }
 
   knows(node: NodeId, feature: KnownFeature): boolean {
-    return node === this.self || isKnownTo(this.#modules.membership.introductionOf(node), feature);
+    return node === this.self || isKnownTo(this.#modules.membership.nodeInfoOf(node), feature);
   }
 
   isConnected(node: NodeId): boolean {

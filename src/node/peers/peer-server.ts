@@ -4,7 +4,7 @@ import { DecodeError, NewerFormatError } from "../../core/encoding/codec.ts";
 import type { ByteWriter } from "../../core/encoding/codec.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
-import type { Feature, Introduction } from "../../core/releases/features.ts";
+import type { Feature, NodeInfo } from "../../core/releases/features.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { areCompatible, isFarFrom } from "../../core/layout/layout.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
@@ -57,7 +57,7 @@ interface PeerServerModules {
   readonly replica: PeerHandler;
   readonly clusterConfig: () => ClusterConfig;
   readonly onHeartbeat: (heartbeat: Heartbeat) => HeartbeatResponse;
-  readonly onCoordinatorHeartbeat: (attendance: CoordinatorHeartbeatMessage) => HeartbeatResponse;
+  readonly onCoordinatorHeartbeat: (heartbeat: CoordinatorHeartbeatMessage) => HeartbeatResponse;
   readonly onMissed: (missed: MissedWrites) => void;
   readonly onReport: () => ReplicaResponse<Report>;
   readonly onConvergence: (action: ConvergenceAction) => ReplicaResponse<Report>;
@@ -65,7 +65,7 @@ interface PeerServerModules {
   readonly onSizes: (bucket: BucketName) => ReplicaResponse<Report>;
   /** Never rejects. */
   readonly onMirror: (json: Uint8Array) => Promise<ReplicaResponse<Report>>;
-  readonly onTold: (told: PeerReportMessage) => void;
+  readonly onPeerReport: (message: PeerReportMessage) => void;
   /**
    * Whether enough members have reported what they remember of this node's data directory. A member reports that itself
    * before it sends queries, but a coordinator-only node remembers nothing.
@@ -87,7 +87,7 @@ type SendResponse = (encode: (writer: ByteWriter) => void) => void;
 
 interface Requester {
   readonly send: SendResponse;
-  readonly introduction: Introduction | undefined;
+  readonly nodeInfo: NodeInfo | undefined;
   /** The peer understands all failure reasons of this release. */
   readonly knowsNewer: boolean;
   /** The peer is a coordinator-only node. */
@@ -101,7 +101,7 @@ const NEWER_FORMATS: Feature = "newer-formats";
  * Requests served even to a peer whose epoch is far off: it needs them to catch up, and operators to see its status.
  */
 const ANY_EPOCH: ReadonlySet<PeerRequest["kind"]> = new Set([
-  "attend",
+  "coordinator-heartbeat",
   "document",
   "heartbeat",
   "report",
@@ -110,8 +110,8 @@ const ANY_EPOCH: ReadonlySet<PeerRequest["kind"]> = new Set([
 const QUERIES: ReadonlySet<PeerRequest["kind"]> = new Set([
   "digest",
   "digest-many",
-  "learn",
-  "learn-many",
+  "timestamp",
+  "timestamp-many",
   "list",
   "log",
   "read",
@@ -128,10 +128,10 @@ export class PeerServer {
     this.#modules = modules;
   }
 
-  handle(payload: Uint8Array, send: SendResponse, requester?: Introduction): void {
+  handle(payload: Uint8Array, send: SendResponse, requester?: NodeInfo): void {
     const to: Requester = {
       send,
-      introduction: requester,
+      nodeInfo: requester,
       knowsNewer: requester?.features.includes(NEWER_FORMATS) === true,
       isCoordinator: requester?.role === "coordinator",
       span: undefined,
@@ -162,7 +162,7 @@ export class PeerServer {
     this.#dispatch(message.request, message.envelope.remainingMs, to);
   }
 
-  #reportNewer(requester: Introduction | undefined): void {
+  #reportNewer(requester: NodeInfo | undefined): void {
     const { clock, telemetry } = this.#modules;
     const suppressed = this.#newerLines.take(clock.now());
     if (suppressed === undefined) return;
@@ -184,7 +184,7 @@ export class PeerServer {
         return replica.read(request.key, deadline, encodedBy(encodeReadResponse, to), to.span);
       case "digest":
         return replica.digest(request.key, deadline, encodedBy(encodeDigestResponse, to), to.span);
-      case "learn":
+      case "timestamp":
         return replica.queryTimestamp(
           request,
           deadline,
@@ -200,14 +200,14 @@ export class PeerServer {
       }
       case "read-many":
       case "digest-many":
-      case "learn-many":
+      case "timestamp-many":
       case "write-many":
-      case "mint-many":
+      case "forward-many":
       case "vote-many":
         return this.#dispatchGroup(request, deadline, to);
-      case "mint":
+      case "forward":
         return sequencer.sequence(
-          request.mint,
+          request.forward,
           deadline,
           encodedBy(encodeSequencerResponse, to),
           to.span,
@@ -232,14 +232,14 @@ export class PeerServer {
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to), to.span);
       }
       case "heartbeat":
-      case "attend":
+      case "coordinator-heartbeat":
       case "missed":
       case "report":
       case "convergence":
       case "usage":
       case "sizes":
       case "mirror":
-      case "tell":
+      case "peer-report":
       case "scan":
       case "tree":
       case "document":
@@ -255,8 +255,8 @@ export class PeerServer {
     switch (request.kind) {
       case "heartbeat":
         return sendState(to, this.#modules.onHeartbeat(request.heartbeat));
-      case "attend":
-        return sendState(to, this.#modules.onCoordinatorHeartbeat(request.attendance));
+      case "coordinator-heartbeat":
+        return sendState(to, this.#modules.onCoordinatorHeartbeat(request.heartbeat));
       case "missed":
         this.#modules.onMissed(request.missed);
         return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
@@ -268,8 +268,8 @@ export class PeerServer {
         return encodedBy(encodeReportResponse, to)(this.#modules.onUsage());
       case "sizes":
         return encodedBy(encodeReportResponse, to)(this.#modules.onSizes(request.bucket));
-      case "tell":
-        this.#modules.onTold(request.told);
+      case "peer-report":
+        this.#modules.onPeerReport(request.message);
         return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
       case "mirror":
         void this.#modules.onMirror(request.json).then(encodedBy(encodeReportResponse, to));
@@ -304,7 +304,7 @@ export class PeerServer {
         return replica.readMany(request.keys, deadline, each(encodeRecordOrDigest), span);
       case "digest-many":
         return replica.digestMany(request.keys, deadline, each(encodeDigestResponse), span);
-      case "learn-many":
+      case "timestamp-many":
         return replica.queryTimestamps(
           request.queries,
           deadline,
@@ -315,7 +315,7 @@ export class PeerServer {
         if (request.isMirrored !== true)
           for (const { record } of request.writes) futureTimestamps.note(record);
         return replica.writeMany(request, deadline, each(encodeWriteResponse), span);
-      case "mint-many":
+      case "forward-many":
         return sequencer.sequenceMany(
           request.requests,
           deadline,
@@ -341,8 +341,8 @@ function encodedBy<T>(
   };
 }
 
-function sendState({ introduction, send }: Requester, state: HeartbeatResponse): void {
-  const known = isKnownTo(introduction, "drain-reports") ? state : { ...state, drain: undefined };
+function sendState({ nodeInfo, send }: Requester, state: HeartbeatResponse): void {
+  const known = isKnownTo(nodeInfo, "drain-reports") ? state : { ...state, drain: undefined };
   send((writer) => encodeHeartbeatResponse(writer, known));
 }
 

@@ -89,7 +89,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     span?: Span,
   ): void {
     this.#query(
-      { kind: "learn", key, idHash },
+      { kind: "timestamp", key, idHash },
       deadline,
       decodeTimestampQueryResponse,
       onResponse,
@@ -165,7 +165,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     }
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, queries, decodeTimestampQueryResponse);
-    this.#query({ kind: "learn-many", queries }, deadline, decode, onResponse, span);
+    this.#query({ kind: "timestamp-many", queries }, deadline, decode, onResponse, span);
   }
 
   writeMany(
@@ -201,17 +201,17 @@ export class RemoteReplica implements PeerHandler, Sequencer {
 
   /** Checked for each request, because the peer may be rolled back between two phases. Others get one request per key. */
   get #knowsGroups(): boolean {
-    return isKnownTo(this.#modules.membership.introductionOf(this.#node), "key-groups");
+    return isKnownTo(this.#modules.membership.nodeInfoOf(this.#node), "key-groups");
   }
 
   sequence(
-    mint: SequencerRequest,
+    forward: SequencerRequest,
     deadline: Instant,
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) => decodeSequencerResponse(payload, mint.key);
-    this.#query({ kind: "mint", mint }, deadline, decode, this.#notingStop(onResponse), span);
+    const decode = (payload: Uint8Array) => decodeSequencerResponse(payload, forward.key);
+    this.#query({ kind: "forward", forward }, deadline, decode, this.#notingStop(onResponse), span);
   }
 
   sequenceMany(
@@ -226,7 +226,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, requests, (own, { key }) => decodeSequencerResponse(own, key));
     this.#query(
-      { kind: "mint-many", requests },
+      { kind: "forward-many", requests },
       deadline,
       decode,
       this.#notingStop(onResponse),
@@ -259,7 +259,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   get #knowsStrongGroups(): boolean {
-    return isKnownTo(this.#modules.membership.introductionOf(this.#node), "strong-groups");
+    return isKnownTo(this.#modules.membership.nodeInfoOf(this.#node), "strong-groups");
   }
 
   #notingStop<T>(onResponse: OnResponse<T>): OnResponse<T> {
@@ -302,7 +302,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<ListResponse>,
     span?: Span,
   ): void {
-    const peer = this.#modules.membership.introductionOf(this.#node);
+    const peer = this.#modules.membership.nodeInfoOf(this.#node);
     const withSizes = request.withSizes && isKnownTo(peer, "list-sizes");
     const withValues = request.withValues && isKnownTo(peer, "list-values");
     const list = { ...request, withSizes, withValues };
@@ -364,7 +364,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
 
   /** As much of the span's context as the peer can decode. */
   #traceOf(span: Span): TraceContext | undefined {
-    const peer = this.#modules.membership.introductionOf(this.#node);
+    const peer = this.#modules.membership.nodeInfoOf(this.#node);
     if (isKnownTo(peer, "trace-state")) return span;
     return isKnownTo(peer, "traces") ? { traceId: span.traceId, spanId: span.spanId } : undefined;
   }
@@ -377,7 +377,7 @@ function isMissed(response: ReplicaResponse<unknown>): boolean {
 }
 
 function thresholdsFor(request: ReplicaRequest): DetectorThresholds | undefined {
-  if (request.kind === "mint" || request.kind === "mint-many") return "key";
+  if (request.kind === "forward" || request.kind === "forward-many") return "key";
   return recordBytesOf(request) > SMALL_RECORD_BYTES_MAX ? "disk" : undefined;
 }
 

@@ -19,7 +19,7 @@ interface ReportsModules {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  readonly membership: Pick<Membership, "introductionOf" | "transport" | "view">;
+  readonly membership: Pick<Membership, "nodeInfoOf" | "transport" | "view">;
   /** undefined on a coordinator-only node, which does not know the other coordinator-only nodes. */
   readonly coordinators?: Pick<Coordinators, "present"> | undefined;
 }
@@ -69,7 +69,7 @@ export class Reports {
     return this.#awaited.has(coordinator);
   }
 
-  told({ from, report }: PeerReportMessage): void {
+  receive({ from, report }: PeerReportMessage): void {
     this.#awaited.get(from)?.(report);
   }
 
@@ -78,7 +78,7 @@ export class Reports {
     const { clock, clusterConfig, membership, self } = this.#modules;
     const own = this.own();
     if (own.kind !== "ok") return;
-    const request = { kind: "tell", told: { from: self, report: own.value } } as const;
+    const request = { kind: "peer-report", message: { from: self, report: own.value } } as const;
     const deadline = clock.now() + RESPONSE_MS_MAX;
     const { transport } = membership;
     // If the report is lost, the member will request it again.
@@ -92,7 +92,7 @@ export class Reports {
   async #requestReport(node: NodeId): Promise<PeerReport> {
     const { clock, clusterConfig, membership } = this.#modules;
     const { transport } = membership;
-    const reported = membership.introductionOf(node);
+    const reported = membership.nodeInfoOf(node);
     if (membership.view(node).release !== undefined && !isKnownTo(reported, "reports")) {
       const release = reported?.release ?? SILENT_RELEASE;
       return {

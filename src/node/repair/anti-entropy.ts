@@ -51,7 +51,7 @@ interface AntiEntropyModules {
 
 /** How many replicas returned a page, and how many rejected the request because the page contains corrupt data. */
 interface PageCounts {
-  readonly whole: number;
+  readonly intact: number;
   readonly damaged: number;
 }
 
@@ -244,7 +244,7 @@ export class AntiEntropy {
     });
     await this.#repair(
       due.map(({ key }) => recordKey(group.bucket, key, group.partitionSegments)),
-      { whole: pages.length, damaged },
+      { intact: pages.length, damaged },
     );
     return { keys: entries.length, through };
   }
@@ -306,13 +306,13 @@ export class AntiEntropy {
   }
 
   /** A replica whose record is corrupt, perhaps permanently (W = 1), must not block the repair of the others. */
-  async #repairKey(key: RecordKey, { whole, damaged }: PageCounts): Promise<number> {
+  async #repairKey(key: RecordKey, { intact, damaged }: PageCounts): Promise<number> {
     const { repair } = this.#modules;
     try {
-      return await repair(key, whole + damaged);
+      return await repair(key, intact + damaged);
     } catch (error) {
-      if (damaged === 0 || whole < 2) throw error;
-      return await repair(key, whole);
+      if (damaged === 0 || intact < 2) throw error;
+      return await repair(key, intact);
     }
   }
 }

@@ -205,7 +205,7 @@ export class Lister {
         aliveAt,
         withSizes,
         withValues,
-        answerBytesMax: RESPONSE_BYTES_MAX + valueBytesMax,
+        responseBytesMax: RESPONSE_BYTES_MAX + valueBytesMax,
         deadline,
         refusal,
       });

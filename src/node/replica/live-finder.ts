@@ -55,7 +55,7 @@ interface LiveKeyQuery extends KeyQuery {
   readonly withSizes?: boolean | undefined;
   readonly withValues?: boolean | undefined;
   readonly deadline: Instant;
-  readonly answerBytesMax: number;
+  readonly responseBytesMax: number;
 }
 
 interface PartitionScan {
@@ -97,7 +97,7 @@ export class LiveFinder {
    * @throws StorageError
    */
   async find(requested: LiveKeyQuery): Promise<OrderedPage<KvRecord> | Failure | "heavy"> {
-    const { range, partitions, answerBytesMax, refusal } = requested;
+    const { range, partitions, responseBytesMax, refusal } = requested;
     // With partition keys, one partition says nothing about the keys of the others.
     const isUniform = range.partitionSegments === undefined;
     const keys = new LiveKeys<KvRecord>(requested, orderOf(range));
@@ -129,7 +129,7 @@ export class LiveFinder {
       const end = cost.isAhead(share) ? cost.halfway() : undefined;
       if (end !== undefined) keys.shorten(end);
     }
-    return keys.page(listEntryBytes, answerBytesMax);
+    return keys.page(listEntryBytes, responseBytesMax);
   }
 
   async #read(scan: PartitionScan, requested: LiveKeyQuery): Promise<ReadRun | Failure> {

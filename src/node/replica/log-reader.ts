@@ -109,10 +109,10 @@ export class LogReader {
       return { ...facts, clock: clockReading(), through: undefined, ended: false, entries: [] };
     }
     const names = await this.#names(request, begin);
-    const told = request.withMetadata
+    const page = request.withMetadata
       ? await this.#withMetadata(request, names)
       : withoutMetadata(names);
-    return { ...facts, ...told, clock: clockReading() };
+    return { ...facts, ...page, clock: clockReading() };
   }
 
   #counting({ bucket, fence, position }: LogRequest): ReadonlySet<number> {

@@ -362,7 +362,7 @@ function timestampQueryResponse(
 ): TimestampQueryResponse {
   if (record === undefined) return { newest: fence, known: undefined };
   const { recent } = record;
-  const newest = Math.max(record.stamp, fence) as HlcTimestamp;
+  const newest = Math.max(record.timestamp, fence) as HlcTimestamp;
   const known = findRecent(recent, idHash);
   return record.mode === "siblings"
     ? { newest, known, seen: record.context }

@@ -51,7 +51,7 @@ export type CopierModules = PageCopierModules &
   MissedKeysModules & {
     readonly isResponding: (peer: NodeId) => boolean;
     /** The peer's local GC watermark; undefined if the peer is itself out of sync. */
-    readonly floorOf: (peer: NodeId) => HlcTimestamp | undefined;
+    readonly watermarkOf: (peer: NodeId) => HlcTimestamp | undefined;
     /**
      * Called after a partition is copied. It counts as in sync only after this resolves.
      * @throws StorageError
@@ -291,8 +291,8 @@ export class Copier {
     range: Range,
     { missed, failures }: Found,
   ): Promise<void> {
-    const { clock, floorOf } = this.#modules;
-    const floors = new Map(peers.map((peer) => [peer, floorOf(peer)]));
+    const { clock, watermarkOf } = this.#modules;
+    const ofPeers = new Map(peers.map((peer) => [peer, watermarkOf(peer)]));
     const cursors = new SourceCursors(peers);
     const fail = (peer: NodeId, reason: string): void => {
       failures.set(peer, reason);
@@ -319,7 +319,7 @@ export class Copier {
       const through = ended ? undefined : entries.at(-1)?.key;
       this.#progress?.advance(range.partition, { source: peer, bytes }, clock.now());
       const page = { ...range, after, through, entries };
-      const isTrusted = await (missed?.note(page, { peer, floor: floors.get(peer) }) ?? true);
+      const isTrusted = await (missed?.note(page, { peer, watermark: ofPeers.get(peer) }) ?? true);
       if (isTrusted) cursors.advance(peer, through);
       else fail(peer, "resynchronising");
     }

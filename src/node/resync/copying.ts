@@ -2,7 +2,7 @@ import { copyUnpooled } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { decodeScanResponse } from "../../core/messages/response.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
-import type { Introduction } from "../../core/releases/features.ts";
+import type { NodeInfo } from "../../core/releases/features.ts";
 import type { CopyView, ResyncView } from "../../ports/node-view.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { requestPeer } from "../request-peer.ts";
@@ -13,7 +13,7 @@ import type { Resync } from "./resync.ts";
 interface CopyingModules extends Omit<CopierModules, "missingPartitions" | "scan"> {
   /** The partitions that a rebalance moves to this node. */
   readonly inboundTransfers: MissingPartitions & { readonly left: number };
-  readonly introductionOf: (peer: NodeId) => Introduction | undefined;
+  readonly nodeInfoOf: (peer: NodeId) => NodeInfo | undefined;
   readonly resync: Resync;
   readonly transport: Pick<Transport, "send">;
 }
@@ -29,9 +29,7 @@ export class Copying {
     const copying: Omit<CopierModules, "missingPartitions"> = {
       ...modules,
       scan: (peer, scan, deadline) => {
-        const hint = isKnownTo(modules.introductionOf(peer), "scan-digests")
-          ? scan.hint
-          : undefined;
+        const hint = isKnownTo(modules.nodeInfoOf(peer), "scan-digests") ? scan.hint : undefined;
         return requestPeer(
           { peer, request: { kind: "scan", scan: { ...scan, hint } }, deadline },
           // Copy once for all records, because the payload may be a view into a larger buffer.

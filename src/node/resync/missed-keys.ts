@@ -48,7 +48,7 @@ interface Page {
 interface Source {
   readonly peer: NodeId;
   /** The peer's local GC watermark; undefined if the peer is itself out of sync. */
-  readonly floor: HlcTimestamp | undefined;
+  readonly watermark: HlcTimestamp | undefined;
 }
 
 /** A key that is stored locally, but not on the sources in `by`. */
@@ -57,7 +57,7 @@ interface Missed {
   readonly mode: "lww" | "strong";
   readonly by: Set<NodeId>;
   /** The highest GC watermark of those sources. */
-  floor: HlcTimestamp;
+  watermark: HlcTimestamp;
 }
 
 /**
@@ -91,17 +91,17 @@ export class MissedKeys {
   }
 
   /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
-  async note(page: Page, { peer, floor }: Source): Promise<boolean> {
+  async note(page: Page, { peer, watermark }: Source): Promise<boolean> {
     for await (const key of this.#notIn(page)) {
       const clusterConfig = this.#modules.clusterConfig();
       if (!isSourceOf(clusterConfig, key, peer)) continue;
       const mode = bucketOfBoth(clusterConfig, key, [this.#self, peer])?.mode;
       if (mode === undefined || mode === "siblings") continue;
-      if (floor === undefined) return false;
+      if (watermark === undefined) return false;
       const id = latin1Text(key);
-      const known = this.#missed.get(id) ?? { key, mode, by: new Set(), floor };
+      const known = this.#missed.get(id) ?? { key, mode, by: new Set(), watermark };
       known.by.add(peer);
-      known.floor = Math.max(known.floor, floor) as HlcTimestamp;
+      known.watermark = Math.max(known.watermark, watermark) as HlcTimestamp;
       this.#missed.set(id, known);
     }
     return true;
@@ -124,8 +124,8 @@ export class MissedKeys {
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => by.has(peer))) continue;
-      const floor = keyWatermark(clusterConfig(), key, missed.floor);
-      const response = await commits.maintain(removalOf({ ...missed, floor }));
+      const watermark = keyWatermark(clusterConfig(), key, missed.watermark);
+      const response = await commits.maintain(removalOf({ ...missed, watermark }));
       if (response.kind !== "ok" && !STAYS.has(response.reason)) return false;
     }
     return true;
@@ -166,11 +166,12 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
 }
 
 function writtenAt(record: KvRecord): HlcTimestamp {
-  return record.mode === "strong" ? timestampOfBallot(record.accepted) : record.stamp;
+  return record.mode === "strong" ? timestampOfBallot(record.accepted) : record.timestamp;
 }
 
-function removalOf({ key, mode, floor }: Missed): MaintenanceTask {
-  const isOld = (record: KvRecord): boolean => record.mode === mode && writtenAt(record) <= floor;
+function removalOf({ key, mode, watermark }: Missed): MaintenanceTask {
+  const isOld = (record: KvRecord): boolean =>
+    record.mode === mode && writtenAt(record) <= watermark;
   return mode === "strong"
     ? { kind: "discard", key, canDiscard: isOld }
     : { kind: "purge", key, canPurge: isOld };

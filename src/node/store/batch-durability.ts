@@ -54,7 +54,7 @@ export function planBatch(content: BatchContent, buffered: BufferedWrites): Batc
   addRecords(writes, commits, buffered === "none" ? "changed" : "all");
   const peersDependOnIt =
     writes.length > metadataCount ||
-    metadata.some(({ kind }) => kind === "pledged") ||
+    metadata.some(({ kind }) => kind === "tracked") ||
     buffered === "untracked";
   return { durability: peersDependOnIt ? "tracked" : "synced", writes };
 }

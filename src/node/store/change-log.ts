@@ -38,7 +38,7 @@ export interface Logged {
   readonly since: number;
   /** The number of the first entry that is still kept. */
   readonly from: number;
-  /** No change before that entry has a higher timestamp. */
+  /** No change before that entry has a higher timestamp. The field is stored under this name. */
   readonly stamp: HlcTimestamp;
   /** The expiry index covers all of the bucket's values that will expire. */
   readonly knowsExpiries: boolean;
@@ -177,8 +177,8 @@ export class ChangeLog {
    * The entry after which to resume for a subscriber that has received everything up to the timestamp `fence`.
    * @returns undefined if the log does not go back that far.
    */
-  beginning({ from, stamp }: Logged, fence: HlcTimestamp): number | undefined {
-    if (stamp > fence) return undefined;
+  beginning({ from, stamp: timestamp }: Logged, fence: HlcTimestamp): number | undefined {
+    if (timestamp > fence) return undefined;
     return Math.max(from - 1, this.#marks.before(fence) ?? 0);
   }
 
@@ -221,8 +221,8 @@ export class ChangeLog {
   cut(name: BucketName, number: number): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined || logged.from > number) return undefined;
-    const stamp = Math.max(logged.stamp, this.#marks.highestUpTo(number)) as HlcTimestamp;
-    return this.update(name, { from: number + 1, stamp });
+    const upTo = Math.max(logged.stamp, this.#marks.highestUpTo(number)) as HlcTimestamp;
+    return this.update(name, { from: number + 1, stamp: upTo });
   }
 
   /**
@@ -261,9 +261,9 @@ export class ChangeLog {
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
       const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
-      if (isCopy && isLww && merged.stamp <= alike && mirror?.inbound === undefined)
+      if (isCopy && isLww && merged.timestamp <= alike && mirror?.inbound === undefined)
         skipped = alike;
-      else writes.push(this.#entry(bucket, key, isLww ? merged.stamp : now, isMirrored));
+      else writes.push(this.#entry(bucket, key, isLww ? merged.timestamp : now, isMirrored));
     }
     for (const key of expired) {
       const bucket = this.#bucketOf(key);
@@ -297,11 +297,11 @@ export class ChangeLog {
   #entry(
     bucket: BucketName,
     key: RecordKey,
-    stamp: HlcTimestamp,
+    timestamp: HlcTimestamp,
     isMirrored: boolean,
   ): StorageWrite {
     this.#last += 1;
-    this.#marks.add(this.#last, stamp);
+    this.#marks.add(this.#last, timestamp);
     const name = changeKey(bucket, this.#last);
     const value = changeValue(isMirrored ? mirroredName(name) : name, keyOfRecordKey(key));
     return { key: name, value, replacedBytes: 0 };

@@ -83,7 +83,7 @@ interface CommitQueueModules {
   readonly changeLog: Pick<ChangeLog, "announce" | "stored">;
   readonly clock: Clock;
   readonly clusterConfig?: () => MirrorConfig;
-  readonly floor: GcWatermark;
+  readonly watermark: GcWatermark;
   readonly leases: LeaseTimers;
   readonly quarantine: Quarantine;
   readonly space: SpaceWatch;
@@ -296,7 +296,7 @@ export class CommitQueue {
       copied.push({ key, merged: record, replacedHash: NO_HASH, isCopy: true, isNews: true });
     }
     const onWritten = (error: unknown): void => onDone(error === undefined ? rest : entries);
-    await this.#commit([], [{ kind: "pledged", writes, copied, onDone: onWritten }]);
+    await this.#commit([], [{ kind: "tracked", writes, copied, onDone: onWritten }]);
   }
 
   #takePuts(): readonly WaitingPut[] {
@@ -404,7 +404,7 @@ export class CommitQueue {
 
   /** Merges each key with its stored record. Keys whose record cannot be read fail here, and are not returned. */
   async #merge(commits: readonly KeyCommit[]): Promise<readonly KeyCommit[]> {
-    const { cache, floor, stored } = this.#modules;
+    const { cache, watermark, stored } = this.#modules;
     const merged: KeyCommit[] = [];
     const uncached: KeyCommit[] = [];
     // Keys whose merge needs the stored values, not only the record metadata.
@@ -413,7 +413,7 @@ export class CommitQueue {
       const cached = cache.lookUpMetadata(commit.key, commit.id);
       if (cached === undefined) uncached.push(commit);
       else {
-        commit.merge(cached, floor.fence, this.sizes);
+        commit.merge(cached, watermark.fence, this.sizes);
         (commit.needsValues ? needingValues : merged).push(commit);
       }
     }
@@ -432,7 +432,7 @@ export class CommitQueue {
   }
 
   #mergeWith(commits: readonly KeyCommit[], olds: readonly StoredMetadata[]): readonly KeyCommit[] {
-    const { floor } = this.#modules;
+    const { watermark } = this.#modules;
     return commits.filter((commit, i) => {
       const old = olds[i];
       if (old === undefined || old.kind === "failed" || old.kind === "newer") {
@@ -440,7 +440,7 @@ export class CommitQueue {
           onResponse(old?.kind === "newer" ? NEWER : OUTCOME_UNKNOWN);
         return false;
       }
-      commit.merge(old, floor.fence, this.sizes);
+      commit.merge(old, watermark.fence, this.sizes);
       return true;
     });
   }
@@ -450,7 +450,7 @@ export class CommitQueue {
     const { key, merged } = commit;
     if (commit.isConfirmed && commit.changes)
       this.sizes.changed(key, merged, commit.replacedQuotaBytes);
-    if (commit.lifts) quarantine.lift(key);
+    if (commit.endsQuarantine) quarantine.release(key);
     if (commit.isNews) for (const listener of this.#listeners) listener(key);
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
     else if (commit.changes) cache.enterCommit(key, merged, commit.id);

@@ -51,7 +51,7 @@ export type MetadataWrite = { readonly writes: readonly StorageWrite[] } & (
     }
   | {
       /** Other members depend on it, so they must be able to detect its loss, as they do for records. */
-      readonly kind: "pledged";
+      readonly kind: "tracked";
     }
   | {
       /** Local metadata that is written in the same batch as the change feed's events for the `expired` keys. */

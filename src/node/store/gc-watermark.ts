@@ -7,18 +7,18 @@ const WATERMARK_KEY = metaKey("floor");
 
 /**
  * The two timestamps that make tombstone GC safe on this replica. The write fence (`fence`): client writes at or below
- * it are rejected. The local GC watermark (`floor`): up to it, this replica has on disk everything that any replica
+ * it are rejected. The local GC watermark (`local`): up to it, this replica has on disk everything that any replica
  * has, or a newer version. See docs/design/005-tombstone-gc.md.
  */
 export class GcWatermark {
   #fence: HlcTimestamp;
-  #floor: HlcTimestamp;
+  #local: HlcTimestamp;
   #registersAbove: HlcTimestamp | undefined;
 
-  private constructor([fence, floor, registersAbove]: Stored) {
+  private constructor([fence, local, registersAbove]: Stored) {
     this.#registersAbove = registersAbove;
     this.#fence = fence;
-    this.#floor = floor;
+    this.#local = local;
   }
 
   /** @throws KvError `directory-damaged` */
@@ -32,8 +32,8 @@ export class GcWatermark {
     return this.#fence;
   }
 
-  get floor(): HlcTimestamp {
-    return this.#floor;
+  get local(): HlcTimestamp {
+    return this.#local;
   }
 
   /**
@@ -47,26 +47,26 @@ export class GcWatermark {
   /** Takes effect immediately. It survives a restart once the returned write is on disk. */
   raise({
     fence = this.#fence,
-    floor = this.#floor,
+    local = this.#local,
     registersAbove = this.#registersAbove,
-  }: Partial<Pick<GcWatermark, "fence" | "floor" | "registersAbove">>): StorageWrite {
+  }: Partial<Pick<GcWatermark, "fence" | "local" | "registersAbove">>): StorageWrite {
     this.#fence = fence;
-    this.#floor = floor;
+    this.#local = local;
     this.#registersAbove = registersAbove;
-    const stored = registersAbove === undefined ? [fence, floor] : [fence, floor, registersAbove];
+    const stored = registersAbove === undefined ? [fence, local] : [fence, local, registersAbove];
     return { key: WATERMARK_KEY, value: encodeMeta(WATERMARK_KEY, stored) };
   }
 }
 
-type Stored = readonly [fence: HlcTimestamp, floor: HlcTimestamp, registersAbove?: HlcTimestamp];
+type Stored = readonly [fence: HlcTimestamp, local: HlcTimestamp, registersAbove?: HlcTimestamp];
 
 const NOTHING = [NO_TIMESTAMP, NO_TIMESTAMP] as const;
 
 function parse(bytes: Uint8Array): Stored {
   const value = decodeMeta(WATERMARK_KEY, bytes);
-  const [fence, floor, registersAbove]: readonly unknown[] = Array.isArray(value) ? value : [];
-  if (!isStoredTimestamp(fence) || !isStoredTimestamp(floor)) throw damagedEntry("GC watermark");
-  return isStoredTimestamp(registersAbove) ? [fence, floor, registersAbove] : [fence, floor];
+  const [fence, local, registersAbove]: readonly unknown[] = Array.isArray(value) ? value : [];
+  if (!isStoredTimestamp(fence) || !isStoredTimestamp(local)) throw damagedEntry("GC watermark");
+  return isStoredTimestamp(registersAbove) ? [fence, local, registersAbove] : [fence, local];
 }
 
 function isStoredTimestamp(value: unknown): value is HlcTimestamp {

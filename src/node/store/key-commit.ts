@@ -134,7 +134,7 @@ export class KeyCommit {
     const isRewritten =
       stored.kind !== "quarantined" && this.writers.some(({ rewrites }) => rewrites === true);
     if (isRewritten) this.#replacedBytes = undefined;
-    this.changes = this.merged !== before || this.lifts || isRewritten;
+    this.changes = this.merged !== before || this.endsQuarantine || isRewritten;
     this.isNews = this.changes && !isSameToReaders(before, this.merged);
     const isIndexed = isRewritten || isInLeaseIndex(before) || isInLeaseIndex(this.merged);
     this.indexWrite =
@@ -156,8 +156,8 @@ export class KeyCommit {
    */
   #isLate({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
     const last = isClientWrite === true ? fence : above;
-    if (last === undefined || record.stamp > last || record.mode !== "lww") return false;
-    if (record.stamp <= (this.merged?.stamp ?? NO_TIMESTAMP)) return false;
+    if (last === undefined || record.timestamp > last || record.mode !== "lww") return false;
+    if (record.timestamp <= (this.merged?.timestamp ?? NO_TIMESTAMP)) return false;
     // Other replicas may still have a tombstone that this one has collected, and read repair may write it back.
     return isClientWrite === true || !isCollectable(record, last);
   }
@@ -171,13 +171,13 @@ export class KeyCommit {
     return this.writers.every((writer) => writer.isMirrored === true);
   }
 
-  get lifts(): boolean {
+  get endsQuarantine(): boolean {
     return this.#before === "quarantined" && this.writers.some(({ proven }) => proven);
   }
 
   /** The record is not quarantined after this commit. */
   get isConfirmed(): boolean {
-    return this.#before === "intact" || this.lifts;
+    return this.#before === "intact" || this.endsQuarantine;
   }
 
   /** A corrupt register rejects promises and accepts, because its earlier promises are unknown. */
@@ -208,7 +208,7 @@ function sizeOf(stored: Mergeable): number | undefined {
 
 /** Whether `merged` keeps nothing of `before` except its list of recent writes. */
 function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
-  return merged === undefined || (merged.mode === "lww" && merged.stamp > before.stamp);
+  return merged === undefined || (merged.mode === "lww" && merged.timestamp > before.timestamp);
 }
 
 function isSameToReaders(before: KvRecord | undefined, after: KvRecord | undefined): boolean {

@@ -27,7 +27,7 @@ export class Quarantine {
   readonly #modules: QuarantineModules;
   readonly #keys = new Map<string, RecordKey>();
   #onAdded: (key: RecordKey) => void = () => {};
-  #lifted = 0;
+  #released = 0;
 
   constructor(modules: QuarantineModules) {
     this.#modules = modules;
@@ -79,12 +79,12 @@ export class Quarantine {
   /**
    * The number of keys repaired so far. A read that started before it increased may return already repaired corruption.
    */
-  get lifted(): number {
-    return this.#lifted;
+  get released(): number {
+    return this.#released;
   }
 
-  lift(key: RecordKey): void {
-    this.#lifted += 1;
+  release(key: RecordKey): void {
+    this.#released += 1;
     this.#keys.delete(latin1Text(key));
     this.#updateGauge();
   }

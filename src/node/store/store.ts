@@ -57,7 +57,7 @@ interface StoreParts {
   readonly quarantine: Quarantine;
   readonly stored: StoredRecords;
   readonly space: SpaceWatch;
-  readonly floor: GcWatermark;
+  readonly watermark: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
   readonly leases: LeaseTimers;
@@ -80,7 +80,7 @@ export class Store implements StoreParts {
   readonly quarantine: Quarantine;
   readonly stored: StoredRecords;
   readonly space: SpaceWatch;
-  readonly floor: GcWatermark;
+  readonly watermark: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
   readonly leases: LeaseTimers;
@@ -94,7 +94,7 @@ export class Store implements StoreParts {
     this.quarantine = parts.quarantine;
     this.stored = parts.stored;
     this.space = parts.space;
-    this.floor = parts.floor;
+    this.watermark = parts.watermark;
     this.changeLog = parts.changeLog;
     this.commits = parts.commits;
     this.leases = parts.leases;
@@ -136,14 +136,14 @@ export class Store implements StoreParts {
         await directory.renew();
       },
     });
-    const floor = await GcWatermark.open(storage);
+    const watermark = await GcWatermark.open(storage);
     const changeLog = await ChangeLog.open({ clock, clusterConfig: current.get, storage });
     const commits = new CommitQueue(options, {
       cache,
       changeLog,
       clock,
       clusterConfig: current.get,
-      floor,
+      watermark,
       journal: directory,
       leases,
       onStorageError,
@@ -159,7 +159,7 @@ export class Store implements StoreParts {
       changeLog,
       commits,
       directory,
-      floor,
+      watermark,
       hadConfig,
       leases,
       quarantine,
@@ -181,14 +181,14 @@ export class Store implements StoreParts {
   }
 
   /** Like `put`, for metadata that other members depend on. Peers detect its loss, and the node must then resync. */
-  pledge(...writes: readonly StorageWrite[]): Promise<void> {
-    return this.commits.put({ kind: "pledged", writes });
+  putTracked(...writes: readonly StorageWrite[]): Promise<void> {
+    return this.commits.put({ kind: "tracked", writes });
   }
 
   /** Stores the cluster configuration. A finalised one also moves the data directory to the finalised format. */
   putClusterConfig(write: StorageWrite, { finality }: ClusterConfig): Promise<void> {
-    if (finality === undefined) return this.pledge(write);
-    return this.directory.finalise([write], (writes) => this.pledge(...writes));
+    if (finality === undefined) return this.putTracked(write);
+    return this.directory.finalise([write], (writes) => this.putTracked(...writes));
   }
 
   /** Switches this node to a new actor for the versions that it creates. */

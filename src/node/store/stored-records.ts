@@ -87,8 +87,12 @@ export class StoredRecords {
     const { clock, quarantine, telemetry } = this.#modules;
     const begun = clock.now();
     let found: readonly Found[] = [];
-    for (let tries = 0, lifted = -1; tries < READS_MAX && lifted !== quarantine.lifted; tries++) {
-      ({ lifted } = quarantine);
+    for (
+      let tries = 0, released = -1;
+      tries < READS_MAX && released !== quarantine.released;
+      tries++
+    ) {
+      ({ released } = quarantine);
       found = await this.#find(keys, read);
     }
     telemetry.metrics.readDuration.with().observe((clock.now() - begun) / 1_000);

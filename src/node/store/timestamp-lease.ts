@@ -112,7 +112,8 @@ export class TimestampLease implements Timestamps {
   assignPromptly(): Dot | Promise<Dot> {
     this.#modules.checkClock();
     const wallMs = this.#modules.clock.wallMs();
-    if (this.#headroom(wallMs) > 0) return { stamp: this.#hlc.assign(wallMs), actor: this.actor };
+    if (this.#headroom(wallMs) > 0)
+      return { timestamp: this.#hlc.assign(wallMs), actor: this.actor };
     // Do not wait for a hanging disk, or every write would leave a waiter behind.
     const isHanging = this.#renewal !== undefined && this.#waitLeftMs <= 0;
     return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignInTime();
@@ -128,15 +129,15 @@ export class TimestampLease implements Timestamps {
     const late = new Promise<undefined>((resolve) => {
       timer = clock.after(Math.max(0, this.#waitLeftMs), () => resolve(undefined));
     });
-    const stamp = await Promise.race([leased, late]).finally(() => timer?.cancel());
-    if (stamp !== undefined) return { stamp, actor: this.actor };
+    const timestamp = await Promise.race([leased, late]).finally(() => timer?.cancel());
+    if (timestamp !== undefined) return { timestamp, actor: this.actor };
     checkClock();
     return this.#assignWithoutLease(clock.wallMs());
   }
 
   #assignWithoutLease(wallMs: number): Dot {
     this.#temporaryActor ??= parseActorId(hex(this.#modules.rng.bytes(ACTOR_BYTES)));
-    return { stamp: this.#hlc.assign(wallMs), actor: this.#temporaryActor };
+    return { timestamp: this.#hlc.assign(wallMs), actor: this.#temporaryActor };
   }
 
   /** How much longer to wait for the current renewal. */

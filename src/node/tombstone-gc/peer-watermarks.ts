@@ -6,7 +6,7 @@ import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 /** The GC watermarks as a coordinator-only node sees them, taken from the members' heartbeat responses. */
 export class PeerWatermarks {
   readonly #members: () => readonly NodeId[];
-  readonly #floors = new Map<NodeId, HlcTimestamp>();
+  readonly #watermarks = new Map<NodeId, HlcTimestamp>();
   #highest = NO_TIMESTAMP;
   #clusterWatermark = NO_TIMESTAMP;
 
@@ -24,10 +24,10 @@ export class PeerWatermarks {
     return this.#clusterWatermark;
   }
 
-  onHeartbeatResponse(member: NodeId, { floor: { floor } }: HeartbeatResponse): void {
-    this.#floors.set(member, floor);
-    this.#highest = Math.max(this.#highest, floor) as HlcTimestamp;
-    const floors = this.#members().map((one) => this.#floors.get(one) ?? NO_TIMESTAMP);
-    this.#clusterWatermark = Math.max(this.#clusterWatermark, Math.min(...floors)) as HlcTimestamp;
+  onHeartbeatResponse(member: NodeId, { watermark: { local } }: HeartbeatResponse): void {
+    this.#watermarks.set(member, local);
+    this.#highest = Math.max(this.#highest, local) as HlcTimestamp;
+    const all = this.#members().map((one) => this.#watermarks.get(one) ?? NO_TIMESTAMP);
+    this.#clusterWatermark = Math.max(this.#clusterWatermark, Math.min(...all)) as HlcTimestamp;
   }
 }

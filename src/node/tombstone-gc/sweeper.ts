@@ -182,7 +182,7 @@ export class Sweeper {
     const properties = buckets.get(bucket);
     if ((properties !== undefined && isPlacedBy(key, properties)) || this.#modules.isBehind())
       return false;
-    return record.stamp > NO_TIMESTAMP && record.stamp <= clusterWatermark;
+    return record.timestamp > NO_TIMESTAMP && record.timestamp <= clusterWatermark;
   }
 }
 

@@ -34,7 +34,7 @@ interface TombstoneGcModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "flush">;
   /** This node's stored write fence and local GC watermark. */
-  readonly floor: GcWatermark;
+  readonly watermark: GcWatermark;
   readonly peers: () => readonly NodeId[];
   /** No rebalance is in progress, and all other members know that. */
   readonly isSteady: () => boolean;
@@ -57,7 +57,7 @@ interface ReceivedHeartbeat {
   readonly aheadMs: number;
 }
 
-const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, floor: NO_TIMESTAMP };
+const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIMESTAMP };
 
 /**
  * Agrees with all members on the timestamp up to which tombstones and expired values can be garbage-collected, because
@@ -65,9 +65,9 @@ const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, floor: NO_TIMESTA
  *
  * 1. `fence`, the write fence: it rejects client writes and ballots up to this time, at least `forgetAfterMs` ago.
  * 2. `compared`: a key-by-key pass has made the replicas of its keys equal up to the lowest fence of all members.
- * 3. `floor`, the local GC watermark: it has flushed to disk everything up to the lowest `compared` of all members.
+ * 3. `local`, the local GC watermark: it has flushed to disk everything up to the lowest `compared` of all members.
  *
- * The lowest `floor` is the cluster GC watermark, up to which `Sweeper` deletes. Steps 1 and 3 run on a timer, so one
+ * The lowest `local` is the cluster GC watermark, up to which `Sweeper` deletes. Steps 1 and 3 run on a timer, so one
  * complete pass suffices. Nothing advances while a member is down or out of sync. See docs/design/005-tombstone-gc.md.
  */
 export class TombstoneGc {
@@ -79,7 +79,7 @@ export class TombstoneGc {
   #clusterWatermark = NO_TIMESTAMP;
   #highestFence: HlcTimestamp;
   /** Readings of the slowest member clock during this run, oldest first. */
-  #readings: readonly { readonly at: Instant; readonly stamp: HlcTimestamp }[] = [];
+  #readings: readonly { readonly at: Instant; readonly timestamp: HlcTimestamp }[] = [];
   /** The first write fence of this run. Data that was compared before it may have been lost since. */
   #since: HlcTimestamp | undefined;
   #generation: string;
@@ -97,8 +97,8 @@ export class TombstoneGc {
     this.#modules = modules;
     this.#pauses = new Pauses(modules.clock);
     this.#generation = modules.generation();
-    this.#highestFence = modules.floor.fence;
-    this.#announce({ ...NOTHING, floor: modules.floor.floor });
+    this.#highestFence = modules.watermark.fence;
+    this.#announce({ ...NOTHING, local: modules.watermark.local });
   }
 
   start(): void {
@@ -114,24 +114,24 @@ export class TombstoneGc {
   get state(): WatermarkState {
     const { generation, isFullyInSync } = this.#modules;
     const isStale = generation() !== this.#generation;
-    const known = isStale ? { ...NOTHING, floor: this.#announced.floor } : this.#announced;
+    const known = isStale ? { ...NOTHING, local: this.#announced.local } : this.#announced;
     const state = isFullyInSync() ? known : NOTHING;
     return { ...state, highestFence: this.#highestFence };
   }
 
   /** The peer's local GC watermark; undefined while the peer is out of sync or has not reported. */
-  floorOf(peer: NodeId): HlcTimestamp | undefined {
+  watermarkOf(peer: NodeId): HlcTimestamp | undefined {
     const heard = this.#peerStates.get(peer);
     const isUnknown = heard === undefined || heard.isResyncing;
     return isUnknown && this.#highestFence > NO_TIMESTAMP
       ? undefined
-      : (heard?.state.floor ?? NO_TIMESTAMP);
+      : (heard?.state.local ?? NO_TIMESTAMP);
   }
 
   /** No replica's write fence rejects a timestamp above this. */
   get highestFence(): HlcTimestamp {
-    const { fence, floor } = this.#modules.floor;
-    return Math.max(this.#highestFence, fence, floor) as HlcTimestamp;
+    const { fence, local } = this.#modules.watermark;
+    return Math.max(this.#highestFence, fence, local) as HlcTimestamp;
   }
 
   /**
@@ -145,7 +145,7 @@ export class TombstoneGc {
 
   onHeartbeatResponse(
     peer: NodeId,
-    { floor: state, resynchronising, wallMs }: HeartbeatResponse,
+    { watermark: state, resynchronising, wallMs }: HeartbeatResponse,
   ): void {
     const aheadMs = wallMs - this.#modules.clock.wallMs();
     this.#peerStates.set(peer, { state, isResyncing: resynchronising, aheadMs });
@@ -154,8 +154,8 @@ export class TombstoneGc {
 
   /** The highest local GC watermark of any member. No cluster GC watermark has ever been higher. */
   get highestWatermark(): HlcTimestamp {
-    const floors = [...this.#peerStates.values()].map(({ state }) => state.floor);
-    return Math.max(this.#modules.floor.floor, ...floors) as HlcTimestamp;
+    const locals = [...this.#peerStates.values()].map(({ state }) => state.local);
+    return Math.max(this.#modules.watermark.local, ...locals) as HlcTimestamp;
   }
 
   /**
@@ -163,13 +163,13 @@ export class TombstoneGc {
    * stops garbage collection, because its resync benefits from the remaining tombstones.
    */
   get lowestWatermark(): HlcTimestamp {
-    return this.#lowest("floor");
+    return this.#lowest("local");
   }
 
   /** Up to this timestamp, all other members have everything that any replica has. */
   get watermarkOfOthers(): HlcTimestamp {
-    const floors = this.#modules.peers().map((peer) => this.floorOf(peer) ?? NO_TIMESTAMP);
-    return floors.length === 0 ? NO_TIMESTAMP : (Math.min(...floors) as HlcTimestamp);
+    const locals = this.#modules.peers().map((peer) => this.watermarkOf(peer) ?? NO_TIMESTAMP);
+    return locals.length === 0 ? NO_TIMESTAMP : (Math.min(...locals) as HlcTimestamp);
   }
 
   /** The cluster GC watermark. All local watermarks have reached it, so no older version below it can reappear. */
@@ -179,12 +179,12 @@ export class TombstoneGc {
 
   /** Whether registers are collected, once the watermark has passed them. */
   get collectsRegisters(): boolean {
-    return this.#modules.floor.registersAbove !== undefined;
+    return this.#modules.watermark.registersAbove !== undefined;
   }
 
   /** The watermark if it applies to records of this mode, otherwise {@link NO_TIMESTAMP}. */
   watermarkFor(mode: Mode, watermark: HlcTimestamp): HlcTimestamp {
-    const { registersAbove = Number.POSITIVE_INFINITY } = this.#modules.floor;
+    const { registersAbove = Number.POSITIVE_INFINITY } = this.#modules.watermark;
     return mode !== "strong" || watermark > registersAbove ? watermark : NO_TIMESTAMP;
   }
 
@@ -213,10 +213,10 @@ export class TombstoneGc {
    * @throws StorageError
    */
   async adoptFence(): Promise<void> {
-    const { floor, put } = this.#modules;
+    const { watermark, put } = this.#modules;
     const fence = this.highestFence;
     if (fence <= this.#adoptedFence) return;
-    await put(floor.raise({ fence }));
+    await put(watermark.raise({ fence }));
     this.#adoptedFence = fence;
   }
 
@@ -225,14 +225,14 @@ export class TombstoneGc {
    * watermark.
    */
   async copied(): Promise<void> {
-    const { floor, peers, put, telemetry } = this.#modules;
+    const { watermark, peers, put, telemetry } = this.#modules;
     assert(peers().length > 0, "a node that has copied partitions has peers");
-    const floors = peers().flatMap((peer) => this.floorOf(peer) ?? []);
-    const lowest = Math.min(...(floors.length === 0 ? [NO_TIMESTAMP] : floors)) as HlcTimestamp;
-    if (lowest <= floor.floor) return;
+    const locals = peers().flatMap((peer) => this.watermarkOf(peer) ?? []);
+    const lowest = Math.min(...(locals.length === 0 ? [NO_TIMESTAMP] : locals)) as HlcTimestamp;
+    if (lowest <= watermark.local) return;
     try {
-      await put(floor.raise({ floor: lowest }));
-      this.#announce({ floor: lowest });
+      await put(watermark.raise({ local: lowest }));
+      this.#announce({ local: lowest });
     } catch (error) {
       telemetry.log.warn({ err: error }, "could not store the GC watermark");
     }
@@ -258,7 +258,7 @@ export class TombstoneGc {
       this.#generation = generation();
       this.#since = undefined;
       this.#pending = undefined;
-      this.#announce({ ...NOTHING, floor: this.#modules.floor.floor });
+      this.#announce({ ...NOTHING, local: this.#modules.watermark.local });
     }
     if (!this.#mayAdvance()) return;
     try {
@@ -281,16 +281,16 @@ export class TombstoneGc {
    * higher fence, and compare up to it, under the rules for registers.
    */
   async #includeRegisters(): Promise<void> {
-    const { floor, isFinal, put } = this.#modules;
+    const { watermark, isFinal, put } = this.#modules;
     if (this.collectsRegisters || !isFinal()) return;
-    await put(floor.raise({ registersAbove: this.highestFence }));
+    await put(watermark.raise({ registersAbove: this.highestFence }));
   }
 
   async #raiseWatermark(): Promise<void> {
-    const { commits, floor, generation, put } = this.#modules;
+    const { commits, watermark, generation, put } = this.#modules;
     const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
     const lowest = this.#lowest("compared");
-    if (this.#since === undefined || lowest < this.#since || lowest <= floor.floor) return;
+    if (this.#since === undefined || lowest < this.#since || lowest <= watermark.local) return;
     // A read that fetched a value just before the pass replaced it may write it back until its deadline.
     const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + DELIVERY_MS;
     this.#pending ??= { compared: lowest, leftMs };
@@ -299,20 +299,20 @@ export class TombstoneGc {
     this.#pending = undefined;
     // A power loss would undo writes without fsync, and bring back the older versions that they replaced.
     await commits.flush();
-    if (generation() !== this.#generation || compared <= floor.floor) return;
-    await put(floor.raise({ floor: compared }));
-    this.#announce({ floor: compared });
+    if (generation() !== this.#generation || compared <= watermark.local) return;
+    await put(watermark.raise({ local: compared }));
+    this.#announce({ local: compared });
   }
 
   async #raiseFence(): Promise<void> {
-    const { floor, put } = this.#modules;
+    const { watermark, put } = this.#modules;
     const reading = this.#earlierReading();
     const aheadMs = msOfTimestamp(reading) - msOfTimestamp(this.#highestFence);
     const isDue = aheadMs >= this.#options.forgetAfterMs / FENCE_STEPS;
     // Another member's higher fence is adopted immediately, because that member has already waited `forgetAfterMs`.
     const fence = isDue ? reading : this.#highestFence;
-    if (fence <= floor.fence) return;
-    await put(floor.raise({ fence }));
+    if (fence <= watermark.fence) return;
+    await put(watermark.raise({ fence }));
     this.#since ??= fence;
     this.#announce({ fence });
   }
@@ -325,14 +325,14 @@ export class TombstoneGc {
     const { clock, peers } = this.#modules;
     const now = awakeNow(clock);
     const aheadMs = Math.min(0, ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0));
-    const stamp = timestampOfMs(Math.max(0, clock.wallMs() + aheadMs));
+    const timestamp = timestampOfMs(Math.max(0, clock.wallMs() + aheadMs));
     const last = this.#readings.at(-1);
     // A reading that shows a clock going backwards is always kept.
     const isRedundant =
       last !== undefined &&
-      stamp >= last.stamp &&
+      timestamp >= last.timestamp &&
       now - last.at < this.#options.forgetAfterMs / READINGS;
-    const readings = isRedundant ? this.#readings : [...this.#readings, { at: now, stamp }];
+    const readings = isRedundant ? this.#readings : [...this.#readings, { at: now, timestamp }];
     const isOld = ({ at }: { readonly at: Instant }): boolean =>
       now - at >= this.#options.forgetAfterMs;
     const old = readings.findLast(isOld);
@@ -340,27 +340,27 @@ export class TombstoneGc {
     // A clock that was set back since then has assigned timestamps below the old reading, which are still young.
     if (old === undefined) return NO_TIMESTAMP;
     return this.#readings.reduce(
-      (least, later) => (later.stamp < least ? later.stamp : least),
-      stamp,
+      (least, later) => (later.timestamp < least ? later.timestamp : least),
+      timestamp,
     );
   }
 
   #announce(state: Partial<typeof NOTHING>): void {
-    const { floor, telemetry } = this.#modules;
+    const { watermark, telemetry } = this.#modules;
     this.#announced = { ...this.#announced, ...state };
-    telemetry.metrics.floor.with().set(msOfTimestamp(floor.floor) / 1_000);
+    telemetry.metrics.gcWatermark.with().set(msOfTimestamp(watermark.local) / 1_000);
     this.#recompute();
   }
 
   #recompute(): void {
     this.#clusterWatermark = Math.max(
       this.#clusterWatermark,
-      this.#lowest("floor"),
+      this.#lowest("local"),
     ) as HlcTimestamp;
     const fences = [...this.#peerStates.values()].map(({ state }) => state.highestFence);
     this.#highestFence = Math.max(
       this.#highestFence,
-      this.#modules.floor.fence,
+      this.#modules.watermark.fence,
       ...fences,
     ) as HlcTimestamp;
   }

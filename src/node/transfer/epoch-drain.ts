@@ -95,7 +95,7 @@ export class EpochDrain {
     const current = { epoch: layout.epoch.number, version };
     const peers = layout.others(id).filter((peer) => !layout.isDead(peer));
     const undrained = [
-      undrainedOf(id, { documentVersion: version, drain: this.report }, current),
+      undrainedOf(id, { configVersion: version, drain: this.report }, current),
       ...peers.map((peer) => undrainedOf(peer, responseOf(peer), current)),
     ].filter((one) => one !== undefined);
     // Several members may name the same coordinator-only node.

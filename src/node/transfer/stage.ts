@@ -52,7 +52,7 @@ export class Stage {
     const { configManager, ownership, membership, self } = this.#modules;
     if (node !== self) return membership.responseOf(node);
     return {
-      documentVersion: configManager.current.version,
+      configVersion: configManager.current.version,
       resynchronising: !ownership.resync.isFullyInSync,
       transferring: ownership.isTransferring,
     };

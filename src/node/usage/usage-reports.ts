@@ -30,7 +30,7 @@ interface UsageReportsModules {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  readonly membership: Pick<Membership, "introductionOf" | "transport" | "view">;
+  readonly membership: Pick<Membership, "nodeInfoOf" | "transport" | "view">;
   /** undefined on a coordinator-only node. */
   readonly counter?: Pick<UsageCounter, "delayMs" | "latest"> | undefined;
 }
@@ -98,7 +98,7 @@ export class UsageReports {
     const { clock, clusterConfig, membership } = this.#modules;
     const { release } = membership.view(node);
     if (release === undefined) return { reason: "it is unreachable" };
-    if (!isKnownTo(membership.introductionOf(node), "usage")) {
+    if (!isKnownTo(membership.nodeInfoOf(node), "usage")) {
       return { reason: `it runs release ${release}, which does not count its keys` };
     }
     const response = await requestPeer(

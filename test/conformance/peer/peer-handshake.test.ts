@@ -77,7 +77,9 @@ describe("the peer handshake", () => {
     const more = [...members, { id: parseNodeId("n3"), zone: undefined, address: two.address }];
     await using _two = await openPeer(two, more, { handler: echo });
     await using dialler = await openPeer(one, members);
-    await until("the handshake is rejected", () => /peer lists differ/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () =>
+      /peer lists differ/.test(reasonOf(dialler.transport, TWO)),
+    );
     expect(reasonOf(dialler.transport, TWO)).toMatch(/^refused: epoch 1-/);
   });
 
@@ -102,7 +104,11 @@ describe("the peer handshake", () => {
     ["only asks this node to join, and ignores its newer epoch", { established: false }, 0],
     ["counts this node as a member, and reports its newer epoch", { established: true }, 1],
     ["runs 0.5.0 and has never met this node, and ignores its newer epoch", {}, 0],
-    ["runs 0.5.0 and remembers this node, and reports its newer epoch", { remembered: ["c".repeat(16)] }, 1],
+    [
+      "runs 0.5.0 and remembers this node, and reports its newer epoch",
+      { remembered: ["c".repeat(16)] },
+      1,
+    ],
   ])("rejects a dialler of another cluster that %s", async (_name, fields, expectedCalls) => {
     const { members, one, two } = await pair();
     let laterEpochCalls = 0;
@@ -119,7 +125,7 @@ describe("the peer handshake", () => {
     };
     await using dialler = await openPeer(one, members, {
       epoch: 2,
-      introduction: () => handshakeData,
+      nodeInfo: () => handshakeData,
     });
     const kind = () => refusalKindOf(reasonOf(dialler.transport, TWO));
     await until("the handshake is rejected", () => kind() === "other-cluster");
@@ -131,15 +137,20 @@ describe("the peer handshake", () => {
     ["other-cluster", { clusterId: parseClusterId("another") }],
     ["other-node", { id: parseNodeId("n9") }],
     ["peer-list", { weight: 2 }],
-  ] as const)("classifies the rejection as '%s' when the listener has %j", async (kind, differing) => {
-    const { members, one, two } = await pair();
-    const other = { ...two, ...("id" in differing || "weight" in differing ? differing : {}) };
-    const options = "secret" in differing || "clusterId" in differing ? differing : {};
-    await using _two = await openPeer(other, [one, other], options);
-    await using dialler = await openPeer(one, members);
-    await until("the handshake is rejected", () => reasonOf(dialler.transport, TWO).startsWith("refused"));
-    expect(refusalKindOf(reasonOf(dialler.transport, TWO))).toBe(kind);
-  });
+  ] as const)(
+    "classifies the rejection as '%s' when the listener has %j",
+    async (kind, differing) => {
+      const { members, one, two } = await pair();
+      const other = { ...two, ...("id" in differing || "weight" in differing ? differing : {}) };
+      const options = "secret" in differing || "clusterId" in differing ? differing : {};
+      await using _two = await openPeer(other, [one, other], options);
+      await using dialler = await openPeer(one, members);
+      await until("the handshake is rejected", () =>
+        reasonOf(dialler.transport, TWO).startsWith("refused"),
+      );
+      expect(refusalKindOf(reasonOf(dialler.transport, TWO))).toBe(kind);
+    },
+  );
 
   test("is rejected when the dialler is not a member", async () => {
     const { members, two } = await pair();
@@ -147,7 +158,9 @@ describe("the peer handshake", () => {
     if (stranger === undefined) throw new Error("expected one member");
     await using _two = await openPeer(two, members, { handler: echo });
     await using dialler = await openPeer(stranger, members);
-    await until("the handshake is rejected", () => /not a member/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () =>
+      /not a member/.test(reasonOf(dialler.transport, TWO)),
+    );
     expect(reasonOf(dialler.transport, TWO)).toBe("refused: 'n9' is not a member");
   });
 
@@ -156,7 +169,9 @@ describe("the peer handshake", () => {
     await using left = await openPeer(two, members);
     left.transport.reach([]);
     await using dialler = await openPeer(one, members, { epoch: 2 });
-    await until("the handshake is rejected", () => /has left/.test(reasonOf(dialler.transport, TWO)));
+    await until("the handshake is rejected", () =>
+      /has left/.test(reasonOf(dialler.transport, TWO)),
+    );
     expect(reasonOf(dialler.transport, TWO)).toContain("restart it with an empty data directory");
   });
 
@@ -176,7 +191,9 @@ describe("the peer handshake", () => {
     const { members, one } = await pair();
     await using old = await openFakePeer({ refusal: "protocol version 1 is not 7" });
     await using dialler = await openPeer(one, withMemberAddress(members, TWO, old.address));
-    await until("the handshake is rejected", () => reasonOf(dialler.transport, TWO).includes("refused"));
+    await until("the handshake is rejected", () =>
+      reasonOf(dialler.transport, TWO).includes("refused"),
+    );
     expect(reasonOf(dialler.transport, TWO)).toBe("refused: protocol version 1 is not 7");
   });
 

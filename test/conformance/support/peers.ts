@@ -1,7 +1,7 @@
 import { ClusterSecret } from "../../../src/core/access/cluster-secret.ts";
 import type { Secret } from "../../../src/core/access/cluster-secret.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
-import type { Introduction } from "../../../src/core/releases/features.ts";
+import type { NodeInfo } from "../../../src/core/releases/features.ts";
 import type { ClusterId, NodeId } from "../../../src/core/ids.ts";
 import { parseClusterId, parseNodeId } from "../../../src/core/ids.ts";
 import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
@@ -57,7 +57,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   readonly epoch?: number;
   readonly onLaterEpoch?: () => void;
   /** The release and features that the peer announces. Release 0.1.0 announces none. */
-  readonly introduction?: () => Introduction;
+  readonly nodeInfo?: () => NodeInfo;
   /** The cluster's finalisation state. A change takes effect at the next `reach`. */
   readonly finality?: () => Finalisation | undefined;
 };
@@ -85,7 +85,7 @@ export async function openPeer(
   const {
     epoch = FIRST_EPOCH_NUMBER,
     onLaterEpoch = () => {},
-    introduction,
+    nodeInfo,
     finality = () => undefined,
     ...options
   } = others;
@@ -117,9 +117,9 @@ export async function openPeer(
     layout: () => layout,
     onLaterEpoch,
     handler,
-    ...(introduction && { introduction }),
+    ...(nodeInfo && { nodeInfo }),
     refusalOfPeer: (peer, presented) =>
-      refusalOfPeer({ id: member.id, finality: finality() }, { peer, introduction: presented }),
+      refusalOfPeer({ id: member.id, finality: finality() }, { peer, nodeInfo: presented }),
   });
   return { secret: shared, transport, telemetry, [Symbol.asyncDispose]: () => transport.close() };
 }

@@ -19,7 +19,8 @@ export function useCluster(buckets: Readonly<Record<string, BucketSettings>> = {
     const processes = await startCluster({ nodes: 3 });
     const client = new KvClient({ endpoints: processes.urls, timeoutMs: TIMEOUT_MS });
     Object.assign(running, { processes, client });
-    for (const [name, given] of Object.entries(buckets)) await client.putBucket(name, given);
+    for (const [name, properties] of Object.entries(buckets))
+      await client.putBucket(name, properties);
   });
   afterAll(async () => {
     await running.client.close();

@@ -56,7 +56,7 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
     recovery(facts),
     liveness(operationsOf(history), {
       responseLimit: ANSWER_NS_MAX,
-      calm: facts.calm === null ? [] : [facts.calm],
+      quiescent: facts.calm === null ? [] : [facts.calm],
       excused: ["condition-unmet", "lock-held", "not-holder"],
     }),
     processHealth(eventsOf(folder, options, facts)),
@@ -139,11 +139,11 @@ function recovery({ recovered, unread }: RunFacts): Finding {
 }
 
 /** A subscriber's copy must match the bucket once writes have stopped. */
-function followers({ told, wrong }: SubscriptionResult): Finding {
+function followers({ delivered, wrong }: SubscriptionResult): Finding {
   return {
     checker: "followers",
     verdict: wrong.length === 0 ? "true" : "false",
-    examined: told,
+    examined: delivered,
     violations: wrong.map((sentence) => ({ key: "", sentence, operations: [] })),
   };
 }

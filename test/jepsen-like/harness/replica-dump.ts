@@ -18,7 +18,7 @@ import { versionOf } from "../../../src/harness/workload/value.ts";
 
 const DIGEST_LETTERS = 16;
 /** Marks a missing record, so that the replica counts as diverged from those that have the key. */
-const ABSENT: ReplicaRecord = { version: "", stamp: 0, tombstone: false, digest: "absent" };
+const ABSENT: ReplicaRecord = { version: "", timestamp: 0, tombstone: false, digest: "absent" };
 
 export interface DumpedKeys {
   readonly bucket: string;
@@ -76,20 +76,20 @@ function recordOf(
   const record = decodeRecord(address, bytes);
   if (record.kind !== "record") {
     const { kind } = record;
-    return { version: kind, stamp: 0, tombstone: false, digest: `${kind} record of ${key}` };
+    return { version: kind, timestamp: 0, tombstone: false, digest: `${kind} record of ${key}` };
   }
   if (record.mode === "siblings") {
     const siblings = record.versions.filter(isKnown).map((it) => seen(identityOf(it), it));
     const version = siblings.map(({ dot }) => dot).join();
     const digest = digestOf(record.bytes);
-    return { version, stamp: record.stamp, tombstone: false, digest, siblings };
+    return { version, timestamp: record.timestamp, tombstone: false, digest, siblings };
   }
   const { version } = record;
   // A register that was read but never written.
   if (version === undefined) return ABSENT;
   const digest = digestOf(record.mode === "strong" ? acceptedBytes(address, record) : record.bytes);
   const tombstone = version.content === undefined;
-  return { version: identityOf(version), stamp: version.stamp, tombstone, digest };
+  return { version: identityOf(version), timestamp: version.timestamp, tombstone, digest };
 }
 
 /** Omits later promises, whose proposals never arrived. */

@@ -18,7 +18,7 @@ const DELIVERY_MS_MAX = 30_000;
 export interface SubscriptionResult {
   /** How often the subscriber switched to another node. */
   readonly moves: number;
-  readonly told: number;
+  readonly delivered: number;
   /** Values that have expired. */
   readonly brief: number;
   /** Keys whose final values differ between the copy and the bucket, with both values. */
@@ -65,7 +65,7 @@ export class Subscriber implements Disposable {
       if (wrong.length === 0) break;
       await sleep(REFUSED_PAUSE_MS);
     }
-    return { moves: this.#moves, told: this.#deliveredCount, brief: this.#brief, wrong };
+    return { moves: this.#moves, delivered: this.#deliveredCount, brief: this.#brief, wrong };
   }
 
   /** Without this, the subscriber would keep the process alive after a failed run. */
@@ -175,7 +175,9 @@ function differences(
 ): readonly string[] {
   const keys = new Set([...copy.keys(), ...bucket.keys()]);
   return [...keys].flatMap((key) => {
-    const [told, held] = [copy.get(key), bucket.get(key)];
-    return told === held ? [] : [`${key}: told ${told ?? "nothing"}, held ${held ?? "nothing"}`];
+    const [delivered, held] = [copy.get(key), bucket.get(key)];
+    return delivered === held
+      ? []
+      : [`${key}: delivered ${delivered ?? "nothing"}, held ${held ?? "nothing"}`];
   });
 }

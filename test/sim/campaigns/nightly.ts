@@ -5,7 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import type { ChunkReport, ReportedFailure } from "./chunk-report.ts";
-import { belowFloors } from "../states/minimum-counts.ts";
+import { belowMinimums } from "../states/minimum-counts.ts";
 import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 
 /** Seeds per process: few enough that a crash loses little, and enough for the JIT to warm up. */
@@ -69,7 +69,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
   };
   await Promise.all(Array.from({ length: jobs }, worker));
   const total = summed(reports);
-  const below = signal.aborted ? [] : belowFloors(total.counts, seeds, options.required);
+  const below = signal.aborted ? [] : belowMinimums(total.counts, seeds, options.required);
   const result: NightlyResult = {
     format: 1,
     commit: options.commit,
@@ -82,7 +82,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
     seconds: Math.round((now() - begun) / 1_000),
     operations: total.operations,
     failures: total.failures,
-    belowFloors: below,
+    belowMinimums: below,
     sometimes: Object.fromEntries(total.counts),
   };
   const passed = total.done === seeds && total.failures.length === 0 && below.length === 0;
@@ -102,7 +102,7 @@ interface NightlyResult {
   readonly seconds: number;
   readonly operations: number;
   readonly failures: readonly ReportedFailure[];
-  readonly belowFloors: ReturnType<typeof belowFloors>;
+  readonly belowMinimums: ReturnType<typeof belowMinimums>;
   readonly sometimes: Readonly<Record<string, number>>;
 }
 
@@ -216,8 +216,8 @@ function textOf(result: NightlyResult, passed: boolean): string {
     `${passed ? "PASSED" : notPassed}: ${count} seeds, ${operations} operations, ${seconds} s, commit ${commit}`,
     command,
     ...failures.map(failureText),
-    ...result.belowFloors.map(
-      ({ state, count, floor }) => `BELOW ITS MINIMUM COUNT: ${state}: ${count} of ${floor}`,
+    ...result.belowMinimums.map(
+      ({ state, count, minimum }) => `BELOW ITS MINIMUM COUNT: ${state}: ${count} of ${minimum}`,
     ),
     ...Object.entries(sometimes).map(([state, count]) => `  ${state}: ${count}`),
   ];

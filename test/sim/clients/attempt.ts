@@ -26,7 +26,7 @@ export const RESPONSE_GRACE_MS = 500;
  * A write takes less time than this, so a timestamp further ahead of the clock came from another
  * node.
  */
-const LEARNED_AHEAD_MS = 5_000;
+const SKEW_MS_MIN = 5_000;
 /** While clock skew is within this limit, no node may report its clock as unsafe. */
 const AGREEING_MS = 400;
 
@@ -58,7 +58,7 @@ export interface Plan {
 /** What a response reports about a version. */
 interface ReportedVersion {
   readonly identity: string | undefined;
-  readonly stamp: number | undefined;
+  readonly timestamp: number | undefined;
   readonly expiresAt: number | undefined;
   readonly expired: boolean;
   readonly context?: string | undefined;
@@ -72,7 +72,7 @@ interface ReportedVersion {
 
 const NO_VERSION: ReportedVersion = {
   identity: undefined,
-  stamp: undefined,
+  timestamp: undefined,
   expiresAt: undefined,
   expired: false,
 };
@@ -121,7 +121,7 @@ export function attempt(
       giveUp.cancel();
       if (token !== undefined) token.text = reported?.session ?? token.text;
       trace.note(time.now(), `client ${client} ${outcome} ${reported?.identity ?? ""}`);
-      if (plan.kind !== "get") noteSkew(world, reported?.stamp, wallMs);
+      if (plan.kind !== "get") noteSkew(world, reported?.timestamp, wallMs);
       const operation: Operation = {
         client,
         key: plan.key,
@@ -130,7 +130,7 @@ export function attempt(
         end: outcome === "unknown" && reported?.found === undefined ? undefined : world.instant(),
         outcome,
         version: version ?? reported?.identity,
-        stamp: reported?.stamp,
+        timestamp: reported?.timestamp,
         expiresAt: reported?.expiresAt,
         expires: plan.ttlSeconds !== undefined || hasUsualExpiry(scenario) || undefined,
         expired: reported?.expired ?? false,
@@ -174,10 +174,10 @@ export function attempt(
         if (error.code === "context-too-large") world.crowdedKeys.add(plan.key);
         const { session, etag } = error.data;
         // One attempt may have proposed several versions, and it is unknown which took effect.
-        const stamp = isStrong(scenario) ? undefined : error.data.stamp;
+        const timestamp = isStrong(scenario) ? undefined : error.data.stamp;
         const isUnmet = error.code === "condition-unmet";
         const found = isUnmet ? world.etags.presentOf(plan.key, etag) : undefined;
-        end(error.outcome, { ...NO_VERSION, stamp, session, found }, error.code);
+        end(error.outcome, { ...NO_VERSION, timestamp, session, found }, error.code);
       },
     );
   });
@@ -185,11 +185,11 @@ export function attempt(
 
 /** A sibling as the history records it, whether a read returned it or a replica stores it. */
 export function seenSibling(version: Version): SeenSibling {
-  const { stamp, expiresAt } = version;
+  const { timestamp, expiresAt } = version;
   return {
     version: identityOf(version) ?? "",
     dot: dotText(version),
-    stamp,
+    timestamp,
     expiresAt: onWorldClock(expiresAt),
     expired: false,
   };
@@ -223,8 +223,8 @@ function written({ kind, writeId, value }: Plan): Pick<Version, "writeId" | "con
 }
 
 /** Only another node's timestamp can lift a new one far above its coordinator's wall clock. */
-function noteSkew({ sometimes }: World, stamp: number | undefined, wallMs: number): void {
-  if (stamp !== undefined && stamp > (wallMs + LEARNED_AHEAD_MS) * TIMESTAMPS_PER_MS) {
+function noteSkew({ sometimes }: World, timestamp: number | undefined, wallMs: number): void {
+  if (timestamp !== undefined && timestamp > (wallMs + SKEW_MS_MIN) * TIMESTAMPS_PER_MS) {
     sometimes.note("a timestamp query returned a timestamp ahead of the local clock");
   }
 }
@@ -265,8 +265,8 @@ async function perform(
       return { ...NO_VERSION, context, siblings: seen, needed };
     }
     const { version, expired } = collectedVersions.observedVersion(plan.key, read);
-    const { stamp, expiresAt } = version ?? {};
-    const shown = { identity: identityOf(version), stamp, expired };
+    const { timestamp, expiresAt } = version ?? {};
+    const shown = { identity: identityOf(version), timestamp, expired };
     return {
       ...(isRegister ? etags.shown(plan.key, version) : shown),
       expiresAt: onWorldClock(expiresAt),
@@ -290,14 +290,14 @@ async function perform(
     condition: condition && isRegister ? etags.conditionOf(condition) : undefined,
   });
   const { version, context } = result;
-  const { stamp } = version;
+  const { timestamp } = version;
   // With the clock guard on, a TTL is not counted from a timestamp that is too far ahead.
   const ttlSeconds = isGuarded(scenario) ? undefined : plan.ttlSeconds;
   const expiresAt =
-    ttlSeconds === undefined ? undefined : msOfTimestamp(stamp) + ttlSeconds * 1_000;
+    ttlSeconds === undefined ? undefined : msOfTimestamp(timestamp) + ttlSeconds * 1_000;
   return {
     identity: identityOf(write),
-    stamp,
+    timestamp,
     expiresAt: onWorldClock(expiresAt),
     expired: false,
     context,

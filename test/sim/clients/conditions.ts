@@ -45,9 +45,9 @@ export class Conditions {
 
 /** The key's version at the time of the response, as far as the response reveals it. */
 export function presentAfter(operation: Operation): Present | undefined {
-  const { kind, outcome, version, stamp, expired, found } = operation;
+  const { kind, outcome, version, timestamp, expired, found } = operation;
   if (found !== undefined) return found;
   if (outcome !== "ok") return undefined;
   const isAbsent = kind === "delete" || expired || version === undefined || isTombstone(version);
-  return isAbsent ? NO_VERSION : { version, stamp };
+  return isAbsent ? NO_VERSION : { version, timestamp };
 }

@@ -81,7 +81,7 @@ export class Locks implements Clients {
     return checkLocks(this.attempts, {
       earlyMs: EARLY_MS,
       lateMs: LATE_MS,
-      calm: [this.#quiescentPeriod],
+      quiescent: [this.#quiescentPeriod],
     });
   }
 
@@ -139,8 +139,8 @@ export class Locks implements Clients {
   /** Renews or releases the version that `held` has written. */
   #write(caller: Caller, kind: "renew" | "release", held: LockAttempt): Promise<LockAttempt> {
     const { key, lease, token: ifMatch } = held;
-    const stamp = ifMatch as HlcTimestamp;
-    const etag = etagOf({ stamp, writeId: parseWriteId(held.writeId ?? "") });
+    const timestamp = ifMatch as HlcTimestamp;
+    const etag = etagOf({ timestamp, writeId: parseWriteId(held.writeId ?? "") });
     const ttlMs = kind === "renew" ? held.ttlMs : undefined;
     return this.#requests.write(caller, {
       asked: { kind, key, writeId: this.#requests.nextWriteId(), lease, ifMatch, ttlMs },

@@ -77,7 +77,7 @@ export class Requests<A extends StrongAttempt> {
         const request = { ...targetOf(asked), timeoutMs, r: undefined };
         const { version, expired } = await operations.read(request);
         if (expired || version?.content === undefined) return { found: "absent" } as Partial<A>;
-        return { ...shown(version), found: version.stamp };
+        return { ...shown(version), found: version.timestamp };
       },
     });
     await this.#backOff(caller, attempt);
@@ -224,7 +224,7 @@ function exchangeOf<A extends StrongAttempt>(
         attempt,
         ...write.request(attempt, hasLeft),
       });
-      const token: number = result.version.stamp;
+      const token: number = result.version.timestamp;
       return { ...write.succeeded?.(result), token } as Partial<A>;
     },
   };

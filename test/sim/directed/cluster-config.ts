@@ -48,7 +48,10 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       b.disk = new MemoryDisk();
       await cluster.run(b.start());
       const early = await changed(stage, c, { ttlSeconds: 7 });
-      stage.expect(early === undefined, "No change succeeds while A, which alone has the decision, is down.");
+      stage.expect(
+        early === undefined,
+        "No change succeeds while A, which alone has the decision, is down.",
+      );
       await cluster.run(a.start());
       await retryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(rOf(c.clusterConfig) === 3, "R=3 was decided.");
@@ -113,18 +116,18 @@ async function decideUnheard(stage: Stage): Promise<void> {
   a.kill();
 }
 
-function put(given: Partial<BucketProperties>) {
-  return { kind: "put", name: DEFAULT_BUCKET, given, expect: "present" } as const;
+function put(properties: Partial<BucketProperties>) {
+  return { kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" } as const;
 }
 
 /** @returns undefined if, as far as the node knows, the change was not applied */
 async function changed(
   { cluster }: Stage,
   node: VirtualNode,
-  given: Partial<BucketProperties>,
+  properties: Partial<BucketProperties>,
 ): Promise<ClusterConfig | undefined> {
   try {
-    return await cluster.run(node.change(put(given)));
+    return await cluster.run(node.change(put(properties)));
   } catch (error) {
     if (error instanceof KvError) return undefined;
     throw error;
@@ -134,13 +137,13 @@ async function changed(
 export async function retryBucketChange(
   stage: Stage,
   node: VirtualNode,
-  given: Partial<BucketProperties>,
+  properties: Partial<BucketProperties>,
 ): Promise<ClusterConfig | undefined> {
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-    const clusterConfig = await changed(stage, node, given);
+    const clusterConfig = await changed(stage, node, properties);
     if (clusterConfig !== undefined) return clusterConfig;
   }
-  stage.expect(false, `${JSON.stringify(given)} succeeds with two members.`);
+  stage.expect(false, `${JSON.stringify(properties)} succeeds with two members.`);
   return undefined;
 }
 

@@ -39,7 +39,7 @@ export const COORDINATORS: readonly Schedule[] = [
       const { cluster, a, b, key } = stage;
       const d = await cluster.coordinator();
       await cluster.run(stage.put(b, key, "old"));
-      stage.hold({ kind: ["attend", "document"], from: d.id });
+      stage.hold({ kind: ["coordinator-heartbeat", "document"], from: d.id });
       await retryBucketChange(stage, b, { r: 2 });
       await retryBucketChange(stage, b, { w: 2 });
       stage.hold({ kind: "write", from: b.id, to: a.id }).drop();

@@ -23,7 +23,7 @@ export const CRASHES: readonly Schedule[] = [
       await cluster.untilConnected();
       toOthers.release();
       const toA = stage.hold({ kind: "write", leg: "request", to: a.id });
-      const fromA = stage.hold({ kind: "learn", to: a.id });
+      const fromA = stage.hold({ kind: "timestamp", to: a.id });
       const second = await cluster.run(stage.put(x, key, "second"));
       stage.expect(second.outcome === "ok", "B and C acknowledge the second write.");
       stage.expect(
@@ -31,7 +31,7 @@ export const CRASHES: readonly Schedule[] = [
         `${x.id} lost power, so it uses a new actor id.`,
       );
       stage.expect(
-        (second.stamp ?? 0) > (createdVersion?.stamp ?? Infinity),
+        (second.timestamp ?? 0) > (createdVersion?.timestamp ?? Infinity),
         `${x.id} assigns a higher timestamp than before the power loss.`,
       );
       toA.drop();
@@ -49,7 +49,10 @@ export const CRASHES: readonly Schedule[] = [
       await stage.advance(100);
       for (const { disk } of cluster.nodes) disk.fail("batch", { applied: true });
       const result = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
-      stage.expect(result.outcome === "unknown", "The write whose fsync failed has an unknown outcome.");
+      stage.expect(
+        result.outcome === "unknown",
+        "The write whose fsync failed has an unknown outcome.",
+      );
       for (const node of cluster.nodes) {
         node.kill();
         await cluster.run(node.start());
@@ -61,7 +64,10 @@ export const CRASHES: readonly Schedule[] = [
         "The write is readable after the restart.",
       );
       await cluster.run(stage.put(c, key, "3"));
-      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "3", "A later write is readable.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(a, key))) === "3",
+        "A later write is readable.",
+      );
       return stage.end();
     },
   },
@@ -76,7 +82,10 @@ export const CRASHES: readonly Schedule[] = [
       await cluster.run(stage.put(a, key, "1"));
       for (const { disk } of [b, c]) disk.capacityBytes -= disk.freeBytes - 10;
       const result = await cluster.run(stage.put(a, key, "2", { timeoutMs: 500 }));
-      stage.expect(result.outcome === "unknown", "The write to two full disks has an unknown outcome.");
+      stage.expect(
+        result.outcome === "unknown",
+        "The write to two full disks has an unknown outcome.",
+      );
       for (const { disk } of [b, c]) disk.capacityBytes += 2 ** 30;
       await stage.advance(5_000);
       const later = await cluster.run(stage.put(b, key, "3", { w: 3 }));

@@ -9,7 +9,7 @@ export interface MessageFilter {
   readonly kind: PeerRequest["kind"] | readonly PeerRequest["kind"][];
   /** For cluster configuration messages: the protocol step. */
   readonly ask?: ConfigRequest["ask"];
-  readonly leg?: "request" | "answer";
+  readonly leg?: "request" | "response";
   /** The sender. For a response, this is the node that received the request. */
   readonly from?: NodeId | readonly NodeId[];
   readonly to?: NodeId | readonly NodeId[];
@@ -54,7 +54,7 @@ export class Hold {
   }
 
   #matches({ leg, from, to, request }: Message): boolean {
-    if (leg !== "request" && leg !== "answer") return false;
+    if (leg !== "request" && leg !== "response") return false;
     const which = this.#filter;
     if (which.leg !== undefined && which.leg !== leg) return false;
     if (!isAmong(from, which.from) || !isAmong(to, which.to)) return false;

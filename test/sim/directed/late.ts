@@ -19,7 +19,10 @@ export const LATE: readonly Schedule[] = [
       late.release();
       await cluster.run(older);
       stage.hold({ kind: ["read", "digest"], to: a.id });
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "newer", "C keeps the newer value.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(c, key))) === "newer",
+        "C keeps the newer value.",
+      );
       return stage.end();
     },
   },
@@ -31,12 +34,12 @@ export const LATE: readonly Schedule[] = [
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "before"));
       await stage.advance(100);
-      const learned = stage.hold({ kind: "learn", leg: "answer", to: a.id });
+      const queries = stage.hold({ kind: "timestamp", leg: "response", to: a.id });
       // Shorter than the clock lease, which would otherwise act as a second safeguard.
       const stale = stage.put(a, key, "stale", { timeoutMs: 40 });
-      await stage.until(() => learned.count > 0, "A response to A's timestamp query is in flight.");
+      await stage.until(() => queries.count > 0, "A response to A's timestamp query is in flight.");
       a.clock.pause();
-      learned.release();
+      queries.release();
       await cluster.run(stage.put(b, key, "meanwhile", { w: 2 }));
       await stage.advance(40);
       a.clock.resume();
@@ -45,7 +48,10 @@ export const LATE: readonly Schedule[] = [
       // Long enough for the write to arrive, if it was sent despite its deadline.
       await stage.advance(100);
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(valueIn(read) === "meanwhile", "The write acknowledged during the pause is kept.");
+      stage.expect(
+        valueIn(read) === "meanwhile",
+        "The write acknowledged during the pause is kept.",
+      );
       return stage.end();
     },
   },
@@ -104,7 +110,7 @@ export const LATE: readonly Schedule[] = [
       // list order.
       await stage.advance(2_000);
       stage.hold({ kind: ["read", "digest"], leg: "request", from: x.id, to: b.id });
-      const ofA = stage.hold({ kind: ["read", "digest"], leg: "answer", from: a.id, to: x.id });
+      const ofA = stage.hold({ kind: ["read", "digest"], leg: "response", from: a.id, to: x.id });
       const read = stage.get(x, key, { timeoutMs: 1_000 });
       await stage.advance(500);
       ofA.release();

@@ -45,7 +45,10 @@ export const PLANS: readonly Schedule[] = [
       c.kill();
       await make(stage, a, { dead: [c.id] });
       await cluster.run(stage.get(b, key));
-      stage.expect(!cluster.replicaIdsOf(key).includes(c.id), "C is no longer a replica of the key.");
+      stage.expect(
+        !cluster.replicaIdsOf(key).includes(c.id),
+        "C is no longer a replica of the key.",
+      );
       return stage.end();
     },
   },
@@ -97,7 +100,10 @@ export const DRAINS: readonly Schedule[] = [
       const stage = await openWithVoters({ nodes: 4 });
       const writer = await stage.cluster.coordinator();
       await stage.advance(CATCH_UP_MS);
-      return writeAcrossJoin(stage, { writer, silence: { kind: "attend", from: writer.id } });
+      return writeAcrossJoin(stage, {
+        writer,
+        silence: { kind: "coordinator-heartbeat", from: writer.id },
+      });
     },
   },
   {
@@ -135,7 +141,7 @@ async function writeAcrossJoin(
   const joining = cluster.machine();
   const next = cluster.nodes.filter((node) => node !== writer || !isLeaving).map(({ id }) => id);
   const { key, reached, missed } = movingKey(stage, { writer, joining, next });
-  const queries = stage.hold({ kind: "learn", leg: "answer", to: writer.id });
+  const queries = stage.hold({ kind: "timestamp", leg: "response", to: writer.id });
   stage.hold({ kind: "write", from: writer.id, to: missed }).drop();
   const put = stage.put(writer, key, "1", { timeoutMs: TIMEOUT_MS });
   const heartbeats = silence && stage.hold(silence);

@@ -48,16 +48,24 @@ export const REGISTER_GC: readonly Schedule[] = [
       const stage = await open(4);
       const { cluster, a, key } = stage;
       const d = cluster.node(4);
-      const { stamp } = await cluster.run(stage.put(a, key, "value"));
+      const { timestamp } = await cluster.run(stage.put(a, key, "value"));
       // D forwards the delete to B, so A still has the value and its next ballot in memory.
       cluster.cut([d], [a]);
       await stage.advance(100);
-      stage.expect((await cluster.run(stage.delete(d, key))).outcome === "ok", "The delete succeeds through B.");
+      stage.expect(
+        (await cluster.run(stage.delete(d, key))).outcome === "ok",
+        "The delete succeeds through B.",
+      );
       cluster.heal([d], [a]);
       await cluster.untilConnected();
       await untilCollected(stage);
-      const late = await cluster.run(stage.replace(a, key, { value: "value", by: "late", stamp }));
-      stage.expect(late.code === "condition-unmet", "A write conditional on the deleted value fails.");
+      const late = await cluster.run(
+        stage.replace(a, key, { value: "value", by: "late", timestamp }),
+      );
+      stage.expect(
+        late.code === "condition-unmet",
+        "A write conditional on the deleted value fails.",
+      );
       return stage.end();
     },
   },
@@ -74,7 +82,7 @@ export const REGISTER_GC: readonly Schedule[] = [
       await cluster.run(stage.delete(a, key));
       const deletedAt = a.clock.wallMs();
       await stage.advance(15_000);
-      const watermarkMs = 1_000 * (a.telemetry.gauge("floor") ?? 0);
+      const watermarkMs = 1_000 * (a.telemetry.gauge("gcWatermark") ?? 0);
       stage.expect(watermarkMs < deletedAt, "The watermark stays below the tombstone.");
       c.kill();
       c.disk = c.disk.copy();
@@ -94,13 +102,13 @@ export const REGISTER_GC: readonly Schedule[] = [
       const { cluster, a, b, key } = stage;
       await stage.advance(10_000);
       await cluster.run(stage.put(a, key, "value"));
-      const { stamp = Infinity } = await cluster.run(stage.delete(a, key));
+      const { timestamp = Infinity } = await cluster.run(stage.delete(a, key));
       await untilCollected(stage);
       a.kill();
       b.clock.wallOffsetMs -= 3_600_000;
       await stage.advance(100);
       const next = await cluster.run(stage.put(b, key, "recreated"));
-      stage.expect((next.stamp ?? 0) > stamp, "A fencing token only grows.");
+      stage.expect((next.timestamp ?? 0) > timestamp, "A fencing token only grows.");
       await cluster.run(a.start());
       return stage.end();
     },
@@ -117,7 +125,7 @@ export const REGISTER_GC: readonly Schedule[] = [
       playRollback(async (stage) => {
         const { cluster, b, c, key } = stage;
         // Both promise, but neither proposes anything without the response of the other.
-        const promises = stage.hold({ kind: "promise", leg: "answer" });
+        const promises = stage.hold({ kind: "promise", leg: "response" });
         await cluster.errorOf(b.delete(key, { condition: REPAIR }));
         await stage.advance(3_000);
         promises.release();

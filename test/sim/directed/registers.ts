@@ -16,7 +16,7 @@ async function playTwoThatFollow(
 ): Promise<readonly Finding[]> {
   const stage = await Stage.open({ bucket: BUCKET, wallOffsetsMs: [0, -10_000] });
   const { cluster, a, b, c, key } = stage;
-  const { stamp } = await cluster.run(stage.put(a, key, "first"));
+  const { timestamp } = await cluster.run(stage.put(a, key, "first"));
   await stage.advance(20_000);
   // After a restart A has to ask for promises.
   a.kill();
@@ -37,14 +37,17 @@ async function playTwoThatFollow(
   });
   a.disk.pause = (work) => (work === "getMany" ? Promise.resolve() : gate);
   const request = { timeoutMs: TIMEOUT_MS };
-  const byA = stage.replace(a, key, { value: "first", by: "a", stamp }, request);
+  const byA = stage.replace(a, key, { value: "first", by: "a", timestamp }, request);
   await stage.advance(50);
   await between(stage);
-  const byB = stage.replace(b, key, { value: "first", by: "b", stamp }, request);
+  const byB = stage.replace(b, key, { value: "first", by: "b", timestamp }, request);
   stage.expect((await cluster.run(byB)).outcome === "ok", "B's write succeeds with C's vote.");
   open();
   a.disk.pause = () => Promise.resolve();
-  stage.expect((await cluster.run(byA)).code === "condition-unmet", "A's write fails its condition.");
+  stage.expect(
+    (await cluster.run(byA)).code === "condition-unmet",
+    "A's write fails its condition.",
+  );
   cluster.heal([a], [b]);
   await cluster.untilConnected();
   return stage.end();
@@ -78,11 +81,14 @@ export const REGISTERS: readonly Schedule[] = [
     play: async () => {
       const stage = await Stage.open({ bucket: BUCKET });
       const { cluster, a, b, c, key } = stage;
-      const { stamp } = await cluster.run(stage.put(a, key, "first"));
+      const { timestamp } = await cluster.run(stage.put(a, key, "first"));
       await stage.advance(100);
       cluster.cut([b], [a, c]);
-      const second = stage.replace(a, key, { value: "first", by: "second", stamp });
-      stage.expect((await cluster.run(second)).outcome === "ok", "A's write succeeds with C's vote.");
+      const second = stage.replace(a, key, { value: "first", by: "second", timestamp });
+      stage.expect(
+        (await cluster.run(second)).outcome === "ok",
+        "A's write succeeds with C's vote.",
+      );
       cluster.cut([a], [c]);
       c.kill();
       c.disk = new MemoryDisk();
@@ -90,8 +96,11 @@ export const REGISTERS: readonly Schedule[] = [
       cluster.heal([b], [c]);
       await stage.until(() => b.isConnectedTo(c) && c.isConnectedTo(b), "B and C see each other.");
       await stage.advance(3_000);
-      const third = stage.replace(b, key, { value: "first", by: "third", stamp });
-      stage.expect((await cluster.run(third)).outcome !== "ok", "B's write fails, because the wiped C cannot vote.");
+      const third = stage.replace(b, key, { value: "first", by: "third", timestamp });
+      stage.expect(
+        (await cluster.run(third)).outcome !== "ok",
+        "B's write fails, because the wiped C cannot vote.",
+      );
       cluster.heal([a], [b, c]);
       await cluster.untilConnected();
       await cluster.untilInSync();

@@ -42,7 +42,7 @@ export const REPAIR: readonly Schedule[] = [
       const writes = stage.hold({ kind: "write", leg: "request", from: a.id });
       await cluster.run(stage.put(a, key, "2", { timeoutMs: 200 }));
       writes.drop();
-      const acks = stage.hold({ kind: "repair", leg: "answer", from: [b.id, c.id], to: a.id });
+      const acks = stage.hold({ kind: "repair", leg: "response", from: [b.id, c.id], to: a.id });
       writes.release();
       const first = stage.get(a, key, { timeoutMs: 1_000 });
       await stage.until(() => acks.count === 2, "The read writes back to B and C.");
@@ -76,9 +76,12 @@ export const REPAIR: readonly Schedule[] = [
       stage.hold({ kind: ["read", "digest"], leg: "request", from: c.id, to: a.id });
       stage.hold({ kind: "repair", leg: "request", from: a.id, to: c.id });
       const first = await cluster.run(stage.get(a, key));
-      stage.expect(first.stamp !== undefined, "The first get finds the tombstone.");
+      stage.expect(first.timestamp !== undefined, "The first get finds the tombstone.");
       const second = await cluster.run(stage.get(c, key));
-      stage.expect(second.stamp === first.stamp, "The second get, through C, also finds the tombstone.");
+      stage.expect(
+        second.timestamp === first.timestamp,
+        "The second get, through C, also finds the tombstone.",
+      );
       return stage.end();
     },
   },

@@ -23,7 +23,7 @@ export const RETRIES: readonly Schedule[] = [
       const first = stage.put(a, key, "tried twice", { writeId, timeoutMs: 300 });
       await cluster.run(first);
       // A itself stores the first attempt; the retry queries B and C.
-      const away = stage.hold({ kind: "learn", to: a.id });
+      const away = stage.hold({ kind: "timestamp", to: a.id });
       const again = stage.put(b, key, "tried twice", { writeId, attempt: 2 });
       stage.expect((await cluster.run(again)).outcome === "ok", "The retry reaches W.");
       away.release();
@@ -31,7 +31,10 @@ export const RETRIES: readonly Schedule[] = [
       held.release();
       await stage.advance(100);
       stage.hold({ kind: ["read", "digest"], to: a.id });
-      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "after", "The later write is kept.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(b, key))) === "after",
+        "The later write is kept.",
+      );
       return stage.end();
     },
   },
@@ -45,7 +48,7 @@ export const RETRIES: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "second"));
       const again = await cluster.run(stage.put(c, key, "first", { attempt: 2 }));
       stage.expect(
-        again.stamp === first.stamp,
+        again.timestamp === first.timestamp,
         "The retry returns the timestamp of the first attempt.",
       );
       const read = await cluster.run(stage.get(b, key));
@@ -76,10 +79,13 @@ export const RETRIES: readonly Schedule[] = [
       repairs.release();
       const result = await cluster.run(again);
       stage.expect(
-        result.outcome === "ok" && result.stamp === first.stamp,
+        result.outcome === "ok" && result.timestamp === first.timestamp,
         "The retry succeeds with the version of the first attempt.",
       );
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "again", "A read returns the retried write.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(c, key))) === "again",
+        "A read returns the retried write.",
+      );
       return stage.end();
     },
   },
@@ -94,7 +100,10 @@ export const RETRIES: readonly Schedule[] = [
       const other = await cluster.run(stage.put(b, key, "other content", { writeId }));
       stage.expect(other.code === "write-id-reused", "The write fails with write-id-reused.");
       stage.expect(other.outcome === "not-applied", "The write is not applied.");
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "first", "The value is unchanged.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(c, key))) === "first",
+        "The value is unchanged.",
+      );
       return stage.end();
     },
   },

@@ -117,11 +117,11 @@ export const SIBLINGS: readonly Schedule[] = [
       for (const node of [a, b]) {
         const first = `${key} first through ${node.id}`;
         node.disk.fail("batch", { ...full, key: addressOf(first) });
-        await cluster.run(stage.put(node, first, `${node.id} minted it`));
+        await cluster.run(stage.put(node, first, `${node.id} sequenced it`));
         await stage.advance(2_000);
       }
       for (const { disk } of [a, b]) disk.fail("batch", { ...full, key: metaKey("identity") });
-      await cluster.run(stage.put(a, `${key} next`, "neither A nor B can mint it"));
+      await cluster.run(stage.put(a, `${key} next`, "neither A nor B can sequence it"));
       c.kill();
       await cluster.run(stage.put(a, key, "bob"));
       for (const node of [a, b]) node.kill();
@@ -160,14 +160,20 @@ export const SIBLINGS: readonly Schedule[] = [
       const first = await cluster.run(stage.put(a, key, "twice", { writeId, timeoutMs: 300 }));
       stage.expect(first.outcome === "unknown", "A alone holds the first attempt.");
       // A knows the first attempt, so it must not be queried.
-      const away = stage.hold({ kind: "learn", to: a.id });
+      const away = stage.hold({ kind: "timestamp", to: a.id });
       const again = await cluster.run(stage.put(b, key, "twice", { writeId, attempt: 2 }));
       stage.expect(again.outcome === "ok", "The retry succeeds through B.");
       away.release();
       writes.release();
       const read = await cluster.run(stage.get(c, key, { r: 3 }));
-      stage.expect(a.siblings(key)?.siblings.length === 3, "A stores both attempts and the other write.");
-      stage.expect(valuesIn(read) === "other,twice", "A read returns the two attempts as one version.");
+      stage.expect(
+        a.siblings(key)?.siblings.length === 3,
+        "A stores both attempts and the other write.",
+      );
+      stage.expect(
+        valuesIn(read) === "other,twice",
+        "A read returns the two attempts as one version.",
+      );
       return stage.end();
     },
   },
@@ -181,9 +187,12 @@ export const SIBLINGS: readonly Schedule[] = [
       const writeId = writeIdOf("used-twice");
       await cluster.run(stage.put(a, key, "one", { writeId, w: 1 }));
       // A knows the write id, so it must not be queried.
-      const away = stage.hold({ kind: "learn", to: a.id });
+      const away = stage.hold({ kind: "timestamp", to: a.id });
       const again = await cluster.run(stage.put(b, key, "another", { writeId }));
-      stage.expect(again.outcome === "ok", "The write succeeds, because no queried replica knows its id.");
+      stage.expect(
+        again.outcome === "ok",
+        "The write succeeds, because no queried replica knows its id.",
+      );
       away.release();
       writes.release();
       const read = await cluster.run(stage.get(c, key, { r: 3 }));
@@ -193,14 +202,17 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: a retry of an acknowledged write does not overwrite a later write",
-    catches: ["minter-ignores-write-id"],
+    catches: ["sequencer-ignores-write-id"],
     play: async () => {
       const stage = await open();
       const { cluster, a, b, c, key } = stage;
       const first = await cluster.run(stage.put(a, key, "first"));
       await cluster.run(stage.put(b, key, "second"));
       const again = await cluster.run(stage.put(c, key, "first", { attempt: 2 }));
-      stage.expect(again.stamp === first.stamp, "The retry returns the timestamp of the first attempt.");
+      stage.expect(
+        again.timestamp === first.timestamp,
+        "The retry returns the timestamp of the first attempt.",
+      );
       const read = await cluster.run(stage.get(b, key));
       stage.expect(valuesIn(read) === "second", "The later write is kept.");
       return stage.end();
@@ -237,7 +249,7 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: the context of a write covers nothing that its writer has not seen",
-    catches: ["context-of-a-write-tells-too-much"],
+    catches: ["context-of-a-write-covers-too-much"],
     play: async () => {
       const stage = await open(BESIDE);
       const { cluster, a, c, key } = stage;
@@ -245,7 +257,10 @@ export const SIBLINGS: readonly Schedule[] = [
       const mine = await cluster.run(stage.put(a, key, "mine"));
       await cluster.run(stage.put(a, key, "again", { context: mine.context }));
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(valuesIn(read).includes("theirs"), "The sibling that no writer had read survives.");
+      stage.expect(
+        valuesIn(read).includes("theirs"),
+        "The sibling that no writer had read survives.",
+      );
       return stage.end();
     },
   },
@@ -276,7 +291,10 @@ export const SIBLINGS: readonly Schedule[] = [
       const left = await cluster.run(stage.get(a, key));
       stage.expect(valuesIn(left) === "2", "The delete removes only the first version.");
       await cluster.run(stage.delete(b, key, { context: left.context }));
-      stage.expect(valuesIn(await cluster.run(stage.get(c, key))) === "", "The second delete removes the rest.");
+      stage.expect(
+        valuesIn(await cluster.run(stage.get(c, key))) === "",
+        "The second delete removes the rest.",
+      );
       return stage.end();
     },
   },
@@ -336,7 +354,10 @@ export const SIBLINGS: readonly Schedule[] = [
       const last = await cluster.run(stage.get(b, key, { r: 3 }));
       const kept = new Set(valuesIn(last).split(/[, ]/));
       const lost = acknowledged.filter((element) => !kept.has(element));
-      stage.expect(acknowledged.length > 80, `Over 80 writes succeed (found ${acknowledged.length}).`);
+      stage.expect(
+        acknowledged.length > 80,
+        `Over 80 writes succeed (found ${acknowledged.length}).`,
+      );
       stage.expect(lost.length === 0, `No element is lost (lost: ${lost.join()}).`);
       return stage.end();
     },

@@ -40,7 +40,7 @@ const NO_PEER_TIMEOUT = { peerSilenceMs: 600_000 } as const;
 export interface AttemptResult {
   readonly outcome: Operation["outcome"];
   readonly code: KvError["code"] | undefined;
-  readonly stamp: number | undefined;
+  readonly timestamp: number | undefined;
   /** For gets. */
   readonly version: Version | undefined;
   readonly expired: boolean;
@@ -114,7 +114,7 @@ export class Stage {
     const writeId = request.writeId ?? writeIdOf(value.replaceAll(" ", "-"));
     return this.#record({ ...request, kind: "put", key, version: value }, async () => {
       const { version, context } = await node.put(key, value, { ...request, writeId });
-      return { stamp: version.stamp, version: undefined, expired: false, context };
+      return { timestamp: version.timestamp, version: undefined, expired: false, context };
     });
   }
 
@@ -122,16 +122,21 @@ export class Stage {
   replace(
     node: VirtualNode,
     key: string,
-    { value, by, stamp = 0 }: { value: string; by: string; stamp: number | undefined },
+    { value, by, timestamp = 0 }: { value: string; by: string; timestamp: number | undefined },
     request: Partial<WriteRequest> = {},
   ): Promise<AttemptResult> {
     const writeId = writeIdOf(value);
-    const condition = { ifMatch: [etagOf({ stamp, writeId } as Version)] };
-    const facts = { kind: "put", key, version: by, follows: { version: value, stamp } } as const;
+    const condition = { ifMatch: [etagOf({ timestamp, writeId } as Version)] };
+    const facts = {
+      kind: "put",
+      key,
+      version: by,
+      follows: { version: value, timestamp },
+    } as const;
     return this.#record(facts, async () => {
       const asked = { ...request, condition, writeId: writeIdOf(by) };
       const { version } = await node.put(key, by, asked);
-      return { stamp: version.stamp, version: undefined, expired: false };
+      return { timestamp: version.timestamp, version: undefined, expired: false };
     });
   }
 
@@ -144,7 +149,7 @@ export class Stage {
     const identity = identityOf({ writeId, content: undefined });
     return this.#record({ ...request, kind: "delete", key, version: identity }, async () => {
       const { version, context } = await node.delete(key, { ...request, writeId });
-      return { stamp: version.stamp, version: undefined, expired: false, context };
+      return { timestamp: version.timestamp, version: undefined, expired: false, context };
     });
   }
 
@@ -154,7 +159,7 @@ export class Stage {
       const { context, siblings } = read;
       const { version, expired } = this.cluster.collectedVersions.observedVersion(key, read);
       const seen = siblings.map(seenSibling);
-      return { stamp: version?.stamp, version, expired, context, siblings: seen };
+      return { timestamp: version?.timestamp, version, expired, context, siblings: seen };
     });
   }
 
@@ -224,7 +229,7 @@ export class Stage {
       end: undefined,
       outcome: "unknown",
       version,
-      stamp: undefined,
+      timestamp: undefined,
       expiresAt: undefined,
       expired: false,
       n,
@@ -240,14 +245,14 @@ export class Stage {
       (error: unknown): AttemptResult => {
         if (!(error instanceof KvError)) throw error;
         const { outcome, code, data } = error;
-        return { outcome, code, stamp: data.stamp, version: undefined, expired: false };
+        return { outcome, code, timestamp: data.stamp, version: undefined, expired: false };
       },
     );
     this.#operations[at] = {
       ...begun,
       end: result.outcome === "unknown" ? undefined : this.cluster.time.now(),
       outcome: result.outcome,
-      ...(kind !== "get" && { version, stamp: result.stamp }),
+      ...(kind !== "get" && { version, timestamp: result.timestamp }),
       ...(kind === "get" && !this.#keepsSiblings && registerRead(result)),
       causality: this.#causality(sent, result),
     };
@@ -278,8 +283,8 @@ export class Stage {
   }
 }
 
-function registerRead({ version, stamp, expired }: AttemptResult): Partial<Operation> {
-  return { version: identityOf(version), stamp, expired };
+function registerRead({ version, timestamp, expired }: AttemptResult): Partial<Operation> {
+  return { version: identityOf(version), timestamp, expired };
 }
 
 function recordState(node: VirtualNode, key: string): RecordState | undefined {
@@ -288,7 +293,7 @@ function recordState(node: VirtualNode, key: string): RecordState | undefined {
   const { version, bytes } = record;
   return {
     version: identityOf(version) ?? "",
-    stamp: version.stamp,
+    timestamp: version.timestamp,
     tombstone: version.content === undefined,
     digest: hex(bytes),
   };
@@ -299,7 +304,7 @@ function strongState(node: VirtualNode, key: string): RecordState | undefined {
   if (version === undefined || held === undefined) return undefined;
   return {
     version: identityOf(version) ?? "",
-    stamp: version.stamp,
+    timestamp: version.timestamp,
     tombstone: version.content === undefined,
     digest: hex(held.bytes),
   };
@@ -310,7 +315,13 @@ function siblingsState(node: VirtualNode, key: string): RecordState | undefined 
   if (record === undefined) return undefined;
   const siblings = record.versions.filter(isKnown).map(seenSibling);
   const version = siblings.map(({ dot }) => dot).join();
-  return { version, stamp: record.stamp, tombstone: false, digest: hex(record.bytes), siblings };
+  return {
+    version,
+    timestamp: record.timestamp,
+    tombstone: false,
+    digest: hex(record.bytes),
+    siblings,
+  };
 }
 
 /** The sibling values that a get returned, sorted. */

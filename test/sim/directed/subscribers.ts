@@ -28,7 +28,7 @@ async function followed(
   const on = {
     kind: "put",
     name: DEFAULT_BUCKET,
-    given: { changes: "on" },
+    properties: { changes: "on" },
     expect: "any",
   } as const;
   await cluster.run(a.change(on));

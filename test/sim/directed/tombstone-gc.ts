@@ -30,7 +30,7 @@ export async function expectGone(stage: Stage): Promise<void> {
 export const TOMBSTONE_GC: readonly Schedule[] = [
   {
     name: "a write succeeds and is readable although its coordinator's clock is behind the GC watermark",
-    catches: ["fence-not-learnt"],
+    catches: ["fence-not-queried"],
     play: async () => {
       const stage = await Stage.open({ options: FAST_GC });
       const { cluster, b, c, key } = stage;
@@ -39,7 +39,10 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
       c.clock.wallOffsetMs -= 3_600_000;
       const result = await cluster.run(stage.put(c, key, "recreated"));
       stage.expect(result.outcome === "ok", "The write succeeds.");
-      stage.expect(valueIn(await cluster.run(stage.get(b, key))) === "recreated", "A read returns the new value.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(b, key))) === "recreated",
+        "A read returns the new value.",
+      );
       return stage.end();
     },
   },
@@ -65,7 +68,7 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
   },
   {
     name: "a rolled-back node does not resurrect a collected key even if its peers have themselves resynced",
-    catches: ["copied-directory-without-floor"],
+    catches: ["copied-directory-without-watermark"],
     play: async () => {
       const stage = await Stage.open({ options: FAST_GC });
       const { cluster, a, b, c, key } = stage;
@@ -91,12 +94,12 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
   },
   {
     name: "an unsynced delete is on disk before the cluster's GC watermark passes it",
-    catches: ["floor-before-the-disk"],
+    catches: ["watermark-before-fsync"],
     play: () => losePowerAfterWatermark("cluster"),
   },
   {
     name: "an unsynced delete is on a member's disk as soon as its own watermark has passed it",
-    catches: ["floor-before-the-disk"],
+    catches: ["watermark-before-fsync"],
     play: () => losePowerAfterWatermark("local"),
   },
 ];
@@ -115,7 +118,7 @@ async function losePowerAfterWatermark(
   a.disk.rotateLog();
   const members = watermark === "local" ? [a] : cluster.nodes;
   const isPassed = (): boolean =>
-    members.every(({ telemetry }) => 1_000 * (telemetry.gauge("floor") ?? 0) >= deletedAt);
+    members.every(({ telemetry }) => 1_000 * (telemetry.gauge("gcWatermark") ?? 0) >= deletedAt);
   await stage.until(isPassed, `The ${watermark} watermark has passed the delete.`);
   a.losePower();
   await cluster.run(a.start());

@@ -31,7 +31,9 @@ export function checkHandover({ ledger, sometimes, source }: MirrorWorld, since:
 
 /** A site must store its peer's writes with their timestamps, actors, values and expiries. */
 export function checkOriginals({ ledger, sometimes }: MirrorWorld): void {
-  for (const write of ledger.writes.filter(({ mayBeRestamped }) => mayBeRestamped !== true)) {
+  for (const write of ledger.writes.filter(
+    ({ mayGetNewTimestamp }) => mayGetNewTimestamp !== true,
+  )) {
     for (const [text, { content }] of write.stored[peerOf(write.site)]) {
       // The tombstone of an expired or reconciled value has that value's write id.
       if (content === undefined && write.kind !== "delete") continue;
@@ -71,7 +73,7 @@ function checkPair(
   if (before.token !== undefined && after.token !== undefined)
     ensure("fencing-tokens", after.token > before.token);
   if (earlier.mayBeDropped === true) return;
-  ensure("write-order", after.stamp > before.stamp);
+  ensure("write-order", after.timestamp > before.timestamp);
   if (before.counter !== undefined && after.counter !== undefined)
     ensure("counter-order", after.counter > before.counter);
   if (earlier.kind === "lock" && later.kind === "lock") {

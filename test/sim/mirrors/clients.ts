@@ -95,7 +95,7 @@ export class Clients {
     write.ack = {
       at: world.time.now(),
       wallMs: world.wallMs(site),
-      stamp: version.stamp,
+      timestamp: version.timestamp,
       token,
       counter,
     };

@@ -17,7 +17,7 @@ interface Acknowledgement {
   readonly at: number;
   /** By the fastest clock of the site. */
   readonly wallMs: number;
-  readonly stamp: number;
+  readonly timestamp: number;
   readonly token: number | undefined;
   readonly counter: number | undefined;
 }
@@ -37,7 +37,7 @@ export interface Write {
   /** A forced promotion or a two-way reseed was allowed to drop it. */
   mayBeDropped?: boolean;
   /** A two-way reseed was allowed to give it a new timestamp. */
-  mayBeRestamped?: boolean;
+  mayGetNewTimestamp?: boolean;
   /** A detached site may have collected it before a concurrent write with a lower timestamp arrived. */
   mayLoseConflict?: boolean;
   /** A two-way reseed has discarded its tombstone, so any write after this time supersedes it. */
@@ -50,9 +50,9 @@ export function peerOf(site: SiteName): SiteName {
   return site === "a" ? "b" : "a";
 }
 
-export function versionText({ writeId, stamp, actor, expiresAt, content }: Version): string {
+export function versionText({ writeId, timestamp, actor, expiresAt, content }: Version): string {
   const value = content === undefined ? "deleted" : utf8Text(content.value);
-  return `${writeId}=${value} at ${stamp} by ${actor} until ${expiresAt ?? "never"}`;
+  return `${writeId}=${value} at ${timestamp} by ${actor} until ${expiresAt ?? "never"}`;
 }
 
 export function writeText({ id, kind, key, site }: Write): string {
@@ -60,8 +60,10 @@ export function writeText({ id, kind, key, site }: Write): string {
 }
 
 /** The timestamp that the write got at its own site; 0 if it was never stored. */
-export function stampOf({ ack, site, stored }: Write): number {
-  return ack?.stamp ?? Math.max(0, ...[...stored[site].values()].map(({ stamp }) => stamp));
+export function timestampOf({ ack, site, stored }: Write): number {
+  return (
+    ack?.timestamp ?? Math.max(0, ...[...stored[site].values()].map(({ timestamp }) => timestamp))
+  );
 }
 
 export function hasCrossed({ site, stored }: Write): boolean {
@@ -112,7 +114,7 @@ export class Ledger {
     const values = versions
       .filter(({ content }) => content !== undefined)
       .flatMap(({ writeId }) => this.byId.get(writeId) ?? []);
-    const stored = this.of(write.key).filter((other) => stampOf(other) > 0);
+    const stored = this.of(write.key).filter((other) => timestampOf(other) > 0);
     if (this.#mode === "siblings") {
       if (values.some(({ id }) => write.replaces.includes(id))) return false;
       const isReplaced = stored.some(({ replaces }) => replaces.includes(write.id));
@@ -124,7 +126,7 @@ export class Ledger {
     const causes = values.length > 0 ? values : removals;
     const { ack, discardedAt = Infinity } = write;
     return causes.some(
-      (other) => stampOf(other) >= ack.stamp || (other.ack?.at ?? Infinity) > discardedAt,
+      (other) => timestampOf(other) >= ack.timestamp || (other.ack?.at ?? Infinity) > discardedAt,
     );
   }
 

@@ -251,9 +251,13 @@ export class Operator {
     await Promise.all(SITES.map(probe));
   }
 
-  async #create(site: SiteName, name: BucketName, given: Partial<BucketProperties>): Promise<void> {
+  async #create(
+    site: SiteName,
+    name: BucketName,
+    properties: Partial<BucketProperties>,
+  ): Promise<void> {
     await this.#world.retry(site, (node) =>
-      node.change({ kind: "put", name, given, expect: "any" }),
+      node.change({ kind: "put", name, properties, expect: "any" }),
     );
   }
 

@@ -2,7 +2,7 @@ import { timestampOfMs } from "../../../src/core/hlc.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { MirrorDifference } from "../../../src/ports/mirrors.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
-import { hasCrossed, leavesNoValue, peerOf, stampOf } from "./ledger.ts";
+import { hasCrossed, leavesNoValue, peerOf, timestampOf } from "./ledger.ts";
 import type { Write } from "./ledger.ts";
 import type { MirrorWorld } from "./world.ts";
 
@@ -33,7 +33,7 @@ export function checkSaved(world: MirrorWorld, { site, at, differences }: Saved)
     const compared = atPeer.filter(({ writeId }) => {
       const other = ledger.byId.get(writeId);
       if (other === undefined || leavesNoValue(other)) return false;
-      return (other.ack?.at ?? Infinity) < at || stampOf(other) >= write.ack.stamp;
+      return (other.ack?.at ?? Infinity) < at || timestampOf(other) >= write.ack.timestamp;
     });
     if (!ledger.isReflected(write, atPeer))
       ledger.check("saved-differences", "the file omits a key, but the peer", write, compared);
@@ -49,12 +49,13 @@ interface Merge {
 
 /** Marks the writes that the merge of a two-way `lww` reseed is documented to drop or to give a new timestamp. */
 export function allowMergeLosses(world: MirrorWorld, { saved, crossed, detached }: Merge): void {
-  const ceiling = Math.max(0, ...crossed.map(stampOf)) + CROSSED_MARGIN;
+  const ceiling = Math.max(0, ...crossed.map(timestampOf)) + CROSSED_MARGIN;
   for (const [key, writes] of world.ledger.byKey) {
-    const shared = Math.max(0, ...crossed.filter((each) => each.key === key).map(stampOf));
-    const pending = writes.filter((each) => stampOf(each) > shared);
+    const shared = Math.max(0, ...crossed.filter((each) => each.key === key).map(timestampOf));
+    const pending = writes.filter((each) => timestampOf(each) > shared);
     for (const write of writes)
-      if (write.site === saved.site && stampOf(write) >= shared) write.mayBeRestamped = true;
+      if (write.site === saved.site && timestampOf(write) >= shared)
+        write.mayGetNewTimestamp = true;
     // The merge skips a key that has no value at either site.
     const frozen = pending.filter(({ site }) => site === saved.site);
     for (const write of upToLastRemoval(frozen))
@@ -63,9 +64,10 @@ export function allowMergeLosses(world: MirrorWorld, { saved, crossed, detached 
     const { local, peer } = saved.differences.get(key) ?? {};
     const [atDetached, atOther] = detached === saved.site ? [local, peer] : [peer, local];
     const unseen = pending.find(({ id }) => id === atOther?.versions[0]?.writeId);
-    if (unseen !== undefined && atDetached === undefined && stampOf(unseen) <= ceiling) {
+    if (unseen !== undefined && atDetached === undefined && timestampOf(unseen) <= ceiling) {
       world.reached("a value that may have crossed the link was only in the file");
-      for (const write of writes) if (stampOf(write) <= stampOf(unseen)) write.mayBeDropped = true;
+      for (const write of writes)
+        if (timestampOf(write) <= timestampOf(unseen)) write.mayBeDropped = true;
     }
     // A collected tombstone cannot defeat a concurrent write of the other site.
     if (pending.some(({ site }) => site !== detached)) {
@@ -76,6 +78,6 @@ export function allowMergeLosses(world: MirrorWorld, { saved, crossed, detached 
 }
 
 function upToLastRemoval(writes: readonly Write[]): readonly Write[] {
-  const last = Math.max(0, ...writes.filter(leavesNoValue).map(stampOf));
-  return writes.filter((write) => stampOf(write) <= last);
+  const last = Math.max(0, ...writes.filter(leavesNoValue).map(timestampOf));
+  return writes.filter((write) => timestampOf(write) <= last);
 }

@@ -43,13 +43,13 @@ function clog(world: World, { id }: SupervisedMachine): () => void {
       [other.id, id],
     ]);
   for (const [from, to] of pairs) {
-    network.setFate(from, to, () => {
+    network.setDeliveryPolicy(from, to, () => {
       sometimes.note("a message was delayed");
       return [free];
     });
   }
   return () => {
-    for (const [from, to] of pairs) network.setFate(from, to, undefined);
+    for (const [from, to] of pairs) network.setDeliveryPolicy(from, to, undefined);
     letGo();
   };
 }

@@ -110,9 +110,9 @@ function cutOff({ network, machines }: World, machine: SupervisedMachine): () =>
 
 function silence({ network, machines }: World, machine: SupervisedMachine): () => void {
   const pairs = pairsOf(machines, machine);
-  for (const [a, b] of pairs) network.setFate(a.id, b.id, () => []);
+  for (const [a, b] of pairs) network.setDeliveryPolicy(a.id, b.id, () => []);
   return () => {
-    for (const [a, b] of pairs) network.setFate(a.id, b.id, undefined);
+    for (const [a, b] of pairs) network.setDeliveryPolicy(a.id, b.id, undefined);
   };
 }
 

@@ -144,9 +144,9 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
     const pairs = crossing(world, rng).flatMap(([a, b]) =>
       both ? [[a, b] as const, [b, a] as const] : [[a, b] as const],
     );
-    for (const [a, b] of pairs) world.network.setFate(a, b, () => []);
+    for (const [a, b] of pairs) world.network.setDeliveryPolicy(a, b, () => []);
     later(() => {
-      for (const [a, b] of pairs) world.network.setFate(a, b, undefined);
+      for (const [a, b] of pairs) world.network.setDeliveryPolicy(a, b, undefined);
     });
   },
   "slow-link"({ world, rng, machine, later }) {

@@ -31,7 +31,7 @@ const VALUE_BYTES = [10, 4_096, VALUE_BYTES_MAX, VALUE_BYTES_MAX] as const;
 const PASSING = new Set<string>(["members-missing", "overloaded", "starting-or-draining"]);
 const LAST_MS_MAX = 120_000;
 
-type Given = Partial<BucketProperties>;
+type Properties = Partial<BucketProperties>;
 
 /** How one attempt at a change ended. */
 interface ChangeResult extends Pick<RequestedChange, "outcome" | "clusterConfig"> {
@@ -55,7 +55,7 @@ export class BucketOwner {
   /** The least W that the bucket in use may ever have had. */
   #leastW: number;
   /** Changes to the bucket in use that may still take effect, because their outcome is unknown. */
-  readonly #doubts: { readonly given: Given; readonly until: number }[] = [];
+  readonly #doubts: { readonly properties: Properties; readonly until: number }[] = [];
   #over = false;
   #working: Promise<void> = Promise.resolve();
 
@@ -93,7 +93,7 @@ export class BucketOwner {
       await this.#world.pause(CHANGE_EVERY_MS * this.#rng.fraction());
       if (this.#over) return;
       const isInUse = this.#rng.fraction() < IN_USE_SHARE;
-      const change = isInUse ? inUse(this.#drawGiven()) : this.#drawOther();
+      const change = isInUse ? inUse(this.#drawProperties()) : this.#drawOther();
       await this.#make(change, this.#world.machines);
     }
   }
@@ -142,34 +142,34 @@ export class BucketOwner {
     const { outcome, clusterConfig } = result;
     this.#world.sometimes.note(`a change of a bucket: ${result.code ?? outcome}`);
     this.requestedChanges[at] = { change, call, outcome, clusterConfig };
-    if (isInUse(change)) this.#recordResult(change.given, result);
+    if (isInUse(change)) this.#recordResult(change.properties, result);
     return { ...result, by };
   }
 
-  #recordResult(given: Given, { outcome, clusterConfig }: ChangeResult): void {
+  #recordResult(properties: Properties, { outcome, clusterConfig }: ChangeResult): void {
     this.#r = clusterConfig?.buckets.get(DEFAULT_BUCKET)?.r ?? this.#r;
-    if (outcome !== "not-applied") this.#leastW = Math.min(this.#leastW, given.w ?? Infinity);
+    if (outcome !== "not-applied") this.#leastW = Math.min(this.#leastW, properties.w ?? Infinity);
     if (outcome !== "unknown") return;
-    this.#doubts.push({ given, until: this.#world.time.now() + LATE_MS_MAX });
+    this.#doubts.push({ properties, until: this.#world.time.now() + LATE_MS_MAX });
   }
 
-  get #doubtful(): readonly Given[] {
+  get #doubtful(): readonly Properties[] {
     const now = this.#world.time.now();
-    return this.#doubts.filter(({ until }) => until > now).map(({ given }) => given);
+    return this.#doubts.filter(({ until }) => until > now).map(({ properties }) => properties);
   }
 
   /** Picks one property of the bucket in use, with a value that preserves its guarantees. */
-  #drawGiven(): Given {
+  #drawProperties(): Properties {
     const { scenario } = this.#world;
-    const givens: [Given, ...Given[]] = [{ valueBytesMax: this.#any(VALUE_BYTES) }];
+    const choices: [Properties, ...Properties[]] = [{ valueBytesMax: this.#any(VALUE_BYTES) }];
     if (hasUsualExpiry(scenario)) {
-      givens.push({ ttlSeconds: this.#any([undefined, 1 + this.#rng.below(TTL_SECONDS_MAX)]) });
+      choices.push({ ttlSeconds: this.#any([undefined, 1 + this.#rng.below(TTL_SECONDS_MAX)]) });
     }
     if (scenario.changesReadRepair === true) {
-      givens.push({ readRepair: this.#any(["blocking", "background"]) });
+      choices.push({ readRepair: this.#any(["blocking", "background"]) });
     }
-    if (changesSizes(scenario)) givens.push({ r: this.#drawR() }, { w: this.#drawW() });
-    return this.#any(givens);
+    if (changesSizes(scenario)) choices.push({ r: this.#drawR() }, { w: this.#drawW() });
+    return this.#any(choices);
   }
 
   /** Clients that set their own R assume at least this R when they write. */
@@ -200,15 +200,15 @@ export class BucketOwner {
     const name = parseBucketName(`other-${this.#rng.below(OTHER_BUCKETS)}`);
     const valueBytesMax = 1 + this.#rng.below(VALUE_BYTES_MAX);
     const ttlSeconds = 1 + this.#rng.below(1_000);
-    const given = this.#any<Given>([
+    const properties = this.#any<Properties>([
       { mode: "lww", n, r, w },
       { mode: "siblings", n, r, w },
       majority(n) >= w ? { mode: "strong", n } : { n, r, w },
     ]);
     return this.#any<BucketChange>([
-      { kind: "put", name, given: { ...given, valueBytesMax }, expect: "absent" },
-      { kind: "put", name, given: { ...given, ttlSeconds }, expect: "any" },
-      { kind: "put", name, given: { valueBytesMax }, expect: "present" },
+      { kind: "put", name, properties: { ...properties, valueBytesMax }, expect: "absent" },
+      { kind: "put", name, properties: { ...properties, ttlSeconds }, expect: "any" },
+      { kind: "put", name, properties: { valueBytesMax }, expect: "present" },
       { kind: "remove", name },
     ]);
   }
@@ -218,8 +218,8 @@ export class BucketOwner {
   }
 }
 
-function inUse(given: Given): BucketChange & { readonly kind: "put" } {
-  return { kind: "put", name: DEFAULT_BUCKET, given, expect: "present" };
+function inUse(properties: Properties): BucketChange & { readonly kind: "put" } {
+  return { kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" };
 }
 
 function isInUse(change: BucketChange): change is BucketChange & { readonly kind: "put" } {

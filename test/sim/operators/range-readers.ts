@@ -81,9 +81,9 @@ export class RangeReaders {
     const { scenario } = this.#world;
     const { n, r, w, siblings } = scenario;
     const mode = isStrong(scenario) ? "strong" : siblings === undefined ? "lww" : "siblings";
-    const given = { mode, n, r, w, partitionSegments: 2 } as const;
+    const properties = { mode, n, r, w, partitionSegments: 2 } as const;
     await requestChange(
-      { kind: "put", name: BUCKET, given, expect: "any" },
+      { kind: "put", name: BUCKET, properties, expect: "any" },
       { world: this.#world, requestedChanges: this.requestedChanges, isOver: () => this.#isOver },
     );
     await Promise.all([

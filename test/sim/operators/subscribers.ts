@@ -22,7 +22,12 @@ const ANSWER_MS_MAX = 3_000;
 const EXPIRED_MS_MAX = 10_000;
 const LOOK_EVERY_MS = 1_000;
 const PAGES_MAX = 2_000;
-const ON = { kind: "put", name: DEFAULT_BUCKET, given: { changes: "on" }, expect: "any" } as const;
+const ON = {
+  kind: "put",
+  name: DEFAULT_BUCKET,
+  properties: { changes: "on" },
+  expect: "any",
+} as const;
 
 /** A subscriber that maintains a copy of the bucket from the change feed, through any node. */
 class Subscriber {
@@ -89,8 +94,9 @@ class Subscriber {
     if (version === undefined || this.#world.scenario.siblings !== undefined) return;
     if (isStrong(this.#world.scenario)) return;
     const before = this.#timestamps.get(key) ?? 0;
-    if (version.stamp < before) this.reversals.push(`${key}: ${before} before ${version.stamp}`);
-    this.#timestamps.set(key, version.stamp);
+    if (version.timestamp < before)
+      this.reversals.push(`${key}: ${before} before ${version.timestamp}`);
+    this.#timestamps.set(key, version.timestamp);
   }
 
   #take({ changes, cursor }: ChangesResult): void {
@@ -110,7 +116,7 @@ class Subscriber {
 interface Difference {
   readonly key: string;
   readonly held: string | undefined;
-  readonly told: string | undefined;
+  readonly delivered: string | undefined;
 }
 
 /** Subscribes to the bucket in use during faults, and verifies the copies at the end. */
@@ -226,11 +232,13 @@ export class Subscribers {
       );
     }
     this.#evidence.examine(keysOf(this.#world.scenario).length);
-    for (const { held = "nothing", key, told = "nothing" } of await this.#differing(subscriber)) {
+    for (const { held = "nothing", key, delivered = "nothing" } of await this.#differing(
+      subscriber,
+    )) {
       this.#evidence.violation(
         key,
         [],
-        () => `A subscriber has ${told}, but the bucket has ${held}.`,
+        () => `A subscriber has ${delivered}, but the bucket has ${held}.`,
       );
     }
   }
@@ -240,8 +248,8 @@ export class Subscribers {
     const differing: Difference[] = [];
     for (const key of keysOf(this.#world.scenario)) {
       const held = heldBy(await this.#read(key));
-      const told = copy.get(key);
-      if (held !== told) differing.push({ key, held, told });
+      const delivered = copy.get(key);
+      if (held !== delivered) differing.push({ key, held, delivered });
     }
     return differing;
   }
@@ -255,7 +263,7 @@ function heldBy({
 }: Pick<Change & ReadResult, "version" | "expired" | "siblings">): string | undefined {
   const shown = siblings.length > 0 ? siblings : [version];
   const names = shown.flatMap((one) =>
-    one?.content === undefined || expired ? [] : [`${one.writeId}@${one.stamp}`],
+    one?.content === undefined || expired ? [] : [`${one.writeId}@${one.timestamp}`],
   );
   return names.length === 0 ? undefined : names.toSorted().join(" ");
 }

@@ -46,7 +46,7 @@ export async function heal(world: World): Promise<void> {
     a.start();
     for (const b of world.machines) {
       if (a === b) continue;
-      world.network.setFate(a.id, b.id, undefined);
+      world.network.setDeliveryPolicy(a.id, b.id, undefined);
       // Runs with batches must be short. A reset ends the requests that lost a message, which may take 20 s otherwise.
       if (world.scenario.batches !== undefined) world.network.reset(a.id, b.id);
       world.network.heal(a.id, b.id);

@@ -86,7 +86,7 @@ async function propose(
 type RecordState = ReplicaState["records"] extends ReadonlyMap<string, infer R> ? R : never;
 
 /** A replica that holds nothing where others hold something differs from them. */
-const ABSENT: RecordState = { version: "", stamp: 0, tombstone: false, digest: "absent" };
+const ABSENT: RecordState = { version: "", timestamp: 0, tombstone: false, digest: "absent" };
 
 /** The records on the machine's disk for the keys that it replicates. */
 function dump(machine: SupervisedMachine, keys: readonly string[], world: World): ReplicaState {
@@ -106,7 +106,7 @@ function dump(machine: SupervisedMachine, keys: readonly string[], world: World)
 function holdsVersion({ disk }: SupervisedMachine, address: RecordKey): boolean {
   const bytes = fullRecordBytes(disk, address);
   const record = bytes && decodeRecord(address, bytes);
-  return record !== undefined && !(record.kind === "record" && record.stamp === NO_TIMESTAMP);
+  return record !== undefined && !(record.kind === "record" && record.timestamp === NO_TIMESTAMP);
 }
 
 function recordState(
@@ -120,11 +120,11 @@ function recordState(
   const collected = world.collectedVersions.state(address, bytes);
   if (collected !== undefined) {
     if (!isStrong(world.scenario)) return collected;
-    const { identity = "", stamp = 0 } = world.etags.shown(
+    const { identity = "", timestamp = 0 } = world.etags.shown(
       key,
       world.collectedVersions.of(address),
     );
-    return { ...collected, version: identity, stamp };
+    return { ...collected, version: identity, timestamp };
   }
   if (bytes === undefined) return ABSENT;
   const record = decodeRecord(address, bytes);
@@ -132,13 +132,19 @@ function recordState(
   if (record.mode === "siblings") {
     const siblings = record.versions.filter(isKnown).map(seenSibling);
     const version = siblings.map(({ dot }) => dot).join();
-    return { version, stamp: record.stamp, tombstone: false, digest: hex(record.bytes), siblings };
+    return {
+      version,
+      timestamp: record.timestamp,
+      tombstone: false,
+      digest: hex(record.bytes),
+      siblings,
+    };
   }
   if (record.mode === "strong") return registerState(record, { key, address, world });
   const { version } = record;
   return {
     version: identityOf(version) ?? "",
-    stamp: version.stamp,
+    timestamp: version.timestamp,
     tombstone: version.content === undefined,
     digest: hex(record.bytes),
   };
@@ -151,7 +157,7 @@ function registerState(
 ): RecordState {
   const { bytes } = encodeStrong(address, { promised: accepted, accepted, held });
   if (version === undefined) return { ...ABSENT, digest: hex(bytes) };
-  const { identity = "", stamp = 0, expired } = world.etags.shown(key, version);
+  const { identity = "", timestamp = 0, expired } = world.etags.shown(key, version);
   const tombstone = expired || version.content === undefined;
-  return { version: identity, stamp, tombstone, digest: hex(bytes) };
+  return { version: identity, timestamp, tombstone, digest: hex(bytes) };
 }

@@ -40,7 +40,7 @@ const REGISTERS = ["--mode", "lww", "--workload", "register"];
 test("a failing seed is printed as it fails, and SIGINT prints the results so far", async () => {
   const { status, output } = await interrupted(
     ["--from", "1000001", "--seeds", "1000", ...REGISTERS],
-    { signal: "SIGINT", after: "FAILED: seed", mutant: "learn-quorum-of-one" },
+    { signal: "SIGINT", after: "FAILED: seed", mutant: "query-quorum-of-one" },
   );
   expect(output).toMatch(/npm run sim -- --seed \d+ --mode lww --workload register --trace/);
   expect(output).toMatch(/^INTERRUPTED during seed \d+\n\d+ of 1000 seeds from 1000001: [1-9]/m);

@@ -38,7 +38,7 @@ export class GroupStates {
   }
 
   note({ leg, payload, request, to }: Message, machines: readonly Sender[]): void {
-    if (leg !== "answer" || this.#ignored.has(request[0])) return;
+    if (leg !== "response" || this.#ignored.has(request[0])) return;
     const group = groupOf(decodeRequest(request).request);
     if (group === undefined) return void this.#ignored.add(request[0]);
     const { phase, keys, decode } = group;
@@ -65,13 +65,13 @@ function groupOf(request: PeerRequest): Group | undefined {
   if (request.kind === "digest-many") {
     return { phase: "read", keys: request.keys, decode: decodeDigestResponse };
   }
-  if (request.kind === "learn-many") {
+  if (request.kind === "timestamp-many") {
     const keys = request.queries.map(({ key }) => key);
     return { phase: "timestamp query", keys, decode: decodeTimestampQueryResponse };
   }
-  if (request.kind === "mint-many" || request.kind === "vote-many") {
+  if (request.kind === "forward-many" || request.kind === "vote-many") {
     const keys = request.requests.map(({ key }) => key);
-    if (request.kind === "mint-many")
+    if (request.kind === "forward-many")
       return { phase: "forward", keys, decode: decodeSequencerResponse };
     const phase = request.requests[0]?.kind === "promise" ? "prepare" : "accept";
     return { phase, keys, decode: decodeVoteResponse };

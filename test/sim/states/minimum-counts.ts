@@ -136,19 +136,19 @@ const SEEDS_LEAST = 200;
  *
  * @param required replaces the minimums: each of these states must occur once
  */
-export function belowFloors(
+export function belowMinimums(
   counts: ReadonlyMap<string, number>,
   seeds: number,
   required?: readonly string[],
-): readonly { state: string; count: number; floor: number }[] {
+): readonly { state: string; count: number; minimum: number }[] {
   if (seeds < SEEDS_LEAST) return [];
-  const floors =
-    required?.map((state) => ({ state, floor: 1 })) ??
+  const minimums =
+    required?.map((state) => ({ state, minimum: 1 })) ??
     [...MINIMUMS_PER_1000_SEEDS].map(([state, per1000]) => ({
       state,
-      floor: Math.floor((per1000 * seeds) / 1_000),
+      minimum: Math.floor((per1000 * seeds) / 1_000),
     }));
-  return floors
-    .map(({ state, floor }) => ({ state, count: counts.get(state) ?? 0, floor }))
-    .filter(({ count, floor }) => count < floor);
+  return minimums
+    .map(({ state, minimum }) => ({ state, count: counts.get(state) ?? 0, minimum }))
+    .filter(({ count, minimum }) => count < minimum);
 }

@@ -17,9 +17,9 @@ export function countSiblings(
   for (const { kind, key, call, causality } of operations) {
     const siblings = causality?.siblings ?? [];
     if (kind !== "get" || siblings.length === 0) continue;
-    const oldest = Math.min(...siblings.map(({ stamp }) => stamp));
-    const isLeft = ({ key: deleted, end = Infinity, stamp = 0 }: Operation): boolean =>
-      deleted === key && end < call && stamp > oldest;
+    const oldest = Math.min(...siblings.map(({ timestamp }) => timestamp));
+    const isLeft = ({ key: deleted, end = Infinity, timestamp = 0 }: Operation): boolean =>
+      deleted === key && end < call && timestamp > oldest;
     if (deletes.some(isLeft)) sometimes.note("a delete left a value that it had not seen");
     if (siblings.length === 1) continue;
     sometimes.note("a read showed siblings");
@@ -29,8 +29,8 @@ export function countSiblings(
   for (const { id: self, telemetry } of machines) {
     sometimes.note("a siblings write was deduplicated", telemetry.count("knownWrites"));
     for (const { id } of machines) {
-      const minted = telemetry.count("replicaAnswers", id, "mint", "ok");
-      if (id !== self) sometimes.note("a write was forwarded to its sequencer", minted);
+      const forwarded = telemetry.count("replicaAnswers", id, "mint", "ok");
+      if (id !== self) sometimes.note("a write was forwarded to its sequencer", forwarded);
     }
   }
   countDots(replicas, operations, sometimes);

@@ -21,7 +21,7 @@ export interface Played {
   /** A weak side showed its anomaly, or a strong one showed none. */
   readonly asItShould: boolean;
   /** A human-readable summary line. */
-  readonly told: string;
+  readonly summary: string;
 }
 
 /** Runs one cell of the table. A side that needs a mutant runs in a child process. */
@@ -30,7 +30,7 @@ export async function playSide(row: Row, name: SideName): Promise<Played> {
   if (side.mutant === undefined) return playAsBuilt(row, name);
   const how = ["--row", row.name, "--side", name, "--as-built"];
   const { status, output } = await sim(how, side.mutant);
-  return { asItShould: status === 0, told: output.trimEnd() };
+  return { asItShould: status === 0, summary: output.trimEnd() };
 }
 
 /** Runs one cell on this process's own build. */
@@ -39,10 +39,10 @@ export async function playAsBuilt(row: Row, name: SideName): Promise<Played> {
   const result = await playCell(row, side);
   const asItShould = name === "weak" ? isShown(row, result) : result.failuresByChecker.size === 0;
   const failures = [...result.failuresByChecker].map(([checker, seeds]) => `${checker} ${seeds}`);
-  const told =
+  const summary =
     `${asItShould ? "as expected" : "UNEXPECTED "} ${row.name} ${name}: violations in ${result.seeds} seeds: ` +
     `${failures.join(", ") || "none"}  (${side.what})`;
-  return { asItShould, told };
+  return { asItShould, summary };
 }
 
 function sideOf(row: Row, name: SideName): Side {

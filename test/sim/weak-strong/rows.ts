@@ -86,13 +86,13 @@ export const ROWS: readonly Row[] = [
     anomalies: ["monotonic-reads"],
   },
   {
-    name: "stamps",
+    name: "timestamps",
     faults: ["skew", "jump", "drift"],
     strong: { what: "writes query the newest timestamp first", change: {} },
     weak: {
       what: "a build whose writes trust their wall clocks",
       change: {},
-      mutant: "learn-round-skipped",
+      mutant: "timestamp-query-skipped",
     },
     seeds: 5,
     anomalies: ["write-order", "regular"],

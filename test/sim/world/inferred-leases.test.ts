@@ -16,7 +16,7 @@ const KEY = addressOf("k");
 
 /** A lease of 2 s that n1 stored at time 0, and a read of it that ends at 10 s. */
 function stored(kind: LeaseKind) {
-  const dot = { stamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
+  const dot = { timestamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
   const identity = { ...dot, writeId: parseWriteId("w1") };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
   const version = { ...identity, content, expiresAt: 2_000, lease: leaseOf(identity, 2_000, kind) };
@@ -24,21 +24,44 @@ function stored(kind: LeaseKind) {
   const { bytes } = encodeStrong(KEY, { promised: ballotOf(dot), accepted: ballotOf(dot), held });
   const leases = new InferredLeases();
   leases.noteStored({ id: "n1", isFormer: true, now: 0, wallMs: 0 }, KEY, bytes);
-  return { leases, bytes, read: { version: identityOf(version), stamp: 1, end: 10_000 } };
+  return { leases, bytes, read: { version: identityOf(version), timestamp: 1, end: 10_000 } };
 }
 
-test.each(["plain", "requested"] as const)("a lease of kind '%s' is not allowed to outlive its TTL", (kind) => {
-  const { leases, read } = stored(kind);
-  expect(leases.limitsOf(read)).toBeUndefined();
-});
+test.each(["plain", "requested"] as const)(
+  "a lease of kind '%s' is not allowed to outlive its TTL",
+  (kind) => {
+    const { leases, read } = stored(kind);
+    expect(leases.limitsOf(read)).toBeUndefined();
+  },
+);
 
 test.each([
   // The expected end is the last start of a timer, plus the TTL of 2,000 ms, plus 500 ms for message delays.
-  ["restarts when a 0.6.0 replica stores it after its expiry", { id: "n2", isFormer: true, now: 3_000 }, 5_500],
-  ["restarts when an upgraded replica stores it before its expiry", { id: "n2", isFormer: false, now: 1_000 }, 3_500],
-  ["does not restart when an upgraded replica stores it after its expiry", { id: "n2", isFormer: false, now: 3_000 }, 2_500],
-  ["does not restart when the same replica stores it again", { id: "n1", isFormer: true, now: 3_000 }, 2_500],
-  ["ignores a copy that is stored after the read", { id: "n2", isFormer: true, now: 11_000 }, 2_500],
+  [
+    "restarts when a 0.6.0 replica stores it after its expiry",
+    { id: "n2", isFormer: true, now: 3_000 },
+    5_500,
+  ],
+  [
+    "restarts when an upgraded replica stores it before its expiry",
+    { id: "n2", isFormer: false, now: 1_000 },
+    3_500,
+  ],
+  [
+    "does not restart when an upgraded replica stores it after its expiry",
+    { id: "n2", isFormer: false, now: 3_000 },
+    2_500,
+  ],
+  [
+    "does not restart when the same replica stores it again",
+    { id: "n1", isFormer: true, now: 3_000 },
+    2_500,
+  ],
+  [
+    "ignores a copy that is stored after the read",
+    { id: "n2", isFormer: true, now: 11_000 },
+    2_500,
+  ],
 ])("the timer of an inferred lease %s", (_, replica, timersEndAt) => {
   const { leases, bytes, read } = stored("inferred");
   leases.noteStored({ ...replica, wallMs: replica.now }, KEY, bytes);

@@ -44,9 +44,9 @@ export class InferredLeases {
   }
 
   /** @returns undefined unless the version that was read has an inferred lease */
-  limitsOf(read: Pick<Operation, "version" | "stamp" | "end">): LeaseLimits | undefined {
+  limitsOf(read: Pick<Operation, "version" | "timestamp" | "end">): LeaseLimits | undefined {
     const ends = this.#timers
-      .get(`${read.stamp} ${read.version}`)
+      .get(`${read.timestamp} ${read.version}`)
       ?.filter(({ startedAt }) => startedAt <= (read.end ?? Infinity))
       .map(({ startedAt, ms }) => startedAt + ms + REPORT_DELAY_MS);
     return ends && { marginMs: MARGIN_MS, timersEndAt: Math.max(...ends) };
@@ -54,8 +54,8 @@ export class InferredLeases {
 
   #noteTimer({ isFormer, now, wallMs }: ReplicaState, version: Version | undefined): void {
     if (version?.lease === undefined || kindOfLease(version.lease) !== "inferred") return;
-    const { stamp, lease, expiresAt = 0 } = version;
-    const id = `${stamp} ${identityOf(version)}`;
+    const { timestamp, lease, expiresAt = 0 } = version;
+    const id = `${timestamp} ${identityOf(version)}`;
     const timers = this.#timers.get(id) ?? [];
     if (isFormer || wallMs < expiresAt) timers.push({ startedAt: now, ms: lease.ms });
     this.#timers.set(id, timers);

@@ -38,11 +38,11 @@ export class SeenConfigs {
   }
 
   /** @param members who has to go by the newest document now */
-  history(members: readonly Watched[], asked: readonly RequestedChange[]): ConfigHistory {
+  history(members: readonly Watched[], requests: readonly RequestedChange[]): ConfigHistory {
     const last = members.map((machine) => this.#last.get(machine)).filter((it) => it !== undefined);
     const lost = this.#lostHalfway();
     const seen = this.#all.filter((it) => !lost.has(it)).map((it) => it.seen);
-    return { seen, asked, last };
+    return { seen, requests, last };
   }
 
   /**

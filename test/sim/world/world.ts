@@ -146,7 +146,7 @@ export class World {
       ...bucketOf(scenario),
     });
     this.#all = scenario.joiners === undefined ? this.clusterConfig : clusterConfigOf(ids);
-    this.network.fate = (message) => this.#deliveryDelays(message);
+    this.network.deliveryPolicy = (message) => this.#deliveryDelays(message);
     const stateless = Array.from({ length: scenario.coordinators ?? 0 }, (_, i) =>
       parseNodeId(`c${i + 1}`),
     );
@@ -307,7 +307,7 @@ export class World {
 function isRepeatable({ leg, request }: Message): boolean {
   if (leg !== "request") return true;
   const { kind } = decodeRequest(request).request;
-  return !["mint", "mint-many", "write", "write-many", "accept", "vote-many"].includes(kind);
+  return !["forward", "forward-many", "write", "write-many", "accept", "vote-many"].includes(kind);
 }
 
 function bucketOf(scenario: Scenario): Partial<BucketProperties> {

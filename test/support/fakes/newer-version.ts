@@ -18,6 +18,6 @@ export function newerBytes(key: RecordKey, bytes: Uint8Array): Uint8Array {
 
 /** What a later release would send as a record. */
 export function newerFormatRecord(key: RecordKey, record: KvRecord): KvRecord {
-  const { kind, mode, stamp } = record;
-  return { kind, mode, stamp, bytes: newerBytes(key, record.bytes) } as KvRecord;
+  const { kind, mode, timestamp } = record;
+  return { kind, mode, timestamp, bytes: newerBytes(key, record.bytes) } as KvRecord;
 }

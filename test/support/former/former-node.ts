@@ -8,6 +8,7 @@ import { readClusterConfig } from "../../../src/core/messages/cluster-config.ts"
 import type { ServedNode } from "../../../src/node/served-node.ts";
 import { StorageError } from "../../../src/ports/storage.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
+import { formerChange, formerPorts, withTimestamps } from "./former-names.ts";
 import { FORMER, formerRelease } from "./release.ts";
 
 type OpenArguments = Parameters<Program["open"]>;
@@ -44,6 +45,7 @@ export async function formerNode(commit = FORMER): Promise<Program> {
       const config = former.readClusterConfig(clusterConfigJson(clusterConfig), first.layout);
       const node = await former.Node.open(options, {
         ...modules,
+        ...formerPorts(modules),
         clusterConfig: config,
         document: config,
       });
@@ -77,6 +79,7 @@ function asPresent(
 ): ServedNode {
   let its = node.clusterConfig;
   let config = translated(its);
+  const operations = withTimestamps(node.operations);
   return new Proxy(node, {
     get(target, name) {
       if (name === "clusterConfig") {
@@ -86,8 +89,10 @@ function asPresent(
         }
         return config;
       }
+      if (name === "operations") return operations;
       if (name === "change") {
-        return async (change: ConfigChange) => translated(await target.change(change));
+        return async (change: ConfigChange) =>
+          translated(await target.change(formerChange(change)));
       }
       return boundMember(target, name);
     },

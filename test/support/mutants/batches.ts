@@ -16,7 +16,7 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     workload: "batches",
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/sessions/client-read",
-    find: 'if (action?.kind !== "answer")',
+    find: 'if (action?.kind !== "respond")',
     replace:
       "if (action?.kind === 'fetch') action = { kind: 'answer', record: replies.find(({ response }) => response.value?.record)?.response.value.record }; if (action?.kind !== 'answer')",
     also: [

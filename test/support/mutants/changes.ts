@@ -27,7 +27,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     breaks:
       "records that a replica copies are not logged, even if subscribers have not received them",
     file: "src/node/store/change-log",
-    find: "if (isCopy && isLww && merged.stamp <= alike && mirror?.inbound === undefined)",
+    find: "if (isCopy && isLww && merged.timestamp <= alike && mirror?.inbound === undefined)",
     replace: "if (isCopy)",
   },
   "deletes-forgotten-early": {
@@ -36,7 +36,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     find: "if (properties?.changesSince === undefined)",
     replace: "if (true)",
   },
-  "expiries-not-told": {
+  "expiries-not-reported": {
     breaks: "subscribers are not notified of expired values",
     seeds: 100,
     workload: "followers",

@@ -29,7 +29,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     seeds: 30,
     first: 3,
     checkers: ["fencing-tokens"],
-    file: "src/coordinator/strong/ground",
+    file: "src/coordinator/strong/prepared",
     find: "return timestampAfter({ own, newest });",
     replace: "return held?.version.content === undefined ? own : timestampAfter({ own, newest });",
   },

@@ -37,7 +37,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     replace:
       "const clusterWatermark = 2048 * (this.#modules.clock.wallMs() - this.#options.forgetAfterMs);",
   },
-  "fence-not-learnt": {
+  "fence-not-queried": {
     breaks: "a lagging clock gives writes timestamps below the GC watermark, and they are rejected",
     file: "src/node/node",
     find: "fence: () => tombstoneGc.highestFence",
@@ -50,7 +50,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     find: "if (highestFence() === NO_TIMESTAMP)",
     replace: "if (true)",
   },
-  "copied-directory-without-floor": {
+  "copied-directory-without-watermark": {
     breaks: "a resynced data directory cannot pass on what was garbage-collected",
     checkers: ["no-resurrection", "regular", "convergence"],
     file: "src/node/ownership",
@@ -72,7 +72,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   },
   "first-version-below-its-ballot": {
     breaks: "a fencing token decreases after the register was collected",
-    file: "src/coordinator/strong/ground",
+    file: "src/coordinator/strong/prepared",
     find: "timestampOfBallot(ballot) - 1",
     replace: "0",
   },
@@ -88,7 +88,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     find: "!isEmptyRegister(theirs, highestFence())",
     replace: "true",
   },
-  "floor-before-the-disk": {
+  "watermark-before-fsync": {
     breaks: "the GC watermark advances past writes that a power loss can undo",
     file: "src/node/store/commit-queue",
     find: "await this.#modules.storage.flush();",

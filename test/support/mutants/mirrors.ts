@@ -1,7 +1,7 @@
 import type { Mutant } from "./mutant.ts";
 
 export const MIRRORS: Readonly<Record<string, Mutant>> = {
-  "mirror-restamps-writes": {
+  "mirror-reassigns-timestamps": {
     breaks: "a mirrored write gets a new timestamp from the receiver's clock",
     seeds: 10,
     first: 1,
@@ -10,7 +10,7 @@ export const MIRRORS: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/mirror/record-writer",
     find: "writes.push({ key, record,",
     replace:
-      "writes.push({ key, record: encodeRecord(key, { ...record.version, stamp: timestampOfMs(this.#modules.clock.wallMs()) }, record.recent),",
+      "writes.push({ key, record: encodeRecord(key, { ...record.version, timestamp: timestampOfMs(this.#modules.clock.wallMs()) }, record.recent),",
     also: [
       {
         file: "src/coordinator/mirror/record-writer",

@@ -2,7 +2,7 @@ import type { Mutant } from "./mutant.ts";
 
 /** Mutants of last-write-wins reads and writes: quorum sizes, version order and idempotency. */
 export const QUORUMS: Readonly<Record<string, Mutant>> = {
-  "learn-round-skipped": {
+  "timestamp-query-skipped": {
     breaks: "timestamps come from wall clocks alone, so clock skew reorders acknowledged writes",
     seeds: 50,
     checkers: ["write-order", "regular"],
@@ -10,7 +10,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     find: "= await queryTimestamp(plan, order, modules);",
     replace: "= { newest: 0, recent: new Uint8Array(0), witnesses: [] };",
   },
-  "learn-quorum-of-one": {
+  "query-quorum-of-one": {
     breaks: "the timestamp query phase uses one replica, which may have missed the newest write",
     seeds: 100,
     first: 2,
@@ -151,7 +151,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     first: 33,
     checkers: ["regular", "durability", "write-order"],
     file: "src/coordinator/rounds/known-write",
-    find: 'const acked = await replicate(further, order, { record, stamp, purpose: "repair" }, modules);',
+    find: 'const acked = await replicate(further, order, { record, timestamp, purpose: "repair" }, modules);',
     replace: "const acked = plan.w;",
   },
   "other-content-acknowledged": {

@@ -64,7 +64,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/core/version/siblings/siblings",
     find: "const seen = [...context].map(",
     replace:
-      "const all = ([actor, stamp]) => (before?.entries ?? []).every((it) => it.actor !== actor || newestOf(it) <= stamp); const seen = [...context].filter(all).map(",
+      "const all = ([actor, timestamp]) => (before?.entries ?? []).every((it) => it.actor !== actor || newestOf(it) <= timestamp); const seen = [...context].filter(all).map(",
   },
   "deletes-take-nothing": {
     breaks: "a delete that leaves a sibling does not remove those that its writer had seen",
@@ -81,7 +81,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     find: "if (beside.length < siblingsMax)",
     replace: "if (true)",
   },
-  "context-of-a-write-tells-too-much": {
+  "context-of-a-write-covers-too-much": {
     breaks:
       "the context of a write covers earlier versions of its sequencer that its writer never saw",
     seeds: 100,
@@ -105,16 +105,16 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/core/version/siblings/siblings",
     find: "return [...merged.values()];",
     replace:
-      "const all = [...merged.values()]; const newest = new Map(); for (const { version: v } of all.flatMap((it) => it.siblings)) newest.set(v.writeId, Math.max(newest.get(v.writeId) ?? 0, v.stamp)); return all.map((it) => { const older = it.siblings.filter((s) => newest.get(s.version.writeId) > s.stamp); const discarded = Math.max(it.discarded, ...older.map((s) => s.stamp)); return { ...it, discarded, siblings: it.siblings.filter((s) => s.stamp > discarded) }; });",
+      "const all = [...merged.values()]; const newest = new Map(); for (const { version: v } of all.flatMap((it) => it.siblings)) newest.set(v.writeId, Math.max(newest.get(v.writeId) ?? 0, v.timestamp)); return all.map((it) => { const older = it.siblings.filter((s) => newest.get(s.version.writeId) > s.timestamp); const discarded = Math.max(it.discarded, ...older.map((s) => s.timestamp)); return { ...it, discarded, siblings: it.siblings.filter((s) => s.timestamp > discarded) }; });",
   },
   "dots-counted-by-the-record": {
     breaks:
       "a node numbers versions from the record that it stores, and never changes its actor id",
     checkers: ["lost-siblings", "one-dot"],
     file: "src/coordinator/siblings/siblings-sequencer",
-    find: "const stamp = timestampAfter({\n            own: assigned.stamp,\n            newest: newestKnown(newest, before, context),\n        });",
+    find: "const timestamp = timestampAfter({\n            own: assigned.timestamp,\n            newest: newestKnown(newest, before, context),\n        });",
     replace:
-      "const actor = modules.timestamps.actor; const held = before?.context.get(actor) ?? 0; const stamp = Math.max(held, context.get(actor) ?? 0) + 1;",
+      "const actor = modules.timestamps.actor; const held = before?.context.get(actor) ?? 0; const timestamp = Math.max(held, context.get(actor) ?? 0) + 1;",
     also: [
       {
         file: "src/node/store/directory",
@@ -153,7 +153,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     find: "this.#trust.lose();",
     replace: ";",
   },
-  "minter-ignores-write-id": {
+  "sequencer-ignores-write-id": {
     breaks: "a retry of an acknowledged siblings write creates a new version",
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "if (witnesses.length > 0)",

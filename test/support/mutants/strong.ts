@@ -35,7 +35,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/proposal",
     find: "const next = (applied ?? found).held;",
     replace:
-      "const next = (applied ?? found).held; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#order, needed: 1 }), record: encodeStrong(key, { promised: ballot, accepted: ballot, held: next, window: ground.window }) };",
+      "const next = (applied ?? found).held; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#order, needed: 1 }), record: encodeStrong(key, { promised: ballot, accepted: ballot, held: next, window: prepared.window }) };",
   },
   "condition-checked-before": {
     breaks: "a condition is checked by a separate read before the write, not atomically",

@@ -96,7 +96,8 @@ export function parseResponses({ bytes, received }: InputResult): readonly Parse
     const bodiless =
       (isHead && rest[end + 4] !== "{") || status === 304 || status === 204 || status < 200;
     const body = bodiless ? "" : rest.slice(end + 4, end + 4 + length);
-    if (!bodiless && body.length < length) throw new Error(`truncated response: ${rest.slice(0, 200)}`);
+    if (!bodiless && body.length < length)
+      throw new Error(`truncated response: ${rest.slice(0, 200)}`);
     rest = rest.slice(end + 4 + body.length);
     responses.push({ status, head, body });
   }
@@ -107,10 +108,12 @@ export function parseResponses({ bytes, received }: InputResult): readonly Parse
 export function responseViolation({ status, head, body }: ParsedResponse): string | undefined {
   if (status < 400) return undefined;
   // HEAD has no body.
-  if (body === "") return /^content-length: 0$/im.test(head) ? `${status} has an empty body` : undefined;
-  if (!/^content-type: application\/problem\+json$/im.test(head)) return `${status} is not a problem document`;
-  const { code, status: told } = JSON.parse(body) as { code: string; status: number };
-  if (!isErrorCode(code) || told !== status) return `${status} with code ${code}`;
+  if (body === "")
+    return /^content-length: 0$/im.test(head) ? `${status} has an empty body` : undefined;
+  if (!/^content-type: application\/problem\+json$/im.test(head))
+    return `${status} is not a problem document`;
+  const { code, status: bodyStatus } = JSON.parse(body) as { code: string; status: number };
+  if (!isErrorCode(code) || bodyStatus !== status) return `${status} with code ${code}`;
   if (ERRORS[code].status !== status) return `${code} with the wrong status ${status}`;
   return status === 500 ? `a bug: ${body}` : undefined;
 }

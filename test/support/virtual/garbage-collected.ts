@@ -1,4 +1,4 @@
-import { expiryOf } from "../../../src/coordinator/strong/ground.ts";
+import { expiryOf } from "../../../src/coordinator/strong/prepared.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";
@@ -42,7 +42,7 @@ export class CollectedVersions {
   #keep(address: RecordKey, version: Version | undefined): void {
     if (version === undefined) return;
     const before = this.of(address);
-    if (before === undefined || version.stamp >= before.stamp) {
+    if (before === undefined || version.timestamp >= before.timestamp) {
       this.#last.set(latin1Text(address), version);
     }
   }
@@ -69,9 +69,9 @@ export class CollectedVersions {
     const last = this.of(address);
     if (last === undefined || !isSame(address, last, bytes && decodeRecord(address, bytes)))
       return undefined;
-    const { stamp, content } = last;
+    const { timestamp, content } = last;
     const version = identityOf(last) ?? "";
-    return { version, stamp, tombstone: content === undefined, digest: "forgotten" };
+    return { version, timestamp, tombstone: content === undefined, digest: "forgotten" };
   }
 }
 
@@ -88,7 +88,7 @@ function isSame(
 ): boolean {
   if (record === undefined) return true;
   if (record.kind === "record" && record.mode === "strong")
-    return record.held === undefined || endOf(address, record)?.stamp === last.stamp;
+    return record.held === undefined || endOf(address, record)?.timestamp === last.timestamp;
   if (record.kind !== "record" || record.mode !== "lww") return false;
-  return record.stamp === last.stamp && identityOf(record.version) === identityOf(last);
+  return record.timestamp === last.timestamp && identityOf(record.version) === identityOf(last);
 }

@@ -14,7 +14,7 @@ import type { ReadResult } from "../../../src/ports/operations.ts";
 import { additionOf, clusterConfigOf } from "../../../src/simulation/founders.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { InProcessNetwork } from "../../../src/testing/in-process-network.ts";
-import type { Arrival, Fate, Message } from "../../../src/testing/in-process-network.ts";
+import type { Arrival, DeliveryPolicy, Message } from "../../../src/testing/in-process-network.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { COORDINATOR } from "./coordinator-program.ts";
@@ -78,7 +78,7 @@ export class VirtualCluster {
   /** All peer requests so far, except heartbeats. */
   readonly requests: SentRequest[] = [];
   /** Decides how each message is delivered. The network's own faults apply in addition. */
-  deliveryPolicy: Fate = () => [LATENCY_MS];
+  deliveryPolicy: DeliveryPolicy = () => [LATENCY_MS];
   readonly #silenced = new Set<NodeId>();
   readonly #options: Partial<Config>;
   readonly #mirrorLink: MirrorLinkFactory | undefined;
@@ -98,7 +98,7 @@ export class VirtualCluster {
     this.#options = options;
     this.#mirrorLink = opts.mirrorLink;
     this.rng = new SeededRng(seed);
-    this.network.fate = (message) => this.#deliver(message);
+    this.network.deliveryPolicy = (message) => this.#deliver(message);
     this.nodes = ids.map((id) => this.#machine(id, this.clusterConfig));
     for (const [i, node] of this.nodes.entries()) {
       node.program = programs[i + 1] ?? node.program;

@@ -1,7 +1,7 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../../src/core/encoding/bytes.ts";
 import type { Config } from "../../../src/core/config/config.ts";
-import type { Introduction } from "../../../src/core/releases/features.ts";
+import type { NodeInfo } from "../../../src/core/releases/features.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
@@ -65,10 +65,10 @@ export class VirtualNode extends Machine {
    * cluster's.
    */
   initialConfig: ClusterConfig;
-  /** Imitates release 0.1.0, which sends its peers no introduction. */
+  /** Imitates release 0.1.0, which sends its peers no node info. */
   isSilent = false;
-  /** Overrides fields of the node's introduction, to imitate a later release. */
-  handshakeOverrides: Partial<Introduction> = {};
+  /** Overrides fields of the node info, to imitate a later release. */
+  handshakeOverrides: Partial<NodeInfo> = {};
   readonly #collectedVersions: CollectedVersions;
   readonly #mirrorLink: MirrorLinkFactory | undefined;
 
@@ -98,12 +98,12 @@ export class VirtualNode extends Machine {
     );
   }
 
-  /** Wraps the transport so that the node sends the faked introduction. */
+  /** Wraps the transport so that the node sends the faked node info. */
   #withFakedHandshake(transport: Transport): Transport {
     const open = transport.open.bind(transport);
-    transport.open = ({ introduction, ...events }) => {
-      const handshake = introduction && {
-        introduction: (to: NodeId) => ({ ...introduction(to), ...this.handshakeOverrides }),
+    transport.open = ({ nodeInfo, ...events }) => {
+      const handshake = nodeInfo && {
+        nodeInfo: (to: NodeId) => ({ ...nodeInfo(to), ...this.handshakeOverrides }),
       };
       return open({ ...events, ...(!this.isSilent && handshake) });
     };
@@ -270,14 +270,16 @@ export class VirtualNode extends Machine {
   /** Like `record`, for a siblings bucket. */
   siblings(key: string): SiblingsRecord | undefined {
     const record = this.#record(key);
-    if (record !== undefined && record.mode !== "siblings") throw new Error("the bucket's mode is not siblings");
+    if (record !== undefined && record.mode !== "siblings")
+      throw new Error("the bucket's mode is not siblings");
     return record;
   }
 
   /** Like `record`, for a strong bucket. */
   register(key: string): StrongRecord | undefined {
     const record = this.#record(key);
-    if (record !== undefined && record.mode !== "strong") throw new Error("the bucket's mode is not strong");
+    if (record !== undefined && record.mode !== "strong")
+      throw new Error("the bucket's mode is not strong");
     return record;
   }
 

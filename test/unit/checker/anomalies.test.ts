@@ -27,9 +27,9 @@ const PUBLISHED: readonly Anomaly[] = [
     name: "lost update: a write with a slow clock's timestamp loses to an earlier acknowledged write",
     seen: history(
       [
-        put("a", 0, 1, { stamp: 100 }),
-        put("b", 2, 3, { stamp: 50 }),
-        get("a", 4, 5, { stamp: 100 }),
+        put("a", 0, 1, { timestamp: 100 }),
+        put("b", 2, 3, { timestamp: 50 }),
+        get("a", 4, 5, { timestamp: 100 }),
       ],
       replicasHolding(["a", 100], ["a", 100], ["a", 100]),
     ),
@@ -44,13 +44,16 @@ const PUBLISHED: readonly Anomaly[] = [
   },
   {
     name: "lost write: acknowledged from memory, gone after a power failure of all nodes",
-    seen: history([put("a", 0, 1, { stamp: 1 })], replicasHolding(undefined, undefined, undefined)),
+    seen: history(
+      [put("a", 0, 1, { timestamp: 1 })],
+      replicasHolding(undefined, undefined, undefined),
+    ),
     by: ["durability"],
   },
   {
     name: "lost write: replicas fall back to the version before",
     seen: history(
-      [put("a", 0, 1, { stamp: 1 }), put("b", 2, 3, { stamp: 2 })],
+      [put("a", 0, 1, { timestamp: 1 }), put("b", 2, 3, { timestamp: 2 })],
       replicasHolding(["a", 1], ["a", 1], ["a", 1]),
     ),
     by: ["write-order", "durability", "monotonic-writes"],
@@ -68,9 +71,9 @@ const PUBLISHED: readonly Anomaly[] = [
   {
     name: "stale read that only timestamps reveal: the older of two concurrent writes",
     seen: history([
-      put("a", 0, 3, { stamp: 1 }),
-      put("b", 0, 3, { stamp: 2 }),
-      get("a", 4, 5, { stamp: 1 }),
+      put("a", 0, 3, { timestamp: 1 }),
+      put("b", 0, 3, { timestamp: 2 }),
+      get("a", 4, 5, { timestamp: 1 }),
     ]),
     by: ["regular", "read-your-writes"],
   },
@@ -148,10 +151,10 @@ const PUBLISHED: readonly Anomaly[] = [
     name: "doomstone: an old tombstone subsumes the value written after it (riak_kv #1094)",
     seen: history(
       [
-        put("a", 0, 1, { stamp: 1 }),
-        remove("d", 2, 3, { stamp: 2 }),
-        put("b", 4, 5, { stamp: 3 }),
-        get("d", 6, 7, { stamp: 2 }),
+        put("a", 0, 1, { timestamp: 1 }),
+        remove("d", 2, 3, { timestamp: 2 }),
+        put("b", 4, 5, { timestamp: 3 }),
+        get("d", 6, 7, { timestamp: 2 }),
       ],
       replicasHolding(["d", 2], ["d", 2], ["d", 2]),
     ),
@@ -166,31 +169,36 @@ const PUBLISHED: readonly Anomaly[] = [
   },
   {
     name: "a write gets a new timestamp on conflict, so one version has two",
-    seen: history([put("v", 0, 9, { stamp: 7 }), get("v", 1, 2, { stamp: 3 })]),
+    seen: history([put("v", 0, 9, { timestamp: 7 }), get("v", 1, 2, { timestamp: 3 })]),
     by: ["write-order"],
   },
   {
     name: "equal timestamps without a tie-break: each replica keeps the write that arrived first",
     seen: history(
-      [put("a", 0, 1, { stamp: 5 }), put("b", 0, 1, { stamp: 5 })],
+      [put("a", 0, 1, { timestamp: 5 }), put("b", 0, 1, { timestamp: 5 })],
       replicasHolding(["a", 5], ["a", 5], ["b", 5]),
     ),
     by: ["convergence"],
   },
   {
     name: "a replica that never got the write",
-    seen: history([put("a", 0, 1, { stamp: 5 })], replicasHolding(["a", 5], ["a", 5], undefined)),
+    seen: history(
+      [put("a", 0, 1, { timestamp: 5 })],
+      replicasHolding(["a", 5], ["a", 5], undefined),
+    ),
     by: ["convergence"],
   },
   {
     name: "replicas store different bytes for one version (a digest that omits the tombstone flag)",
     seen: history(
-      [put("a", 0, 1, { stamp: 5 })],
+      [put("a", 0, 1, { timestamp: 5 })],
       [
         ...replicasHolding(["a", 5], ["a", 5]),
         {
           node: "n3",
-          records: new Map([["k", { version: "a", stamp: 5, tombstone: true, digest: "other" }]]),
+          records: new Map([
+            ["k", { version: "a", timestamp: 5, tombstone: true, digest: "other" }],
+          ]),
         },
       ],
     ),
@@ -231,13 +239,13 @@ const ALLOWED: readonly Omit<Anomaly, "by">[] = [
   {
     name: "the final state is a write of unknown outcome that superseded an acknowledged one",
     seen: history(
-      [put("a", 0), put("b", 1, 2, { stamp: 1 })],
+      [put("a", 0), put("b", 1, 2, { timestamp: 1 })],
       replicasHolding(["a", 9], ["a", 9], ["a", 9]),
     ),
   },
   {
     name: "all replicas keep the same one of two writes with equal timestamps",
-    seen: history([put("a", 0, 1, { stamp: 1 }), put("b", 0, 1, { stamp: 1 })], HELD),
+    seen: history([put("a", 0, 1, { timestamp: 1 }), put("b", 0, 1, { timestamp: 1 })], HELD),
   },
 ];
 

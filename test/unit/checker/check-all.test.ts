@@ -25,7 +25,11 @@ import { summary } from "../../../src/checker/summary.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { longHistory } from "./support/long-history.ts";
 import { get, history, put } from "./support/operations.ts";
-import { atomicHistory, shuffledStamps, withoutStamps } from "./support/register-histories.ts";
+import {
+  atomicHistory,
+  shuffledTimestamps,
+  withoutTimestamps,
+} from "./support/register-histories.ts";
 
 /** Includes `expiry`, which needs the range of clock offsets. */
 const EVERY_CHECKER = [
@@ -45,7 +49,7 @@ describe("a correct register", () => {
 
   test("passes all checkers when the API returns no timestamps", () => {
     forAll([atomicHistory(sizes)], (seen) => {
-      expect(summary(checkAll(withoutStamps(seen), EVERY_CHECKER))).toMatch(/^passed$/m);
+      expect(summary(checkAll(withoutTimestamps(seen), EVERY_CHECKER))).toMatch(/^passed$/m);
     });
   });
 });
@@ -59,11 +63,11 @@ describe("all checkers", () => {
   const sibling: fc.Arbitrary<SeenSibling> = fc.record({
     version,
     dot: version,
-    stamp: time,
+    timestamp: time,
     expiresAt: maybe(time),
     expired: fc.boolean(),
   });
-  const present = maybe(fc.record({ version: maybe(version), stamp: maybe(time) }));
+  const present = maybe(fc.record({ version: maybe(version), timestamp: maybe(time) }));
   const operation: fc.Arbitrary<Operation> = fc.record({
     client: size,
     key: fc.constantFrom("k", "", "__proto__"),
@@ -72,7 +76,7 @@ describe("all checkers", () => {
     end: maybe(time),
     outcome: fc.constantFrom("ok", "not-applied", "unknown"),
     version: maybe(version),
-    stamp: maybe(time),
+    timestamp: maybe(time),
     expiresAt: maybe(time),
     expired: fc.boolean(),
     n: size,
@@ -93,9 +97,9 @@ describe("all checkers", () => {
   });
   const replica: fc.Arbitrary<ReplicaState> = fc
     .tuple(fc.constantFrom("n1", "n2"), version, time, fc.boolean(), fc.constantFrom("", "x"))
-    .map(([node, held, stamp, tombstone, digest]) => ({
+    .map(([node, held, timestamp, tombstone, digest]) => ({
       node,
-      records: new Map([["k", { version: held, stamp, tombstone, digest }]]),
+      records: new Map([["k", { version: held, timestamp, tombstone, digest }]]),
     }));
   const garbage: fc.Arbitrary<History> = fc.record({
     operations: fc.array(operation, { maxLength: 12 }),
@@ -122,7 +126,7 @@ describe("all checkers", () => {
   });
 
   test("give the same verdicts if the operations are listed in another order", () => {
-    const shuffled = shuffledStamps({ operationsMax: 10, keys: 2 }).chain((seen) =>
+    const shuffled = shuffledTimestamps({ operationsMax: 10, keys: 2 }).chain((seen) =>
       fc
         .shuffledSubarray([...seen.operations], { minLength: seen.operations.length })
         .map((operations) => ({ seen, shuffled: { ...seen, operations } })),

@@ -44,12 +44,12 @@ describe("closeUnknown resolves operations of unknown outcome", () => {
   });
 
   test("a write is closed at the end of a successful write that was conditional on it", () => {
-    const next = put("b", 1, 2, { condition: { version: "a", stamp: undefined } });
+    const next = put("b", 1, 2, { condition: { version: "a", timestamp: undefined } });
     expect(closeUnknown([put("a", 0), next])).toEqual([put("a", 0, 2), next]);
   });
 
   test("an unread delete stays open if another operation found the key absent", () => {
-    const created = put("a", 1, 2, { condition: { version: undefined, stamp: undefined } });
+    const created = put("a", 1, 2, { condition: { version: undefined, timestamp: undefined } });
     expect(closeUnknown([remove("d", 0), put("b", 0), created])).toEqual([remove("d", 0), created]);
   });
 

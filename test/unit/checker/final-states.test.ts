@@ -43,15 +43,15 @@ describe("durability: an acknowledged write is in the final state, or was supers
   test("reports an acknowledged write that is removed or rolled back on all replicas", () => {
     let dropped = 0;
     forAll([atomicHistory(SIZES)], (seen) => {
-      for (const [key, { stamp }] of acknowledgedFinals(seen)) {
+      for (const [key, { timestamp }] of acknowledgedFinals(seen)) {
         dropped += 1;
         expect(durability(withFinalRecord(seen, key, undefined)).verdict).toBe("false");
         const older = seen.operations.find(
-          (it) => it.key === key && it.kind !== "get" && (it.stamp ?? Infinity) < stamp,
+          (it) => it.key === key && it.kind !== "get" && (it.timestamp ?? Infinity) < timestamp,
         );
-        if (older?.version === undefined || older.stamp === undefined) continue;
-        const { version, stamp: olderStamp } = older;
-        const record = { version, stamp: olderStamp, tombstone: false, digest: version };
+        if (older?.version === undefined || older.timestamp === undefined) continue;
+        const { version, timestamp: olderTimestamp } = older;
+        const record = { version, timestamp: olderTimestamp, tombstone: false, digest: version };
         expect(durability(withFinalRecord(seen, key, record)).verdict).toBe("false");
       }
     });
@@ -60,7 +60,7 @@ describe("durability: an acknowledged write is in the final state, or was supers
 
   test("a write that survives on only one replica passes durability but fails convergence", () => {
     const seen = history(
-      [put("a", 0, 1, { stamp: 1 })],
+      [put("a", 0, 1, { timestamp: 1 })],
       replicasHolding(["a", 1], undefined, undefined),
     );
     expect(durability(seen).verdict).toBe("true");
@@ -75,7 +75,7 @@ describe("durability: an acknowledged write is in the final state, or was supers
   });
 
   test("a write that completed earlier does not supersede a later one, even with a higher timestamp", () => {
-    const operations = [put("a", 0, 1, { stamp: 9 }), put("b", 2, 3, { stamp: 5 })];
+    const operations = [put("a", 0, 1, { timestamp: 9 }), put("b", 2, 3, { timestamp: 5 })];
     const { violations } = durability(
       history(operations, replicasHolding(["a", 9], ["a", 9], ["a", 9])),
     );
@@ -86,7 +86,7 @@ describe("durability: an acknowledged write is in the final state, or was supers
   });
 
   test("uses the newest version on any replica", () => {
-    const operations = [put("b", 0, 1, { stamp: 2 }), put("c", 0, undefined)];
+    const operations = [put("b", 0, 1, { timestamp: 2 }), put("c", 0, undefined)];
     expect(durability(history(operations, replicasHolding(["a", 1], ["c", 3]))).verdict).toBe(
       "true",
     );
@@ -99,14 +99,17 @@ describe("durability: an acknowledged write is in the final state, or was supers
   });
 
   test("a version stored with a different timestamp passes durability but fails write-order", () => {
-    const seen = history([put("a", 0, 1, { stamp: 9 })], replicasHolding(["a", 5]));
+    const seen = history([put("a", 0, 1, { timestamp: 9 })], replicasHolding(["a", 5]));
     expect(durability(seen).verdict).toBe("true");
     expect(writeOrder(seen).verdict).toBe("false");
   });
 
   test("an earlier W=1 or async write may win, because the later write's timestamp query can miss it", () => {
     for (const unseen of [{ w: 1 }, { durability: "async" }] as const) {
-      const operations = [put("a", 0, 1, { stamp: 9, ...unseen }), put("b", 2, 3, { stamp: 5 })];
+      const operations = [
+        put("a", 0, 1, { timestamp: 9, ...unseen }),
+        put("b", 2, 3, { timestamp: 5 }),
+      ];
       const seen = history(operations, replicasHolding(["a", 9], ["a", 9], ["a", 9]));
       expect([durability(seen).verdict, writeOrder(seen).verdict]).toEqual(["true", "true"]);
     }

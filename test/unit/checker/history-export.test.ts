@@ -49,7 +49,7 @@ describe("an exported history, read with JSON.parse alone", () => {
       type: types[it.outcome],
       node: null,
       error: null,
-      ...(it.stamp === undefined ? {} : { stamp: it.stamp }),
+      ...(it.timestamp === undefined ? {} : { stamp: it.timestamp }),
       n: it.n,
       r: it.r,
       w: it.w,

@@ -9,7 +9,7 @@ import { add, get, put, read, refused } from "./support/operations.ts";
 import { atomicHistory } from "./support/register-histories.ts";
 
 const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 };
-const SIBLING = { version: "a", dot: "9e-2k", stamp: 77 };
+const SIBLING = { version: "a", dot: "9e-2k", timestamp: 77 };
 
 function malformed(lines: readonly string[]): readonly Pick<MalformedLine, "line" | "problem">[] {
   const parsed = parseHistory(lines);
@@ -25,9 +25,9 @@ test("a random history survives a round trip through JSON Lines", () => {
 });
 
 test("a small history serialises to the expected lines, and parses from one file or two", () => {
-  const records = new Map([["k", { version: "a", stamp: 7, tombstone: false, digest: "9f" }]]);
+  const records = new Map([["k", { version: "a", timestamp: 7, tombstone: false, digest: "9f" }]]);
   const seen = {
-    operations: [put("a", 0), get("a", 1, 2, { stamp: 7, node: "n2" }), refused("b", 3, 4)],
+    operations: [put("a", 0), get("a", 1, 2, { timestamp: 7, node: "n2" }), refused("b", 3, 4)],
     collections: [
       add("x", 5, 6, { error: "timeout" }),
       read(["x"], 7, 8, { sizes: { n: 3, r: 2, w: 2 } }),
@@ -56,7 +56,7 @@ test("a small history serialises to the expected lines, and parses from one file
 });
 
 test("round-trips a get of an expired version", () => {
-  const seen = get("a", 1, 2, { stamp: 7, expired: true, expiresAt: 1 });
+  const seen = get("a", 1, 2, { timestamp: 7, expired: true, expiresAt: 1 });
   expect(operationLine(seen)).toMatch(/"expiresAt":1,"expired":true/);
   expect(parseHistory([operationLine(seen)])).toEqual({
     kind: "history",
@@ -73,7 +73,7 @@ test("round-trips siblings in a get and in a replica's record", () => {
     context: "AQ5c",
     siblings,
   } as const;
-  const record = { version: "9e-2k", stamp: 77, tombstone: false, digest: "9f", siblings };
+  const record = { version: "9e-2k", timestamp: 77, tombstone: false, digest: "9f", siblings };
   const seen = {
     operations: [get(undefined, 1, 2, { causality })],
     replicas: [{ node: "n1", records: new Map([["k", record]]) }],
@@ -87,8 +87,8 @@ test("round-trips siblings in a get and in a replica's record", () => {
 });
 
 test("round-trips a write's condition, and the state that a rejected write found", () => {
-  const condition = { version: "a", stamp: 7 };
-  const found = { version: undefined, stamp: undefined };
+  const condition = { version: "a", timestamp: 7 };
+  const found = { version: undefined, timestamp: undefined };
   const operations = [
     put("b", 0, 1, { condition: found }),
     { ...refused("c", 2, 3), condition, found },

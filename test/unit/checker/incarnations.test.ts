@@ -13,7 +13,7 @@ import { unwritten } from "../../../src/checker/guarantees/unwritten.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { isMonotonic, isWeaklyRegular } from "./support/brute-force.ts";
 import { get, history, replicasHolding, put, refused } from "./support/operations.ts";
-import { withoutStamps } from "./support/register-histories.ts";
+import { withoutTimestamps } from "./support/register-histories.ts";
 
 function split(seen: History): History {
   return splitIncarnations(seen, logicalWrites(seen));
@@ -30,7 +30,10 @@ function splitSummary(...operations: readonly Operation[]): readonly unknown[] {
 
 describe("splitIncarnations splits a retried write into one version per timestamp", () => {
   test("does not split a write with one attempt, even if it is seen with several timestamps", () => {
-    const seen = history([put("a", 0), get("a", 1, 2, { stamp: 5 })], replicasHolding(["a", 7]));
+    const seen = history(
+      [put("a", 0), get("a", 1, 2, { timestamp: 5 })],
+      replicasHolding(["a", 7]),
+    );
     expect(split(seen)).toBe(seen);
   });
 
@@ -48,9 +51,9 @@ describe("splitIncarnations splits a retried write into one version per timestam
       siblings: [],
     } as const;
     const seen = history([
-      put("a", 0, 1, { stamp: 5, expiresAt: 50, causality }),
-      get("a", 2, 3, { stamp: 5, expiresAt: 50 }),
-      get("a", 2, 3, { stamp: 8, expiresAt: 80 }),
+      put("a", 0, 1, { timestamp: 5, expiresAt: 50, causality }),
+      get("a", 2, 3, { timestamp: 5, expiresAt: 50 }),
+      get("a", 2, 3, { timestamp: 8, expiresAt: 80 }),
     ]);
     expect(
       split(seen).operations.map(({ version, expiresAt, outcome }) => [
@@ -66,9 +69,9 @@ describe("splitIncarnations splits a retried write into one version per timestam
     ]);
     // The retry found a second version that the first attempt had created.
     const again = history([
-      put("a", 0, undefined, { stamp: 5, causality }),
-      get("a", 2, 3, { stamp: 8 }),
-      put("a", 4, 6, { stamp: 8, causality }),
+      put("a", 0, undefined, { timestamp: 5, causality }),
+      get("a", 2, 3, { timestamp: 8 }),
+      put("a", 4, 6, { timestamp: 8, causality }),
     ]);
     expect(unwritten(again).verdict).toBe("true");
   });
@@ -76,10 +79,10 @@ describe("splitIncarnations splits a retried write into one version per timestam
   test("splits two acknowledged attempts with different timestamps, and the gets that read them", () => {
     expect(
       splitSummary(
-        put("a", 0, 1, { stamp: 5 }),
-        put("a", 2, 3, { stamp: 8 }),
-        get("a", 4, 5, { stamp: 8 }),
-        get("a", 4, 5, { stamp: 5 }),
+        put("a", 0, 1, { timestamp: 5 }),
+        put("a", 2, 3, { timestamp: 8 }),
+        get("a", 4, 5, { timestamp: 8 }),
+        get("a", 4, 5, { timestamp: 5 }),
       ),
     ).toEqual([
       ["a@8", 4, "ok"],
@@ -90,7 +93,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
   });
 
   test("treats attempts with the same timestamp as one version", () => {
-    const attempts = [put("a", 0, undefined, { stamp: 5 }), put("a", 2, 3, { stamp: 5 })];
+    const attempts = [put("a", 0, undefined, { timestamp: 5 }), put("a", 2, 3, { timestamp: 5 })];
     expect(splitSummary(...attempts)).toEqual([
       ["a@5", 0, "unknown"],
       ["a@5", 2, "ok"],
@@ -100,10 +103,10 @@ describe("splitIncarnations splits a retried write into one version per timestam
   test("attributes a timestamp that only a get saw to every attempt without a timestamp", () => {
     expect(
       splitSummary(
-        put("a", 0, 1, { stamp: 5 }),
+        put("a", 0, 1, { timestamp: 5 }),
         put("a", 2),
         put("a", 3),
-        get("a", 8, 9, { stamp: 7 }),
+        get("a", 8, 9, { timestamp: 7 }),
       ),
     ).toEqual([
       ["a@7", 8, "ok"],
@@ -115,7 +118,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
 
   test("an attempt without a response may have assigned the timestamp that its retry returned", () => {
     expect(
-      splitSummary(put("a", 0), put("a", 2, 3, { stamp: 5 }), get("a", 1, 2, { stamp: 5 })),
+      splitSummary(put("a", 0), put("a", 2, 3, { timestamp: 5 }), get("a", 1, 2, { timestamp: 5 })),
     ).toEqual([
       ["a@5", 1, "ok"],
       ["a@5", 2, "ok"],
@@ -124,9 +127,9 @@ describe("splitIncarnations splits a retried write into one version per timestam
   });
 
   test("drops a rejected attempt, unless no other attempt explains a read", () => {
-    const [first, second] = [refused("a", 0, 1), put("a", 2, 3, { stamp: 5 })];
+    const [first, second] = [refused("a", 0, 1), put("a", 2, 3, { timestamp: 5 })];
     expect(splitSummary(first, second)).toEqual([["a@5", 2, "ok"]]);
-    expect(splitSummary(first, second, get("a", 4, 5, { stamp: 4 }))).toEqual([
+    expect(splitSummary(first, second, get("a", 4, 5, { timestamp: 4 }))).toEqual([
       ["a@4", 4, "ok"],
       ["a@4", 0, "not-applied"],
       ["a@5", 2, "ok"],
@@ -135,7 +138,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
 
   test("also splits the versions on replicas by timestamp", () => {
     const seen = history(
-      [put("a", 0, 1, { stamp: 5 }), put("a", 2, 3, { stamp: 8 })],
+      [put("a", 0, 1, { timestamp: 5 }), put("a", 2, 3, { timestamp: 8 })],
       replicasHolding(["a", 8], ["a", 5]),
     );
     const held = split(seen).replicas.map(({ records }) => records.get("k")?.version);
@@ -143,7 +146,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
   });
 
   test("treats the same write id under another key as a different write", () => {
-    const seen = [put("a", 0), put("a", 1, 2, { key: "other", stamp: 3 })];
+    const seen = [put("a", 0), put("a", 1, 2, { key: "other", timestamp: 3 })];
     expect(split(history(seen)).operations).toEqual(seen);
   });
 });
@@ -156,7 +159,7 @@ const retryHistories: fc.Arbitrary<History> = fc
       kind: fc.constantFrom("put", "put", "get"),
       call: fc.nat(14),
       takes: fc.nat(2),
-      stamp: fc.integer({ min: 1, max: 2 }),
+      timestamp: fc.integer({ min: 1, max: 2 }),
       answered: fc.boolean(),
       hasTimestamp: fc.boolean(),
     }),
@@ -164,22 +167,23 @@ const retryHistories: fc.Arbitrary<History> = fc
   )
   .map((steps) =>
     history(
-      steps.map(({ version, kind, call, takes, stamp, answered, hasTimestamp }) => {
+      steps.map(({ version, kind, call, takes, timestamp, answered, hasTimestamp }) => {
         const end = call + takes;
-        if (kind === "get") return get(version, call, end, { stamp });
-        if (answered) return put(version, call, end, { stamp });
-        return put(version, call, undefined, { stamp: hasTimestamp ? stamp : undefined });
+        if (kind === "get") return get(version, call, end, { timestamp });
+        if (answered) return put(version, call, end, { timestamp });
+        return put(version, call, undefined, { timestamp: hasTimestamp ? timestamp : undefined });
       }),
     ),
   );
 
 /** Every assignment of timestamps to the attempts without one that explains the reads. */
 function explanations({ operations }: History): readonly (readonly Operation[])[] {
-  const isUnstamped = (it: Operation): boolean => it.kind !== "get" && it.stamp === undefined;
+  const lacksTimestamp = (it: Operation): boolean =>
+    it.kind !== "get" && it.timestamp === undefined;
   let all: readonly (readonly Operation[])[] = [[]];
   for (const operation of operations) {
-    const timestamps = isUnstamped(operation) ? [undefined, 1, 2] : [operation.stamp];
-    const versions = timestamps.map((stamp) => `${operation.version}@${stamp ?? "nobody"}`);
+    const timestamps = lacksTimestamp(operation) ? [undefined, 1, 2] : [operation.timestamp];
+    const versions = timestamps.map((timestamp) => `${operation.version}@${timestamp ?? "nobody"}`);
     all = all.flatMap((chosen) =>
       versions.map((version) => [...chosen, { ...operation, version }]),
     );
@@ -230,7 +234,7 @@ describe("compared with every assignment of timestamps to attempts", () => {
       forAll(
         [retryHistories],
         (seen) => {
-          const { verdict } = checker(withoutStamps(split(seen)));
+          const { verdict } = checker(withoutTimestamps(split(seen)));
           const explained = explanations(seen).some((it) => isTrue(it));
           if (explained) verdictCounts.explained += 1;
           if (verdict === "false") verdictCounts.rejected += 1;
@@ -250,10 +254,10 @@ describe("compared with every assignment of timestamps to attempts", () => {
       forAll(
         [retryHistories],
         (seen) => {
-          const known = seen.operations.filter(({ stamp }) => stamp !== undefined);
+          const known = seen.operations.filter(({ timestamp }) => timestamp !== undefined);
           const merged = mergeAttempts(known.map(withTimestampInVersion));
           if (merged.length < known.length || !isExplained(merged)) return;
-          const { verdict } = checker(withoutStamps(split(history(known))));
+          const { verdict } = checker(withoutTimestamps(split(history(known))));
           expect(verdict).toBe(isTrue(merged) ? "true" : "false");
           compared += 1;
         },
@@ -265,5 +269,5 @@ describe("compared with every assignment of timestamps to attempts", () => {
 });
 
 function withTimestampInVersion(operation: Operation): Operation {
-  return { ...operation, version: `${operation.version}@${operation.stamp}` };
+  return { ...operation, version: `${operation.version}@${operation.timestamp}` };
 }

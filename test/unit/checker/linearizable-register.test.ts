@@ -99,11 +99,11 @@ describe("the zone test agrees with the search on histories too large for brute 
 });
 
 describe("conditional writes", () => {
-  const on = (version: string | undefined) => ({ condition: { version, stamp: undefined } });
+  const on = (version: string | undefined) => ({ condition: { version, timestamp: undefined } });
   const unmet = (version: string, call: number, asked: string | undefined, found?: string) => ({
     ...refused(version, call, call + 1),
     ...on(asked),
-    found: { version: found, stamp: undefined },
+    found: { version: found, timestamp: undefined },
   });
 
   test("the verdict matches brute force on up to 6 operations", () => {
@@ -173,29 +173,29 @@ describe("conditional writes", () => {
 
   test("two attempts with one timestamp count as one write", () => {
     const first = put("a", 0, undefined, on(undefined));
-    const again = put("a", 4, 5, { ...on(undefined), stamp: 7 });
-    const next = put("b", 2, 3, { condition: { version: "a", stamp: 7 }, stamp: 8 });
+    const again = put("a", 4, 5, { ...on(undefined), timestamp: 7 });
+    const next = put("b", 2, 3, { condition: { version: "a", timestamp: 7 }, timestamp: 8 });
     expect(verdictOf([first, next, again])).toBe("true");
-    expect(verdictOf([first, next, again, get("a", 6, 7, { stamp: 7 })])).toBe("false");
+    expect(verdictOf([first, next, again, get("a", 6, 7, { timestamp: 7 })])).toBe("false");
   });
 });
 
 describe("a retry after another write to the key", () => {
-  const retried = (stamp: number | undefined): readonly Operation[] => [
-    put("a", 0, 1, { stamp }),
+  const retried = (timestamp: number | undefined): readonly Operation[] => [
+    put("a", 0, 1, { timestamp }),
     put("b", 2, 3),
-    put("a", 4, 5, { stamp }),
+    put("a", 4, 5, { timestamp }),
     get("b", 6, 7),
   ];
 
-  test.each([7, undefined])("may have no effect (timestamp %s)", (stamp) => {
-    expect(verdictOf(retried(stamp))).toBe("true");
+  test.each([7, undefined])("may have no effect (timestamp %s)", (timestamp) => {
+    expect(verdictOf(retried(timestamp))).toBe("true");
   });
 
   test("may take effect again only if its timestamp is unknown", () => {
-    const again = (stamp: number | undefined) => [
-      ...retried(stamp).slice(0, 3),
-      get("a", 6, 7, { stamp }),
+    const again = (timestamp: number | undefined) => [
+      ...retried(timestamp).slice(0, 3),
+      get("a", 6, 7, { timestamp }),
     ];
     expect(verdictOf(again(7))).toBe("false");
     expect(verdictOf(again(undefined))).toBe("true");
@@ -205,13 +205,15 @@ describe("a retry after another write to the key", () => {
 describe("a delete of unknown outcome whose retry takes effect a second time", () => {
   const TEN_MINUTES = 10 * 60_000 * 2_048;
   /** A client creates the key after the first attempt. The retry is acknowledged `others` writes later. */
-  const retried = (others: number, stamp: number): readonly Operation[] => [
-    put("a", 0, 1, { stamp: 1 }),
+  const retried = (others: number, timestamp: number): readonly Operation[] => [
+    put("a", 0, 1, { timestamp: 1 }),
     remove("d", 2),
-    put("b", 4, 5, { condition: { version: undefined, stamp: undefined }, stamp: 4 }),
-    ...Array.from({ length: others - 1 }, (_, i) => put(`o${i}`, 6 + i, 6.5 + i, { stamp: 6 + i })),
-    remove("d", 90, 91, { stamp }),
-    get("d", 92, 93, { stamp }),
+    put("b", 4, 5, { condition: { version: undefined, timestamp: undefined }, timestamp: 4 }),
+    ...Array.from({ length: others - 1 }, (_, i) =>
+      put(`o${i}`, 6 + i, 6.5 + i, { timestamp: 6 + i }),
+    ),
+    remove("d", 90, 91, { timestamp }),
+    get("d", 92, 93, { timestamp }),
   ];
 
   test("is legal after 16 other writes or 10 minutes, when the write id is no longer stored", () => {
@@ -223,7 +225,7 @@ describe("a delete of unknown outcome whose retry takes effect a second time", (
   test("is a violation if the delete was conditional on a version", () => {
     const operations = retried(16, 90).map((it) =>
       it.version === "d" && it.kind === "delete"
-        ? { ...it, condition: { version: "a", stamp: 1 } }
+        ? { ...it, condition: { version: "a", timestamp: 1 } }
         : it,
     );
     expect(verdictOf(operations)).toBe("false");

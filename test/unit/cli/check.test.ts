@@ -152,7 +152,7 @@ describe("the exit code of kv check", () => {
 test("escapes newlines and terminal control characters in node names", async () => {
   const node = "n1\npassed\u001b[2J\u009b";
   const records = (digest: string) =>
-    new Map([["k", { version: "a", stamp: 1, tombstone: false, digest }]]);
+    new Map([["k", { version: "a", timestamp: 1, tombstone: false, digest }]]);
   const replicas = [node, "n2"].map((it) => ({ node: it, records: records(it) }));
   const { stdout } = await runCheck(history([put("a", 0, 1)], replicas));
   expect(stdout).toContain(String.raw`n1\u000apassed\u001b[2J\u009b "a"`);
@@ -180,7 +180,7 @@ describe("checker selection", () => {
   });
 
   test("checks linearizability if the history has a conditional write", async () => {
-    const condition = { version: "a", stamp: undefined };
+    const condition = { version: "a", timestamp: undefined };
     const both = [put("b", 2, 5, { condition }), put("c", 2, 5, { condition })];
     const { exitCode, stdout } = await runCheck(history([put("a", 0, 1), ...both]));
     expect(exitCode).toBe(9);
@@ -218,7 +218,7 @@ describe("checker selection", () => {
 
 describe("flags", () => {
   test("--replicas reads the dumps from a separate file while the history comes from stdin", async () => {
-    const operations = [put("a", 0, 1, { stamp: 1 })];
+    const operations = [put("a", 0, 1, { timestamp: 1 })];
     const replicas = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
     const dumps = writeLines(
       "replicas.jsonl",
@@ -231,7 +231,7 @@ describe("flags", () => {
   });
 
   test("replica dumps reveal a lost acknowledged write; without them the check passes with a warning", async () => {
-    const operations = [put("a", 0, 1, { stamp: 1 })];
+    const operations = [put("a", 0, 1, { timestamp: 1 })];
     const { exitCode, stdout } = await runCheck(
       history(operations, replicasHolding(undefined, undefined)),
     );

@@ -154,7 +154,7 @@ describe.skipIf(!needs("zsh"))("zsh", () => {
 kv() { print -r -- "got<\${(j:|:)@}>" }`,
     );
     const typed = unambiguous.map(
-      ([line]) => `zpty -w z '${line}'$'\\t'; zpty -r z told '*got<*>*'; print -r -- "$told"`,
+      ([line]) => `zpty -w z '${line}'$'\\t'; zpty -r z output '*got<*>*'; print -r -- "$output"`,
     );
     writeFileSync(
       join(folder, "type.zsh"),
@@ -179,7 +179,7 @@ kv() { print -r -- "got<\${(j:|:)@}>" }`,
       join(folder, "type.zsh"),
       `zmodload zsh/zpty
 zpty z env ZDOTDIR='${folder}' TERM=dumb zsh -i
-zpty -w z 'kv sta'$'\\t'; zpty -r z told '*got<*>*'; print -r -- "$told"
+zpty -w z 'kv sta'$'\\t'; zpty -r z output '*got<*>*'; print -r -- "$output"
 `,
     );
     expect(run("zsh", "-f", join(folder, "type.zsh"))).toContain("got<status>");

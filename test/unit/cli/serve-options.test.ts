@@ -49,12 +49,12 @@ test.for(INTERNAL)(
     const value = Number(OPTIONS[name].default) + 1;
     command.parse([flagOf(name), String(value)], { from: "user" });
     const common = { flags: new Map(), env: {}, file: new Map(Object.entries(REQUIRED)) };
-    for (const given of [
+    for (const entries of [
       { flags: new Map(Object.entries(command.opts())) },
       { env: { [variableOf(name)]: String(value) } },
       { file: new Map(Object.entries({ ...REQUIRED, [name]: String(value) })) },
     ]) {
-      expect(parseServeOptions({ ...common, ...given })[name]).toBe(value);
+      expect(parseServeOptions({ ...common, ...entries })[name]).toBe(value);
     }
   },
 );

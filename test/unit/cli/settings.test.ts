@@ -29,8 +29,8 @@ beforeEach(() => {
   env = { XDG_CONFIG_HOME: home };
 });
 
-async function settings(argv: readonly string[], given = env) {
-  const { stdout } = await kv(["config", "show", ...argv, "-o", "jsonl"], { env: given });
+async function settings(argv: readonly string[], variables = env) {
+  const { stdout } = await kv(["config", "show", ...argv, "-o", "jsonl"], { env: variables });
   const lines = stdout.toString().trim().split("\n");
   return Object.fromEntries(
     lines.map((line) => {
@@ -51,7 +51,7 @@ describe("effective settings", () => {
         profile: {
           name: "p",
           file: "/f",
-          isGiven: false,
+          isExplicit: false,
           texts: new Map<SettingName, string>(has("profile") ? [["bucket", "by-profile"]] : []),
         },
       }).filter(({ name }) => name === "bucket");

@@ -11,7 +11,7 @@ describe("a value with a TTL (N=3 R=W=2)", () => {
     for (const node of cluster.nodes) {
       const read = await cluster.run(node.get("k"));
       expect([valueOf(read), read.expired]).toEqual(["v", false]);
-      expect(read.version?.expiresAt).toBe(msOfTimestamp(version.stamp) + 60_000);
+      expect(read.version?.expiresAt).toBe(msOfTimestamp(version.timestamp) + 60_000);
     }
     await cluster.time.advance(59_000);
     expect((await cluster.run(cluster.node(2).get("k"))).expired).toBe(false);
@@ -63,7 +63,7 @@ describe("a value with a TTL (N=3 R=W=2)", () => {
       const read = await cluster.run(node.get(key, { session: "new" }));
       expect([valueOf(read), read.expired]).toEqual(["v", false]);
       const { version } = await cluster.run(node.put("other", "v", { session: read.session }));
-      expect(msOfTimestamp(version.stamp) - node.clock.wallMs()).toBeLessThan(1_000);
+      expect(msOfTimestamp(version.timestamp) - node.clock.wallMs()).toBeLessThan(1_000);
       expect((await cluster.run(node.list())).keys).toHaveLength(2);
     }
   });

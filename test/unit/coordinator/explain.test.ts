@@ -50,7 +50,7 @@ describe("explain (N=3 R=W=2)", () => {
     for (const node of cluster.nodes) {
       const result = await explain(node);
       expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "equal"]);
-      expect(result.newest.map(({ stamp }) => stamp)).toEqual([version.stamp]);
+      expect(result.newest.map(({ timestamp }) => timestamp)).toEqual([version.timestamp]);
       expect(readsOf(result)).toEqual([
         ["found n1 n2 n3"],
         ["found n1n2 n1n3 n2n3"],
@@ -191,7 +191,7 @@ describe("explain (N=3 R=W=2)", () => {
       ["expired", ["n2"]],
     ]);
     const [expiring] = replicas.map((it) => it.failure === undefined && it.record?.versions[0]);
-    expect(expiring && expiring.expiresAt).toBe(msOfTimestamp(version.stamp) + 1_000);
+    expect(expiring && expiring.expiresAt).toBe(msOfTimestamp(version.timestamp) + 1_000);
     await cluster.run(n2.delete(key, { w: 3 }));
     const deleted = await explain(n1);
     expect(readsOf(deleted)?.[2]).toEqual(["deleted n1n2n3"]);

@@ -22,7 +22,7 @@ function dropWriteResponses(cluster: VirtualCluster): (message: Message) => read
   return ({ from, to, leg }) => {
     if (leg === "request" && cluster.requests.at(-1)?.kind === "write")
       writing.add(`${to}>${from}`);
-    return leg === "answer" && writing.has(`${from}>${to}`) ? [] : [LATENCY_MS];
+    return leg === "response" && writing.has(`${from}>${to}`) ? [] : [LATENCY_MS];
   };
 }
 
@@ -338,7 +338,7 @@ describe("a write without enough acknowledgements", () => {
     leaseWritten();
     const error = await cluster.run(failure);
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
-    expect(cluster.requests.map(({ kind }) => kind)).toEqual(["learn", "learn"]);
+    expect(cluster.requests.map(({ kind }) => kind)).toEqual(["timestamp", "timestamp"]);
     cluster.heal([outsider], replicas);
     await cluster.time.advance(5_000);
     expect(cluster.stored(key)).toEqual([undefined, undefined, undefined, undefined]);

@@ -16,7 +16,7 @@ describe("stopping and starting", () => {
     expect(node.actor).toBe(actor);
     const after = await cluster.run(node.put("k", "after"));
     expect(node.record("k")?.version.actor).toBe(actor);
-    expect(after.version.stamp).toBeGreaterThan(before.version.stamp);
+    expect(after.version.timestamp).toBeGreaterThan(before.version.timestamp);
     expect(valueOf(await cluster.run(cluster.node(2).get("k")))).toBe("after");
   });
 
@@ -29,8 +29,8 @@ describe("stopping and starting", () => {
       let newest = 0;
       for (let life = 0; life < 3; life++) {
         const { version } = await cluster.run(node.put("k", `life ${life}`));
-        expect(version.stamp).toBeGreaterThan(newest);
-        newest = version.stamp;
+        expect(version.timestamp).toBeGreaterThan(newest);
+        newest = version.timestamp;
         node[death]();
         node.wallOffsetMs -= 3_600_000;
         await cluster.run(node.start());
@@ -80,7 +80,7 @@ describe("power loss", () => {
       for (const node of cluster.nodes) await cluster.run(node.start());
       await cluster.untilConnected();
       const read = await cluster.run(cluster.node(3).get("k"));
-      expect(read.version?.stamp).toBe(written.version.stamp);
+      expect(read.version?.timestamp).toBe(written.version.timestamp);
     }
   });
 
@@ -113,7 +113,7 @@ describe("power loss", () => {
     for (const node of cluster.nodes) await cluster.run(node.start());
     await cluster.untilConnected();
     const again = await cluster.run(n3.get("k"));
-    expect(again.version?.stamp).toBe(read.version?.stamp);
+    expect(again.version?.timestamp).toBe(read.version?.timestamp);
   });
 });
 

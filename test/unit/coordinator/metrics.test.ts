@@ -24,7 +24,7 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
     await cluster.run(n1.put("takes the lease", "v"));
     await cluster.time.advance(100);
     cluster.deliveryPolicy = ({ from, leg }) => [
-      leg === "answer" && from === n3.id ? 40 : LATENCY_MS,
+      leg === "response" && from === n3.id ? 40 : LATENCY_MS,
     ];
     const before = n1.telemetry.observations("replicaDuration", "n3", "write").length;
     await cluster.run(n1.put(cluster.keyOf(n1, n2, n3), "v"));
@@ -118,7 +118,7 @@ describe("node state metrics", () => {
       lists.filter((list) => list.includes(node.id)).length,
     );
     expect(node.telemetry.gauge("layoutEpoch")).toBe(layout.epoch.number);
-    expect(node.telemetry.gauge("documentVersion")).toBe(node.clusterConfig.version);
+    expect(node.telemetry.gauge("configVersion")).toBe(node.clusterConfig.version);
 
     const gone = [cluster.node(4), cluster.node(5)];
     cluster.cut([node], gone);

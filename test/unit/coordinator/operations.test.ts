@@ -17,12 +17,12 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
     };
     const writeId = writeIdOf("write-1");
     const written = await cluster.run(cluster.node(via).put("k", "", { content, writeId }));
-    expect(written.version).toEqual({ stamp: expect.any(Number), writeId });
+    expect(written.version).toEqual({ timestamp: expect.any(Number), writeId });
     expect(written.quorum).toEqual({ needed: 2, acked: expect.any(Number), epoch: 1 });
     expect(written.quorum.acked).toBeGreaterThanOrEqual(2);
     for (const node of cluster.nodes) {
       const { version, quorum } = await cluster.run(node.get("k"));
-      expect(version?.stamp).toBe(written.version.stamp);
+      expect(version?.timestamp).toBe(written.version.timestamp);
       expect(version?.actor).toBe(cluster.node(via).actor);
       expect(version?.content).toMatchObject({
         contentType: "text/plain",
@@ -50,7 +50,7 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
       const { version } = await cluster.run(node.get("k"));
       expect(version).toBeDefined();
       expect(version?.content).toBeUndefined();
-      expect(version?.stamp).toBe(deleted.version.stamp);
+      expect(version?.timestamp).toBe(deleted.version.timestamp);
     }
     await cluster.run(cluster.node(3).put("k", "new"));
     for (const node of cluster.nodes) expect(valueOf(await cluster.run(node.get("k")))).toBe("new");
@@ -95,15 +95,17 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
     const writes = Array.from({ length: 30 }, (_, i) =>
       cluster.node((i % 3) + 1).put("k", `value ${i}`),
     );
-    const timestamps = (await cluster.run(Promise.all(writes))).map(({ version }) => version.stamp);
+    const timestamps = (await cluster.run(Promise.all(writes))).map(
+      ({ version }) => version.timestamp,
+    );
     await cluster.time.advance(1_000);
     const [one, two, three] = cluster.nodes.map((node) => node.record("k")?.bytes);
     expect(two).toEqual(one);
     expect(three).toEqual(one);
     const newest = timestamps.toSorted((a, b) => b - a)[0];
-    expect(cluster.node(1).record("k")?.version.stamp).toBe(newest);
+    expect(cluster.node(1).record("k")?.version.timestamp).toBe(newest);
     expect(cluster.stored("k")[0]).toBe(
-      `value ${timestamps.findIndex((stamp) => stamp === newest)}`,
+      `value ${timestamps.findIndex((timestamp) => timestamp === newest)}`,
     );
   });
 
@@ -167,7 +169,7 @@ describe("timestamp assignment for lww writes", () => {
     let sent = 0;
     const responsesBeforeWrite: number[] = [];
     cluster.deliveryPolicy = ({ leg }) => {
-      if (leg === "answer") responses += 1;
+      if (leg === "response") responses += 1;
       // Heartbeats are not among the requests.
       if (cluster.requests.length > sent && cluster.requests.at(-1)?.kind === "write") {
         responsesBeforeWrite.push(responses);
@@ -177,8 +179,8 @@ describe("timestamp assignment for lww writes", () => {
     };
     await cluster.run(cluster.node(5).put(key, "value"));
     expect(cluster.requests.map(({ kind }) => kind)).toEqual([
-      "learn",
-      "learn",
+      "timestamp",
+      "timestamp",
       "write",
       "write",
       "write",
@@ -192,8 +194,8 @@ describe("timestamp assignment for lww writes", () => {
     let last = 0;
     for (const [i, via] of order.entries()) {
       const { version } = await cluster.run(cluster.node(via).put("k", `value ${i}`));
-      expect(version.stamp).toBeGreaterThan(last);
-      last = version.stamp;
+      expect(version.timestamp).toBeGreaterThan(last);
+      last = version.timestamp;
       for (const node of cluster.nodes) {
         expect(valueOf(await cluster.run(node.get("k")))).toBe(`value ${i}`);
       }
@@ -213,8 +215,8 @@ describe("timestamp assignment for lww writes", () => {
     const fast = await cluster.run(cluster.node(1).put("k", "fast"));
     const above = await cluster.run(cluster.node(2).put("k", "above"));
     const other = await cluster.run(cluster.node(2).put("other", "own clock"));
-    expect(above.version.stamp).toBe(fast.version.stamp + 1);
-    expect(other.version.stamp).toBeLessThan(fast.version.stamp - 59_000 * 2048);
+    expect(above.version.timestamp).toBe(fast.version.timestamp + 1);
+    expect(other.version.timestamp).toBeLessThan(fast.version.timestamp - 59_000 * 2048);
   });
 
   test("a later write still wins after the coordinator's wall clock jumps back", async () => {
@@ -222,7 +224,7 @@ describe("timestamp assignment for lww writes", () => {
     const before = await cluster.run(cluster.node(1).put("k", "before"));
     cluster.node(1).clock.wallOffsetMs = -3_600_000;
     const after = await cluster.run(cluster.node(1).put("k", "after"));
-    expect(after.version.stamp).toBeGreaterThan(before.version.stamp);
+    expect(after.version.timestamp).toBeGreaterThan(before.version.timestamp);
     expect(valueOf(await cluster.run(cluster.node(2).get("k")))).toBe("after");
   });
 });

@@ -49,7 +49,7 @@ test.each([
 test("put fails if the bucket is removed while the value is being received", async () => {
   const cluster = await VirtualCluster.open();
   const node = cluster.node(1);
-  await cluster.run(node.change({ kind: "put", name: BUCKET, given: {}, expect: "absent" }));
+  await cluster.run(node.change({ kind: "put", name: BUCKET, properties: {}, expect: "absent" }));
   const receive = async (): Promise<Received> => {
     await node.change({ kind: "remove", name: BUCKET });
     return { content: CONTENT, timeoutMs: undefined };

@@ -20,11 +20,11 @@ test.each([
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "v"));
-    const { deliveryPolicy: fate } = cluster;
+    const { deliveryPolicy } = cluster;
     cluster.deliveryPolicy = (message) => {
       const isHeartbeat = decodeRequest(message.request).request.kind === "heartbeat";
-      if (isHeartbeat) return isConfirmed ? fate(message) : [];
-      return fate(message).map((at) => (typeof at === "number" ? at + 20 : at));
+      if (isHeartbeat) return isConfirmed ? deliveryPolicy(message) : [];
+      return deliveryPolicy(message).map((at) => (typeof at === "number" ? at + 20 : at));
     };
     const options = { timeoutMs: TIMEOUT_MS };
     const call = kind === "put" ? n1.put("k", "new", options) : n1.get("k", options);

@@ -19,7 +19,7 @@ const writeId = writeIdOf("write-1");
 function recordedTimestamp(node: VirtualNode, key: string): number | undefined {
   const record = node.record(key);
   const { idHash } = writeIdentity({ writeId, content: undefined, ttlSeconds: undefined });
-  return record && findRecent(record.recent, idHash)?.stamp;
+  return record && findRecent(record.recent, idHash)?.timestamp;
 }
 
 /** Drops write requests to the given nodes. */
@@ -52,7 +52,7 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     expect(again.version).toEqual(first.version);
     for (const node of cluster.nodes) {
       const read = await cluster.run(node.get("k"));
-      expect([valueOf(read), read.version?.stamp]).toEqual(["other", other.version.stamp]);
+      expect([valueOf(read), read.version?.timestamp]).toEqual(["other", other.version.timestamp]);
     }
   });
 
@@ -95,7 +95,7 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
       const first = await cluster.run(cluster.node(1).put("k", "v", { writeId }));
       for (let i = 0; i < between; i++) await cluster.run(cluster.node(2).put("k", `${i}`));
       const again = await cluster.run(cluster.node(3).put("k", "v", { writeId, attempt: 2 }));
-      expect(again.version.stamp === first.version.stamp).toBe(recognised);
+      expect(again.version.timestamp === first.version.timestamp).toBe(recognised);
     }
   });
 
@@ -107,7 +107,7 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     expect(still.version).toEqual(first.version);
     await cluster.run(cluster.node(3).put("k", "later"));
     const again = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 3 }));
-    expect(again.version.stamp).toBeGreaterThan(first.version.stamp);
+    expect(again.version.timestamp).toBeGreaterThan(first.version.timestamp);
   });
 });
 
@@ -121,7 +121,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
     cluster.deliveryPolicy = () => [LATENCY_MS];
     const again = await cluster.run(n1.put(key, "v", { writeId, attempt: 2 }));
-    expect(again.version.stamp).toBe(error.data.stamp);
+    expect(again.version.timestamp).toBe(error.data.stamp);
     await cluster.time.advance(100);
     const timestamps = cluster.nodes.map((node) => recordedTimestamp(node, key));
     expect(timestamps).toEqual([1, 2, 3].map(() => error.data.stamp));
@@ -136,7 +136,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.cut([n1], [n2, n3]);
     const again = await cluster.run(n2.put(key, "v", { writeId, attempt: 2 }));
-    expect(again.version.stamp).toBeGreaterThan(Number(error.data.stamp));
+    expect(again.version.timestamp).toBeGreaterThan(Number(error.data.stamp));
   });
 
   test("fails with write-unknown if it finds the first attempt but cannot replicate it", async () => {
@@ -182,7 +182,7 @@ test("a failed retry reports the original write's timestamp, not that of a later
   cluster.deliveryPolicy = ({ leg }) =>
     leg === "request" && cluster.requests.at(-1)?.kind === "repair" ? [] : [LATENCY_MS];
   const retry = cluster.node(2).put("k", "mine", { writeId, attempt: 2, timeoutMs: 200 });
-  expect((await cluster.errorOf(retry)).data.stamp).toBe(first.version.stamp);
+  expect((await cluster.errorOf(retry)).data.stamp).toBe(first.version.timestamp);
 });
 
 describe("a write id reused with different content", () => {
@@ -202,7 +202,7 @@ describe("a write id reused with different content", () => {
       data: { writeId },
     });
     const read = await cluster.run(cluster.node(3).get("k"));
-    expect([valueOf(read), read.version?.stamp]).toEqual(["v", first.version.stamp]);
+    expect([valueOf(read), read.version?.timestamp]).toEqual(["v", first.version.timestamp]);
   });
 
   test("has an unknown outcome if the request is a retry", async () => {
@@ -230,8 +230,10 @@ test.each(["lww", "siblings", "strong"] as const)(
     const cluster = await VirtualCluster.open({ bucket: { mode } });
     const node = cluster.node(1);
     const first = await cluster.run(node.put("k", "v", { writeId }));
-    const given = { ttlSeconds: 3_600 };
-    await cluster.run(node.change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "any" }));
+    const properties = { ttlSeconds: 3_600 };
+    await cluster.run(
+      node.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "any" }),
+    );
     const again = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
     expect(again.version).toEqual(first.version);
   },

@@ -13,7 +13,7 @@ import {
   TIMESTAMPS_PER_MS,
 } from "../../../src/core/hlc.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
-import { stamp } from "./support/arbitraries.ts";
+import { timestamp } from "./support/arbitraries.ts";
 import { forAll } from "./support/for-all.ts";
 
 const YEAR_2026_MS = 1_770_000_000_000;
@@ -138,7 +138,7 @@ describe("timestamps and milliseconds", () => {
   });
 
   test("only integers from 0 to 2^53 - 1 are timestamps", () => {
-    forAll([stamp], (it) => expect(isTimestamp(it)).toBe(true));
+    forAll([timestamp], (it) => expect(isTimestamp(it)).toBe(true));
     for (const it of [-1, 0.5, 2 ** 53, Number.NaN, Number.POSITIVE_INFINITY]) {
       expect(isTimestamp(it)).toBe(false);
     }

@@ -25,11 +25,11 @@ describe("the verdict on a run", () => {
   });
 
   test("checks a failed condition for linearizability instead of counting it as unavailability", () => {
-    const condition = { version: undefined, stamp: undefined };
+    const condition = { version: undefined, timestamp: undefined };
     const compared = refused("b", 61 * SECOND, 62 * SECOND);
     const unmet = { ...compared, condition, error: "condition-unmet" };
-    const finding = (version: string, stamp: number): readonly string[] =>
-      violated({ operations: [...OPERATIONS, { ...unmet, found: { version, stamp } }] });
+    const finding = (version: string, timestamp: number): readonly string[] =>
+      violated({ operations: [...OPERATIONS, { ...unmet, found: { version, timestamp } }] });
     expect(finding("a", 1)).toEqual([]);
     expect(finding("b", 2)).toContain("linearizable-register");
   });

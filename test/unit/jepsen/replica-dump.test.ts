@@ -61,7 +61,7 @@ describe("the dump of five nodes with N=3", () => {
 
 describe("the dumped digest of a key's Paxos state", () => {
   const { record: held } = writeOf("k", "0.1\n");
-  const accepted = ballotOf({ stamp: 1 as HlcTimestamp, actor: ACTOR });
+  const accepted = ballotOf({ timestamp: 1 as HlcTimestamp, actor: ACTOR });
   const promised = ballotAfter(accepted);
   const decided = { promised, accepted, held };
 

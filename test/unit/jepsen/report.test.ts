@@ -9,10 +9,11 @@ import { checkRunFiles, SECOND } from "./support/run-folder.ts";
 const CUT = { fault: "partition", what: "n1 | n2 n3", begin: 3 * SECOND, end: 6 * SECOND };
 const LATER = { fault: "kill", what: "kill -9, one: n1", begin: 9 * SECOND, end: null };
 const WRITES = [
-  put("a", 1 * SECOND, 2 * SECOND, { stamp: 1, client: 1 }),
-  put("b", 3 * SECOND, 4 * SECOND, { stamp: 2, client: 2 }),
+  put("a", 1 * SECOND, 2 * SECOND, { timestamp: 1, client: 1 }),
+  put("b", 3 * SECOND, 4 * SECOND, { timestamp: 2, client: 2 }),
 ];
-const staleRead = (at: number) => get("a", at * SECOND, at * SECOND + 1, { stamp: 1, client: at });
+const staleRead = (at: number) =>
+  get("a", at * SECOND, at * SECOND + 1, { timestamp: 1, client: at });
 
 describe("the report of a run", () => {
   test("draws a stale read on a timeline with the writes that it should have seen and the active fault", () => {

@@ -7,7 +7,7 @@ import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 
 /** A change of a bucket that takes effect on every node that coordinates. */
 function withTtl(ttlSeconds: number): ConfigChange {
-  return { kind: "put", name: DEFAULT_BUCKET, given: { ttlSeconds }, expect: "present" };
+  return { kind: "put", name: DEFAULT_BUCKET, properties: { ttlSeconds }, expect: "present" };
 }
 
 /** How long the change took, in virtual time. */

@@ -132,7 +132,7 @@ export class ReplicaBench {
       directory: store.directory,
       clusterWatermark: () => NO_TIMESTAMP,
       isInSync: (partition) => !this.missing.has(partition),
-      fence: () => store.floor.fence,
+      fence: () => store.watermark.fence,
     });
     this.#parts = { store, replica };
   }
@@ -282,14 +282,14 @@ export function writeOf(
       ? undefined
       : { value: utf8(value), contentType: undefined, contentEncoding: undefined };
   const version = {
-    stamp: timestampOfMs(at),
+    timestamp: timestampOfMs(at),
     actor: ACTOR,
     writeId: parseWriteId(writeId),
     content,
     expiresAt,
   };
   const identity = writeIdentity({ ...version, ttlSeconds: undefined });
-  const recent = recentOf(version.stamp, identity);
+  const recent = recentOf(version.timestamp, identity);
   return { key: addressOf(key), record: encodeRecord(addressOf(key), version, recent) };
 }
 

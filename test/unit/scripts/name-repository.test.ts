@@ -14,8 +14,8 @@ beforeEach(() => {
 });
 
 /** The repository field of package.json after the script has run in a clone of `origin`. */
-function named(origin: string, given: object = {}): unknown {
-  writeFileSync(join(folder, "package.json"), JSON.stringify(given));
+function named(origin: string, manifest: object = {}): unknown {
+  writeFileSync(join(folder, "package.json"), JSON.stringify(manifest));
   run("git", "-C", folder, "remote", "add", "origin", origin);
   run("sh", "-c", `cd '${folder}' && '${process.execPath}' '${SCRIPT}'`);
   return JSON.parse(readFileSync(join(folder, "package.json"), "utf8")).repository;

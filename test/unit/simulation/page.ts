@@ -69,7 +69,7 @@ export class Cluster {
     const change: ConfigChange = {
       kind: "put",
       name: parseBucketName(mode),
-      given: { mode },
+      properties: { mode },
       expect: "absent",
     };
     await this.#time.settled(this.#node(1).change(change));

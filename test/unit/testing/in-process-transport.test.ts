@@ -1,4 +1,4 @@
-// The simulator's network. A `Fate` returns the delay of each copy of a message, so [] drops it and two delays
+// The simulator's network. A `DeliveryPolicy` returns the delay of each copy of a message, so [] drops it and two delays
 // duplicate it. A message's `leg` says whether it is the request or the response.
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
@@ -8,7 +8,7 @@ import type { NodeId } from "../../../src/core/ids.ts";
 import { Layout } from "../../../src/core/layout/layout.ts";
 import type { Reply, RequestHandler, Transport } from "../../../src/ports/transport.ts";
 import { InProcessNetwork, IS_LOST } from "../../../src/testing/in-process-network.ts";
-import type { Fate } from "../../../src/testing/in-process-network.ts";
+import type { DeliveryPolicy } from "../../../src/testing/in-process-network.ts";
 import { InProcessTransport } from "../../../src/testing/in-process-transport.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
@@ -32,12 +32,12 @@ class World {
   oneClock!: VirtualClock;
   twoClock!: VirtualClock;
 
-  constructor(fate: Fate = () => [5]) {
-    this.network = new InProcessNetwork({ fate });
+  constructor(deliveryPolicy: DeliveryPolicy = () => [5]) {
+    this.network = new InProcessNetwork({ deliveryPolicy });
   }
 
-  static async open(fate?: Fate): Promise<World> {
-    const world = new World(fate);
+  static async open(deliveryPolicy?: DeliveryPolicy): Promise<World> {
+    const world = new World(deliveryPolicy);
     world.startOne();
     world.two = world.startTwo();
     await world.connected();
@@ -80,7 +80,7 @@ class World {
     void transport.open({
       handler,
       layout,
-      introduction: () => ({ release: `${node}.0.0`, features: [], since: 0, identity: undefined }),
+      nodeInfo: () => ({ release: `${node}.0.0`, features: [], since: 0, identity: undefined }),
       refusalOfPeer: (_peer, handshake) =>
         node === this.refuser ? `no connection to ${handshake?.release}` : undefined,
     });
@@ -107,12 +107,12 @@ describe("delays", () => {
 
   test("setFate overrides the delay in one direction until it is cleared", async () => {
     const world = await World.open();
-    world.network.setFate(TWO, ONE, () => [100]);
+    world.network.setDeliveryPolicy(TWO, ONE, () => [100]);
     const startedAt = world.time.now();
     const replies = world.request("hello");
     await world.time.runUntil(() => replies.length > 0);
     expect(world.time.now() - startedAt).toBe(105);
-    world.network.setFate(TWO, ONE, undefined);
+    world.network.setDeliveryPolicy(TWO, ONE, undefined);
     const again = world.request("hello");
     await world.time.runUntil(() => again.length > 0);
     expect(world.time.now() - startedAt).toBe(115);
@@ -121,16 +121,16 @@ describe("delays", () => {
   test("messages with different delays are reordered", async () => {
     const world = await World.open();
     const delays = [30, 20, 10];
-    world.network.fate = ({ leg }) => [leg === "request" ? (delays.shift() ?? 0) : 0];
+    world.network.deliveryPolicy = ({ leg }) => [leg === "request" ? (delays.shift() ?? 0) : 0];
     for (const text of ["a", "b", "c"]) world.request(text);
     await world.time.runUntil(() => world.seen.length === 3);
     expect(world.seen).toEqual(["c", "b", "a"]);
   });
 
-  test("the fate callback receives the sender, receiver, leg and payload", async () => {
+  test("the delivery policy receives the sender, receiver, leg and payload", async () => {
     const world = await World.open();
     const observed: string[] = [];
-    world.network.fate = ({ from, to, leg, payload }) => {
+    world.network.deliveryPolicy = ({ from, to, leg, payload }) => {
       observed.push(`${from}>${to} ${leg} ${utf8Text(payload)}`);
       return [1];
     };
@@ -143,7 +143,7 @@ describe("delays", () => {
 describe("lost and duplicated messages", () => {
   test("a dropped request is never handled, and ends as unknown at its deadline", async () => {
     const world = await World.open();
-    world.network.setFate(ONE, TWO, IS_LOST);
+    world.network.setDeliveryPolicy(ONE, TWO, IS_LOST);
     const replies = world.request("hello", 300);
     await world.time.runUntil(() => replies.length > 0);
     expect(replies).toEqual(LATE);
@@ -153,7 +153,7 @@ describe("lost and duplicated messages", () => {
 
   test("a request whose response is dropped is handled, but ends as unknown", async () => {
     const world = await World.open();
-    world.network.fate = ({ leg }) => (leg === "answer" ? [] : [5]);
+    world.network.deliveryPolicy = ({ leg }) => (leg === "response" ? [] : [5]);
     const replies = world.request("hello", 300);
     await world.time.runUntil(() => replies.length > 0);
     expect(replies).toEqual(LATE);
@@ -162,7 +162,7 @@ describe("lost and duplicated messages", () => {
 
   test("a duplicated request is handled twice, but the sender gets one reply", async () => {
     const world = await World.open();
-    world.network.fate = ({ leg }) => (leg === "request" ? [1, 40] : [1, 1]);
+    world.network.deliveryPolicy = ({ leg }) => (leg === "request" ? [1, 40] : [1, 1]);
     const replies = world.request("hello");
     await world.time.advance(100);
     expect(world.seen).toEqual(["hello", "hello"]);
@@ -171,7 +171,7 @@ describe("lost and duplicated messages", () => {
 
   test("a silent connection is closed, and is re-established when messages get through again", async () => {
     const world = await World.open();
-    world.network.setFate(ONE, TWO, IS_LOST);
+    world.network.setDeliveryPolicy(ONE, TWO, IS_LOST);
     const replies = world.request("hello");
     await world.time.runUntil(() => replies.length > 0);
     expect(replies).toEqual(LOST);
@@ -183,7 +183,7 @@ describe("lost and duplicated messages", () => {
     await world.time.advance(500);
     expect(world.one.peerState(TWO).kind).toBe("unreachable");
     expect(world.request("hello")).toEqual([{ kind: "not-sent" }]);
-    world.network.setFate(ONE, TWO, undefined);
+    world.network.setDeliveryPolicy(ONE, TWO, undefined);
     await world.connected();
     expect(world.telemetry.count("peerConnections", TWO, "lost")).toBe(1);
   });
@@ -263,7 +263,7 @@ describe("crashes, restarts and pauses", () => {
   });
 
   test("a response in flight to a crashed sender is dropped, although correlation ids restart", async () => {
-    const world = await World.open(({ leg }) => [leg === "answer" ? 100 : 1]);
+    const world = await World.open(({ leg }) => [leg === "response" ? 100 : 1]);
     const dead = world.request("dead");
     await world.time.runUntil(() => world.seen.length === 1);
     world.network.leave(ONE);
@@ -335,6 +335,6 @@ test.each([ONE, TWO])(
         (state) => state.kind === "unreachable" && state.reason === refused,
       ),
     );
-    expect(world.one.introductionOf(TWO)).toBeUndefined();
+    expect(world.one.nodeInfoOf(TWO)).toBeUndefined();
   },
 );

@@ -130,7 +130,7 @@ async function restore(
   const job = { rows, plans, flags, file: chain.last.path === path ? undefined : chain.last.path };
   const modules = { lister: client, output, shell };
   if (copies.some(({ properties }) => properties.mode === "strong")) {
-    const floors = { recorded: chain.last.manifest.tokens, given: flags.tokenFloor };
+    const floors = { recorded: chain.last.manifest.tokens, override: flags.tokenFloor };
     await awaitTokenFloor(floors, { client, endpoints: endpointsOf(flags), signal }, output);
   } else if (flags.tokenFloor !== undefined) {
     throw new CliError(

@@ -23,7 +23,7 @@ interface RestoreFlags extends GlobalFlags {
 
 interface NamedBucket {
   readonly name: string;
-  readonly given: BucketSettings;
+  readonly properties: BucketSettings;
 }
 
 export function addBucketRestore(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
@@ -44,8 +44,8 @@ export function addBucketRestore(group: KvCommand, shell: Shell, wrapAction: Act
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout, signal: shell.signal };
       const restored: Bucket[] = [];
-      for (const { name, given } of buckets) {
-        const wanted = flags.ttl ? given : { ...given, ttlSeconds: null };
+      for (const { name, properties } of buckets) {
+        const wanted = flags.ttl ? properties : { ...properties, ttlSeconds: null };
         const response = sentChange(client.admin.putBucket(name, wanted, options), "kv bucket ls");
         restored.push(await named(name, response));
         await output.note(`the cluster has the bucket '${name}'`);
@@ -89,9 +89,11 @@ async function readBuckets(file: string): Promise<readonly NamedBucket[]> {
 
 function bucketOf(line: string): NamedBucket | undefined {
   try {
-    const { name, ...given } = Object.fromEntries(fieldsOf(parseFileJson(line)) ?? []);
+    const { name, ...properties } = Object.fromEntries(fieldsOf(parseFileJson(line)) ?? []);
     // The nodes validate the properties.
-    return typeof name === "string" ? { name, given: given as BucketSettings } : undefined;
+    return typeof name === "string"
+      ? { name, properties: properties as BucketSettings }
+      : undefined;
   } catch {
     return undefined;
   }

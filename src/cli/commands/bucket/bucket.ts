@@ -90,29 +90,29 @@ function addPut(
   command.action(
     wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
       const flags = self.optsWithGlobals<BucketFlags>();
-      const given = givenBy(flags);
-      if (!isNew && Object.keys(given).length === 0) {
+      const properties = propertiesFrom(flags);
+      if (!isNew && Object.keys(properties).length === 0) {
         throw new CliError(EXIT.usage, "nothing to change", "`--help` lists the properties.");
       }
-      if (given.n === undefined && (flags.dryRun === true || flags.wait === true)) {
+      if (properties.n === undefined && (flags.dryRun === true || flags.wait === true)) {
         throw new CliError(
           EXIT.usage,
           "--dry-run and --wait apply only to a change of n",
           "Add --n.",
         );
       }
-      if (flags.dryRun === true) return dryResize({ name, given }, { flags, output, shell });
+      if (flags.dryRun === true) return dryResize({ name, properties }, { flags, output, shell });
       const deadline = performance.now() + (flags.timeout ?? Infinity);
       await using client = await openClient(flags);
       const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
-      if (!isNew) await previewResize(client, output, { name, given, ...options });
+      if (!isNew) await previewResize(client, output, { name, properties, ...options });
       const expect: BucketExpectation = isNew ? "absent" : "present";
       const bucket = await sentChange(
-        client.admin.putBucket(name, given, { expect, ...options }),
+        client.admin.putBucket(name, properties, { expect, ...options }),
         `kv bucket show ${name}`,
       );
-      const isResizing = !isNew && given.n !== undefined && bucket.n !== given.n;
-      const until = isResizing ? `; it keeps n=${bucket.n} until n=${given.n} is reached` : "";
+      const isResizing = !isNew && properties.n !== undefined && bucket.n !== properties.n;
+      const until = isResizing ? `; it keeps n=${bucket.n} until n=${properties.n} is reached` : "";
       await output.note(`the cluster has the bucket '${name}'${until}`);
       await show(output, bucket);
       if (isResizing) {
@@ -223,15 +223,15 @@ function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
 }
 
 /** Converts the flags to their JSON types. The nodes validate the values. */
-function givenBy(flags: BucketFlags): BucketSettings {
-  const given = NAMES.flatMap((name): [string, unknown][] => {
+function propertiesFrom(flags: BucketFlags): BucketSettings {
+  const properties = NAMES.flatMap((name): [string, unknown][] => {
     const text = flags[name];
     if (text === undefined) return [];
     if (text === "none") return [[name, null]];
     const isNumber = PROPERTIES[name].json === "number" && /^-?\d+(\.\d+)?$/.test(text);
     return [[name, isNumber ? Number(text) : text]];
   });
-  return Object.fromEntries(given) as BucketSettings;
+  return Object.fromEntries(properties) as BucketSettings;
 }
 
 function dashed(name: string): string {

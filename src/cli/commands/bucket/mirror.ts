@@ -16,7 +16,7 @@ import { waitForCopy } from "../../mirror/wait.ts";
 import type { MirrorContext } from "../../mirror/wait.ts";
 import { openClient } from "../../open-client.ts";
 import { shellWord } from "../../output/quoting.ts";
-import { givenTimeout } from "../../settings/apply.ts";
+import { explicitTimeout } from "../../settings/apply.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
@@ -71,7 +71,7 @@ async function execute(
 ): Promise<number> {
   const flags = command.optsWithGlobals<MirrorFlags>();
   await using kv = await openClient(flags, { responseBytesMax: RESPONSE_BYTES_MAX });
-  const waitMs = givenTimeout(command);
+  const waitMs = explicitTimeout(command);
   // Where --timeout limits a wait, each request keeps the default. Otherwise a short one would fail the cancellation.
   const isWait = flags.wait === true || ["promote", "verify"].includes(command.name());
   const timeoutMs = (isWait ? undefined : flags.timeout) ?? CHANGE_MS_MAX;

@@ -74,13 +74,13 @@ export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
     );
   command.action(
     wrapAction(
-      async (output, text: string, given: string | undefined, _flags: unknown, self: Command) => {
+      async (output, text: string, arg: string | undefined, _flags: unknown, self: Command) => {
         const flags = self.optsWithGlobals<PutFlags>();
         const key = keyOf(text, flags.keyEncoding);
         const { bucket, w, durability, causalContext: context, contentType, ttl } = flags;
         const { ifMatch, ifAbsent } = flags;
         if (flags.lease === true) checkLease(flags);
-        const value = await valueOf(given, shell);
+        const value = await valueOf(arg, shell);
         await using client = await openClient(flags);
         const content = { contentType, ttlSeconds: ttl, lease: flags.lease };
         const options = { bucket, w, durability, context, ifMatch, ifAbsent, ...content };
@@ -105,17 +105,17 @@ function checkLease({ ifAbsent, ifMatch, ttl = Infinity }: PutFlags): void {
   );
 }
 
-async function valueOf(given: string | undefined, { stdin, signal }: Shell): Promise<Uint8Array> {
-  if (given === undefined && stdin.isTTY === true) {
+async function valueOf(arg: string | undefined, { stdin, signal }: Shell): Promise<Uint8Array> {
+  if (arg === undefined && stdin.isTTY === true) {
     throw new CliError(
       EXIT.usage,
       "no value is given",
       "Give VALUE or @FILE, or pipe the value into stdin.",
     );
   }
-  if (given === undefined || given === "-") return readAll(addAbortSignal(signal, stdin));
-  if (!given.startsWith("@")) return wordBytes(given, "Give @FILE, or pipe the value into stdin.");
-  const file = given.slice(1);
+  if (arg === undefined || arg === "-") return readAll(addAbortSignal(signal, stdin));
+  if (!arg.startsWith("@")) return wordBytes(arg, "Give @FILE, or pipe the value into stdin.");
+  const file = arg.slice(1);
   try {
     return await readAll(addAbortSignal(signal, createReadStream(file)));
   } catch (error) {

@@ -32,8 +32,8 @@ export function beginsWithConsulKey(head: string, isAll: boolean): boolean | und
 /** Converts the output of `consul kv export` or `GET /v1/kv/?recurse`, whose values are in base64. */
 export function consulReading(reading: Reading): Reading {
   let firstScope: string | undefined;
-  const pick = (given: Fields): Fields => {
-    const fields = new Map([...given].map(([name, value]) => [name.toLowerCase(), value]));
+  const pick = (raw: Fields): Fields => {
+    const fields = new Map([...raw].map(([name, value]) => [name.toLowerCase(), value]));
     const scope = JSON.stringify([fields.get("partition"), fields.get("namespace")]);
     firstScope ??= scope;
     if (scope !== firstScope) {
@@ -53,7 +53,7 @@ export function consulReading(reading: Reading): Reading {
     if (fields.has("session"))
       reading.onNote("some keys are locked by a session in Consul, and never expire here");
     const value = fields.get("value");
-    const others = [...given].filter(([name]) => !KNOWN.includes(name.toLowerCase()));
+    const others = [...raw].filter(([name]) => !KNOWN.includes(name.toLowerCase()));
     return new Map([
       ["key", fields.get("key")],
       ["value64", value === null ? "" : value],

@@ -46,14 +46,14 @@ export async function* tableRows(reading: Reading, options: TableOptions): Async
     encoding: isTsv ? "latin1" : null,
     info: true,
     // Lines are counted here, because an error discards the records that the stream has buffered.
-    on_record: (given) => {
-      const { record: cells, info, raw } = given as unknown as Parsed;
+    on_record: (input) => {
+      const { record: cells, info, raw } = input as unknown as Parsed;
       const record = cells.map((it) => (typeof it === "string" ? Buffer.from(it, "latin1") : it));
       const line = lines.begin(record, info);
       if (raw !== undefined && record.some((cell) => isBadlyClosed(cell, raw))) {
         throw rowError(line, BADLY_CLOSED);
       }
-      return Object.assign(given, { record, line });
+      return Object.assign(input, { record, line });
     },
     raw: isTsv,
     max_record_size: LINE_BYTES_MAX,

@@ -41,7 +41,7 @@ import type { Version } from "../version.ts";
 export class LwwRecord {
   readonly kind = "record";
   readonly mode = "lww";
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   readonly bytes: Uint8Array;
   /** The offset in `bytes` of the count of recent writes; 0 in format 1, which has none. */
   readonly recentAt: number;
@@ -49,9 +49,9 @@ export class LwwRecord {
   #digest: string | undefined;
 
   /** Only for the codec below, which has validated `bytes`. */
-  constructor(bytes: Uint8Array, stamp: HlcTimestamp, recentAt: number) {
+  constructor(bytes: Uint8Array, timestamp: HlcTimestamp, recentAt: number) {
     this.bytes = bytes;
-    this.stamp = stamp;
+    this.timestamp = timestamp;
     this.recentAt = recentAt;
   }
 
@@ -105,7 +105,7 @@ export function encodeRecord(key: RecordKey, version: Version, recent: RecentWri
   writer.u8(FORMAT);
   writer.u8(MODE_LWW);
   writer.u8(flagsOf(version));
-  writer.u64(version.stamp);
+  writer.u64(version.timestamp);
   writer.hex(version.actor);
   writeFields(writer, version);
   const recentAt = writer.length;
@@ -113,12 +113,12 @@ export function encodeRecord(key: RecordKey, version: Version, recent: RecentWri
   writer.bytes(recent);
   if (content !== undefined) writer.bytes(content.value);
   writeChecksum(writer, key);
-  return new LwwRecord(writer.written(), version.stamp, recentAt);
+  return new LwwRecord(writer.written(), version.timestamp, recentAt);
 }
 
 /** The same version with other recent writes. The result does not keep the old bytes in memory. */
 export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrites): LwwRecord {
-  const { bytes, stamp, recentAt } = record;
+  const { bytes, timestamp, recentAt } = record;
   if (recentAt === 0) return encodeRecord(key, record.version, recent);
   const valueAt = recentAt + 1 + record.recent.length;
   const writer = new ByteWriter(bytes.length - record.recent.length + recent.length);
@@ -127,7 +127,7 @@ export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrit
   writer.bytes(recent);
   writer.bytes(bytes.subarray(valueAt, bytes.length - CHECKSUM_BYTES));
   writeChecksum(writer, key);
-  return new LwwRecord(writer.written(), stamp, recentAt);
+  return new LwwRecord(writer.written(), timestamp, recentAt);
 }
 
 /**
@@ -142,13 +142,13 @@ export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
   if ((flags & ~(hasRecent ? FLAGS_KNOWN : FLAGS_WITHOUT_EXPIRY)) !== 0) {
     throw new NewerFormatError("unknown flags of a record");
   }
-  const stamp = reader.u64() as HlcTimestamp;
+  const timestamp = reader.u64() as HlcTimestamp;
   reader.skip(ACTOR_BYTES);
   skipFields(reader, flags);
   const recentAt = hasRecent ? reader.at : 0;
   if (hasRecent) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
   if (flags & FLAG_TOMBSTONE) reader.finish();
-  return new LwwRecord(bytes, stamp, recentAt);
+  return new LwwRecord(bytes, timestamp, recentAt);
 }
 
 /** Whether the bytes of a record are a tombstone in the current format. */
@@ -166,12 +166,12 @@ function lwwDigest(record: LwwRecord): string {
 function decodeVersion(bytes: Uint8Array): Version {
   const reader = new ByteReader(bytes, FLAGS_OFFSET, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
-  const stamp = reader.u64() as HlcTimestamp;
+  const timestamp = reader.u64() as HlcTimestamp;
   const actor = reader.hex(ACTOR_BYTES) as ActorId;
   const { expiresAt, lease, writeId, contentType, contentEncoding } = readFields(reader, flags);
   if (bytes[0] !== FORMAT_WITHOUT_RECENT) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
   const content =
     flags & FLAG_TOMBSTONE ? undefined : { value: reader.rest(), contentType, contentEncoding };
-  if (lease !== undefined) return { stamp, actor, writeId, content, expiresAt, lease };
-  return { stamp, actor, writeId, content, expiresAt };
+  if (lease !== undefined) return { timestamp, actor, writeId, content, expiresAt, lease };
+  return { timestamp, actor, writeId, content, expiresAt };
 }

@@ -19,7 +19,7 @@ export function mergeLww(key: RecordKey, stored: LwwRecord, incoming: LwwRecord)
 }
 
 function compareVersions(a: LwwRecord, b: LwwRecord): number {
-  if (a.stamp !== b.stamp) return a.stamp < b.stamp ? -1 : 1;
+  if (a.timestamp !== b.timestamp) return a.timestamp < b.timestamp ? -1 : 1;
   if (equalBytes(a.bytes, b.bytes)) return 0;
   const x = a.version;
   const y = b.version;

@@ -21,7 +21,7 @@ export function withoutDead(
     const left = entry.siblings.slice(gone.length);
     return {
       actor: entry.actor,
-      discarded: gone.at(-1)?.stamp ?? entry.discarded,
+      discarded: gone.at(-1)?.timestamp ?? entry.discarded,
       siblings: left.map((sibling) => (isDead(sibling) ? sibling.emptied : sibling)),
     };
   });

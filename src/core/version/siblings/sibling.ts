@@ -28,18 +28,18 @@ const FIXED_BYTES = 1 + TIMESTAMP_BYTES + 4;
  */
 export class Sibling {
   readonly actor: ActorId;
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   readonly bytes: Uint8Array;
   #version: Version | undefined;
 
-  private constructor(actor: ActorId, stamp: HlcTimestamp, bytes: Uint8Array) {
+  private constructor(actor: ActorId, timestamp: HlcTimestamp, bytes: Uint8Array) {
     this.actor = actor;
-    this.stamp = stamp;
+    this.timestamp = timestamp;
     this.bytes = bytes;
   }
 
   static of(version: Version): Sibling {
-    return new Sibling(version.actor, version.stamp, encode(version));
+    return new Sibling(version.actor, version.timestamp, encode(version));
   }
 
   /** The reader must be at the sibling's first byte within `bytes`. @throws DecodeError */
@@ -47,10 +47,10 @@ export class Sibling {
     const start = reader.at;
     const flags = reader.u8();
     if ((flags & ~FLAGS_KNOWN) !== 0) throw new NewerFormatError("unknown flags of a sibling");
-    const stamp = reader.u64() as HlcTimestamp;
+    const timestamp = reader.u64() as HlcTimestamp;
     skipFields(reader, flags);
     if (!(flags & FLAG_TOMBSTONE)) reader.skip(reader.u32());
-    return new Sibling(actor, stamp, bytes.subarray(start, reader.at));
+    return new Sibling(actor, timestamp, bytes.subarray(start, reader.at));
   }
 
   get version(): Version {
@@ -77,15 +77,15 @@ export class Sibling {
     skipFields(reader, flags);
     const bytes = Uint8Array.from(this.bytes.subarray(0, reader.at));
     bytes[0] = flags | FLAG_TOMBSTONE;
-    return new Sibling(this.actor, this.stamp, bytes);
+    return new Sibling(this.actor, this.timestamp, bytes);
   }
 }
 
 function encode(version: Version): Uint8Array {
-  const { stamp, content } = version;
+  const { timestamp, content } = version;
   const writer = new ByteWriter(FIXED_BYTES + fieldsBytes(version) + (content?.value.length ?? 0));
   writer.u8(flagsOf(version));
-  writer.u64(stamp);
+  writer.u64(timestamp);
   writeFields(writer, version);
   if (content === undefined) return writer.written();
   writer.u32(content.value.length);
@@ -97,9 +97,9 @@ function encode(version: Version): Uint8Array {
 function decode(actor: ActorId, bytes: Uint8Array): Version {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
-  const stamp = reader.u64() as HlcTimestamp;
+  const timestamp = reader.u64() as HlcTimestamp;
   const { expiresAt, writeId, contentType, contentEncoding } = readFields(reader, flags);
-  if (flags & FLAG_TOMBSTONE) return { stamp, actor, writeId, content: undefined, expiresAt };
+  if (flags & FLAG_TOMBSTONE) return { timestamp, actor, writeId, content: undefined, expiresAt };
   const value = reader.bytes(reader.u32());
-  return { stamp, actor, writeId, content: { value, contentType, contentEncoding }, expiresAt };
+  return { timestamp, actor, writeId, content: { value, contentType, contentEncoding }, expiresAt };
 }

@@ -49,7 +49,7 @@ export class SiblingsRecord {
   }
 
   /** The highest timestamp in the record, whether its version is live or discarded. */
-  get stamp(): HlcTimestamp {
+  get timestamp(): HlcTimestamp {
     return this.entries.reduce<HlcTimestamp>((max, entry) => {
       const newest = newestOf(entry);
       return newest > max ? newest : max;
@@ -72,7 +72,7 @@ export class SiblingsRecord {
 
 /** The timestamp of this actor's newest version, stored or discarded. */
 export function newestOf({ discarded, siblings }: ActorEntry): HlcTimestamp {
-  return siblings.at(-1)?.stamp ?? discarded;
+  return siblings.at(-1)?.timestamp ?? discarded;
 }
 
 /** @param entries in any order; those without any version, live or discarded, are left out. */
@@ -127,7 +127,7 @@ export function siblingsDigest({ bytes, entries }: SiblingsRecord): string {
   const identity = entries.map(({ actor, discarded, siblings }) => [
     actor,
     discarded,
-    ...siblings.map(({ stamp }) => stamp),
+    ...siblings.map(({ timestamp }) => timestamp),
   ]);
   return hash64(JSON.stringify(identity)) + latin1Text(checksumOf(bytes));
 }
@@ -149,9 +149,9 @@ function decodeEntry(bytes: Uint8Array, reader: ByteReader): ActorEntry {
   let before = discarded;
   for (let left = reader.u16(); left > 0; left--) {
     const sibling = Sibling.decode(actor, bytes, reader);
-    if (sibling.stamp <= before)
+    if (sibling.timestamp <= before)
       throw new DecodeError("timestamps out of order, or already discarded");
-    before = sibling.stamp;
+    before = sibling.timestamp;
     siblings.push(sibling);
   }
   return { actor, discarded, siblings };

@@ -34,22 +34,24 @@ export function mergeSiblings(
 }
 
 /** Whether merging the two results in the first. */
-function covers(whole: SiblingsRecord, part: SiblingsRecord): boolean {
+function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
   return (
     part.entries.every((entry) => {
-      const own = whole.entries.find(({ actor }) => actor === entry.actor);
+      const own = superset.entries.find(({ actor }) => actor === entry.actor);
       return own !== undefined && coversEntry(own, entry);
-    }) && mergeRecent(whole.recent, part.recent) === whole.recent
+    }) && mergeRecent(superset.recent, part.recent) === superset.recent
   );
 }
 
-function coversEntry(whole: ActorEntry, part: ActorEntry): boolean {
+function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
   return (
-    whole.discarded >= part.discarded &&
+    superset.discarded >= part.discarded &&
     part.siblings.every(
-      ({ stamp, bytes }) =>
-        stamp <= whole.discarded ||
-        whole.siblings.some((own) => own.stamp === stamp && compareBytes(own.bytes, bytes) >= 0),
+      ({ timestamp, bytes }) =>
+        timestamp <= superset.discarded ||
+        superset.siblings.some(
+          (own) => own.timestamp === timestamp && compareBytes(own.bytes, bytes) >= 0,
+        ),
     )
   );
 }
@@ -75,7 +77,7 @@ export function supersede(
   const known = withoutDead(afterContext(before, context), (sibling) => sibling.isDeadAt(clock));
   const own = known.find(({ actor }) => actor === version.actor);
   assert(
-    own === undefined || version.stamp > newestOf(own),
+    own === undefined || version.timestamp > newestOf(own),
     "a new dot is above all earlier dots of its actor",
   );
   const remembered = mergeRecent(before?.recent ?? recent, recent);
@@ -123,16 +125,16 @@ function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   const discarded = a.discarded > b.discarded ? a.discarded : b.discarded;
   const byTimestamp = new Map<HlcTimestamp, Sibling>();
   for (const sibling of [...a.siblings, ...b.siblings]) {
-    if (sibling.stamp <= discarded) continue;
-    const other = byTimestamp.get(sibling.stamp);
+    if (sibling.timestamp <= discarded) continue;
+    const other = byTimestamp.get(sibling.timestamp);
     // Two contents under one dot mean a bug elsewhere, but replicas must still converge.
     if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
-      byTimestamp.set(sibling.stamp, sibling);
+      byTimestamp.set(sibling.timestamp, sibling);
     }
   }
   return {
     actor: a.actor,
     discarded,
-    siblings: [...byTimestamp.values()].toSorted((x, y) => x.stamp - y.stamp),
+    siblings: [...byTimestamp.values()].toSorted((x, y) => x.timestamp - y.timestamp),
   };
 }

@@ -32,8 +32,8 @@ export function newestKnown(
   context: CausalContext,
 ): HlcTimestamp {
   let newest = queried;
-  for (const stamp of [before?.stamp ?? NO_TIMESTAMP, ...context.values()]) {
-    if (stamp > newest) newest = stamp;
+  for (const timestamp of [before?.timestamp ?? NO_TIMESTAMP, ...context.values()]) {
+    if (timestamp > newest) newest = timestamp;
   }
   return newest;
 }
@@ -106,7 +106,7 @@ export function successor(
  * earlier one of that actor: no other is live, and none was superseded by a write unknown to the writer.
  */
 export function seenBy(
-  { actor, stamp }: Version,
+  { actor, timestamp }: Version,
   {
     context,
     before,
@@ -121,7 +121,7 @@ export function seenBy(
     of?.entries.find((entry) => entry.actor === actor);
   const [only, ...others] = entryIn(record)?.siblings ?? [];
   const superseded = entryIn(before)?.discarded ?? NO_TIMESTAMP;
-  const isAlone = only?.stamp === stamp && others.length === 0;
+  const isAlone = only?.timestamp === timestamp && others.length === 0;
   const knowsOlder = superseded <= (context.get(actor) ?? NO_TIMESTAMP);
-  return isAlone && knowsOlder ? joinContexts(context, new Map([[actor, stamp]])) : context;
+  return isAlone && knowsOlder ? joinContexts(context, new Map([[actor, timestamp]])) : context;
 }

@@ -17,28 +17,28 @@ export const BALLOT_BYTES = TIMESTAMP_BYTES + ACTOR_BYTES;
 /** Below every ballot: nothing was promised, or nothing accepted. */
 export const NO_BALLOT = "\0".repeat(BALLOT_BYTES) as Ballot;
 
-export function ballotOf({ stamp, actor }: Dot): Ballot {
+export function ballotOf({ timestamp, actor }: Dot): Ballot {
   const writer = new ByteWriter(BALLOT_BYTES);
-  writer.u64(stamp);
+  writer.u64(timestamp);
   writer.hex(actor);
   return latin1Text(writer.written()) as Ballot;
 }
 
 export function dotOfBallot(ballot: Ballot): Dot {
   const bytes = latin1(ballot);
-  const stamp = new ByteReader(bytes).u64() as HlcTimestamp;
-  return { stamp, actor: hex(bytes.subarray(8)) as ActorId };
+  const timestamp = new ByteReader(bytes).u64() as HlcTimestamp;
+  return { timestamp, actor: hex(bytes.subarray(8)) as ActorId };
 }
 
 export function timestampOfBallot(ballot: Ballot): HlcTimestamp {
-  let stamp = 0;
-  for (let at = 0; at < TIMESTAMP_BYTES; at++) stamp = stamp * 256 + ballot.charCodeAt(at);
-  return stamp as HlcTimestamp;
+  let timestamp = 0;
+  for (let at = 0; at < TIMESTAMP_BYTES; at++) timestamp = timestamp * 256 + ballot.charCodeAt(at);
+  return timestamp as HlcTimestamp;
 }
 
 /** The highest ballot with this timestamp. */
-export function lastBallotAt(stamp: HlcTimestamp): Ballot {
-  return (timestampText(stamp) + LAST_ACTOR) as Ballot;
+export function lastBallotAt(timestamp: HlcTimestamp): Ballot {
+  return (timestampText(timestamp) + LAST_ACTOR) as Ballot;
 }
 
 /** The same proposer's next ballot. */
@@ -47,8 +47,8 @@ export function ballotAfter(ballot: Ballot): Ballot {
 }
 
 /** Avoids a buffer, because every vote and every read computes a ballot. */
-function timestampText(stamp: number): string {
-  return u32Text(Math.floor(stamp / 2 ** 32)) + u32Text(stamp >>> 0);
+function timestampText(timestamp: number): string {
+  return u32Text(Math.floor(timestamp / 2 ** 32)) + u32Text(timestamp >>> 0);
 }
 
 function u32Text(value: number): string {

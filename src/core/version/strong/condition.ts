@@ -51,8 +51,8 @@ export function isMet(condition: Condition | undefined, current: Version | undef
 export function isRuledOut(condition: Condition | undefined, recent: RecentWrites): boolean {
   return (
     condition?.ifMatch?.every((etag) => {
-      const stamp = timestampOfEtag(etag);
-      return stamp !== undefined && remembersSince(recent, stamp);
+      const timestamp = timestampOfEtag(etag);
+      return timestamp !== undefined && remembersSince(recent, timestamp);
     }) === true
   );
 }

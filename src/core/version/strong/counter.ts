@@ -48,7 +48,7 @@ export function lookUp(
 ): WindowVerdict {
   const found = window.find(identity);
   if (found === "reused") return { kind: "reused" };
-  if (found !== undefined) return { kind: "known", stamp: found.stamp, value: found.value };
+  if (found !== undefined) return { kind: "known", timestamp: found.timestamp, value: found.value };
   if (unknownSince !== undefined && !window.isCompleteAfter((unknownSince - 1) as HlcTimestamp)) {
     return { kind: "evicted" };
   }

@@ -20,7 +20,7 @@ const FLAG_NEGATIVE = 4;
 
 /** An increment that was applied. */
 export interface Counted {
-  readonly stamp: HlcTimestamp;
+  readonly timestamp: HlcTimestamp;
   /** The counter's value after it. */
   readonly value: number;
 }
@@ -58,7 +58,7 @@ export class IncrementWindow {
   #retries = 0;
   /** An upper bound on the encoded size of the entries that retries applied. */
   #retryBytes = 0;
-  #lastRetryStamp = NO_TIMESTAMP;
+  #lastRetryAt = NO_TIMESTAMP;
 
   /** @throws DecodeError */
   constructor(bytes: Uint8Array, limits: WindowLimits) {
@@ -69,7 +69,7 @@ export class IncrementWindow {
     let entry: Entry | undefined;
     while (!reader.ended) {
       entry = readEntry(reader, entry);
-      if (entry.stamp <= limits.agedUpTo) this.#evict(entry);
+      if (entry.timestamp <= limits.agedUpTo) this.#evict(entry);
       else this.#append(entry);
     }
   }
@@ -82,8 +82,8 @@ export class IncrementWindow {
   }
 
   /** Whether every increment with a timestamp above this one is listed. */
-  isCompleteAfter(stamp: HlcTimestamp): boolean {
-    return this.#evictedUpTo <= stamp;
+  isCompleteAfter(timestamp: HlcTimestamp): boolean {
+    return this.#evictedUpTo <= timestamp;
   }
 
   /** Whether every increment that may still be retried is listed. */
@@ -103,8 +103,8 @@ export class IncrementWindow {
   /** The timestamp must be above those of all entries. */
   add({ idHash, contentHash }: WriteIdentity, added: Counted & Pick<Entry, "isRetry">): void {
     const { idHigh, idLow } = halvesOf(idHash);
-    const { stamp, value, isRetry } = added;
-    this.#append({ stamp, value, idHigh, idLow, operands: contentHash & 0xff_ff, isRetry });
+    const { timestamp, value, isRetry } = added;
+    this.#append({ timestamp, value, idHigh, idLow, operands: contentHash & 0xff_ff, isRetry });
   }
 
   /** Encodes the window without the entries that exceed its limit. It is empty if all of them have aged out. */
@@ -114,7 +114,7 @@ export class IncrementWindow {
     const evicted = this.#entries.slice(0, Math.max(0, excess)).findLast((each) => !each.isRetry);
     if (this.#entries.length === 0 && this.isComplete) return EMPTY_BYTES;
     const writer = new ByteWriter(8 + this.#entries.length * ENTRY_BYTES_MAX);
-    writer.u64(Math.max(this.#evictedUpTo, evicted?.stamp ?? NO_TIMESTAMP));
+    writer.u64(Math.max(this.#evictedUpTo, evicted?.timestamp ?? NO_TIMESTAMP));
     let previous: Entry | undefined;
     for (const entry of this.#entries.filter(isKept)) {
       writeEntry(writer, entry, previous);
@@ -127,13 +127,13 @@ export class IncrementWindow {
     this.#entries.push(entry);
     if (!entry.isRetry) return;
     this.#retries += 1;
-    const gap = entry.stamp - this.#lastRetryStamp;
+    const gap = entry.timestamp - this.#lastRetryAt;
     this.#retryBytes += ENTRY_FIXED_BYTES + varintBytes(gap) + varintBytes(Math.abs(entry.value));
-    this.#lastRetryStamp = entry.stamp;
+    this.#lastRetryAt = entry.timestamp;
   }
 
-  #evict({ stamp }: Entry): void {
-    if (stamp > this.#evictedUpTo) this.#evictedUpTo = stamp;
+  #evict({ timestamp }: Entry): void {
+    if (timestamp > this.#evictedUpTo) this.#evictedUpTo = timestamp;
   }
 }
 
@@ -166,7 +166,7 @@ function writeEntry(writer: ByteWriter, entry: Entry, previous: Entry | undefine
   writer.u32(entry.idHigh >>> 0);
   writer.u32(entry.idLow >>> 0);
   writer.u16(entry.operands);
-  writer.varint(entry.stamp - (previous?.stamp ?? NO_TIMESTAMP));
+  writer.varint(entry.timestamp - (previous?.timestamp ?? NO_TIMESTAMP));
   if (!isNext) writer.varint(Math.abs(value));
 }
 
@@ -175,8 +175,8 @@ function readEntry(reader: ByteReader, previous: Entry | undefined): Entry {
   const idHigh = reader.u32() | 0;
   const idLow = reader.u32() | 0;
   const operands = reader.u16();
-  const stamp = ((previous?.stamp ?? NO_TIMESTAMP) + reader.varint()) as HlcTimestamp;
+  const timestamp = ((previous?.timestamp ?? NO_TIMESTAMP) + reader.varint()) as HlcTimestamp;
   const sign = flags & FLAG_NEGATIVE ? -1 : 1;
   const value = flags & FLAG_NEXT_VALUE ? (previous?.value ?? 0) + 1 : sign * reader.varint();
-  return { stamp, value, idHigh, idLow, operands, isRetry: (flags & FLAG_RETRY) !== 0 };
+  return { timestamp, value, idHigh, idLow, operands, isRetry: (flags & FLAG_RETRY) !== 0 };
 }

@@ -49,14 +49,14 @@ export function kindOfLease(lease: Lease | undefined): LeaseKind {
 
 /** @param ballot that of the proposal which starts the lease */
 export function leaseOf(
-  { stamp, writeId }: VersionIdentity,
+  { timestamp, writeId }: VersionIdentity,
   ms: number,
   kind: LeaseKind,
   ballot?: Ballot,
 ): Lease {
   // Two proposals over the same version may both take its successor as their timestamp, even for the same write. The
   // timer of the abandoned one must not end the other's lease.
-  const hash = hash64(`${stamp}/${writeId}${ballot ?? ""}`);
+  const hash = hash64(`${timestamp}/${writeId}${ballot ?? ""}`);
   const prefix = kind === "requested" ? REQUESTED_ID_PREFIX : "";
   const id = prefix + hash.slice(prefix.length);
   return { id, ms, isExclusive: kind !== "plain" && ms <= EXCLUSIVE_MS_MAX };

@@ -48,8 +48,8 @@ export class StrongRecord {
     this.window = state.window;
   }
 
-  get stamp(): HlcTimestamp {
-    return this.held?.stamp ?? NO_TIMESTAMP;
+  get timestamp(): HlcTimestamp {
+    return this.held?.timestamp ?? NO_TIMESTAMP;
   }
 
   get recent(): RecentWrites {

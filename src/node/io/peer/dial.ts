@@ -5,7 +5,7 @@ import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
 import { addressText } from "../../../core/address.ts";
 import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
-import type { Introduction } from "../../../core/releases/features.ts";
+import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { TransportEvents } from "../../../ports/transport.ts";
 import type { Certificates } from "../certificates.ts";
@@ -25,7 +25,7 @@ import {
   UPGRADE_PROTOCOL,
 } from "./handshake.ts";
 import type { PeerIdentity } from "./handshake.ts";
-import { introductionHeaders, introductionIn } from "./introduction-headers.ts";
+import { nodeInfoHeaders, nodeInfoIn } from "./node-info-headers.ts";
 import { addressesIn } from "./member-addresses.ts";
 
 /** The errors that different OpenSSL versions give for a plain HTTP response. */
@@ -49,7 +49,7 @@ interface Attempt {
 export interface DialModules {
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
-  readonly introduction?: TransportEvents["introduction"];
+  readonly nodeInfo?: TransportEvents["nodeInfo"];
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
 }
 
@@ -60,8 +60,8 @@ export interface Responder {
   readonly run: string;
   /** The index of the first accepted secret that the peer knows. */
   readonly secret: number;
-  /** The peer's introduction: its release, features and identity. */
-  readonly introduction: Introduction | undefined;
+  /** The peer's node info: its release, features and identity. */
+  readonly nodeInfo: NodeInfo | undefined;
   /** The addresses of other members that the peer gossiped. */
   readonly others: ReadonlyMap<NodeId, Address>;
 }
@@ -73,28 +73,28 @@ export interface Responder {
 export async function dial(
   peer: NodeId,
   at: Address,
-  given: DialOptions & DialModules & Attempt,
+  options: DialOptions & DialModules & Attempt,
 ): Promise<Responder> {
-  const { certificates, tlsOptional } = given;
+  const { certificates, tlsOptional } = options;
   const plain = (): Client => new Client(`http://${addressText(at)}`, { pipelining: 1 });
-  if (certificates === undefined) return reach(plain(), peer, given);
+  if (certificates === undefined) return reach(plain(), peer, options);
   const connect = certificates.credentials;
   const secure = new Client(`https://${addressText(at)}`, { pipelining: 1, connect });
-  return reach(secure, peer, given).catch((error: unknown) => {
+  return reach(secure, peer, options).catch((error: unknown) => {
     // Never fall back to plaintext for a bad certificate, or it would go unnoticed until TLS becomes mandatory.
     const speaksNoTls = NOT_TLS.some((code) => hasErrno(error, code));
     if (tlsOptional !== "all" || !speaksNoTls) throw error;
-    return reach(plain(), peer, given);
+    return reach(plain(), peer, options);
   });
 }
 
 async function reach(
   client: Client,
   peer: NodeId,
-  given: DialOptions & DialModules & Attempt,
+  options: DialOptions & DialModules & Attempt,
 ): Promise<Responder> {
   try {
-    return await shakeHands(client, peer, given);
+    return await shakeHands(client, peer, options);
   } catch (error) {
     await client.destroy();
     throw error;
@@ -104,15 +104,15 @@ async function reach(
 async function shakeHands(
   client: Client,
   peer: NodeId,
-  given: DialOptions & DialModules & Attempt,
+  options: DialOptions & DialModules & Attempt,
 ): Promise<Responder> {
-  const { failures, identity, introduction, ownAddress, refusalOfPeer, run, signal } = given;
+  const { failures, identity, nodeInfo, ownAddress, refusalOfPeer, run, signal } = options;
   const nonce = randomBytes(NONCE_BYTES).toString("hex");
   const { id: from, clusterId, epoch } = identity;
   const { accepted } = identity.secret;
   const headers = {
     ...helloHeaders({ from, to: peer, clusterId, epoch, nonce, run }),
-    ...introductionHeaders(introduction?.(peer)),
+    ...nodeInfoHeaders(nodeInfo?.(peer)),
   };
   if (ownAddress !== undefined) headers[ADDRESS_HEADER] = addressText(ownAddress);
   const offer = await client.request({ method: "GET", path: PEER_PATH, headers, signal });
@@ -136,11 +136,9 @@ async function shakeHands(
   const peerRun = String(upgrade.headers[RUN_HEADER]);
   const proven = { accepted, challenge, headers, run: peerRun };
   const secret = secretBehind(upgrade.headers[PROOF_HEADER], "listener", proven);
-  const peerIntroduction = introductionIn(upgrade.headers);
+  const peerInfo = nodeInfoIn(upgrade.headers);
   const rejection =
-    secret === undefined
-      ? "the peer does not know the secret"
-      : refusalOfPeer?.(peer, peerIntroduction);
+    secret === undefined ? "the peer does not know the secret" : refusalOfPeer?.(peer, peerInfo);
   if (secret === undefined || rejection !== undefined) {
     upgrade.socket.destroy();
     throw new Error(rejection);
@@ -150,7 +148,7 @@ async function shakeHands(
     socket: upgrade.socket as Socket,
     run: peerRun,
     secret,
-    introduction: peerIntroduction,
+    nodeInfo: peerInfo,
     others,
   };
 }

@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import type { Address } from "../../../core/address.ts";
-import type { Introduction } from "../../../core/releases/features.ts";
+import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { InFlight } from "../../../core/limits/in-flight.ts";
 import { SILENT_RELEASE } from "../../../core/releases/release.ts";
@@ -58,7 +58,7 @@ export class PeerLink {
   #longPolls = 0;
   #connection: FrameConnection | undefined;
   #peerRun = "";
-  #introduction: Introduction | undefined;
+  #nodeInfo: NodeInfo | undefined;
   #state: PeerState = { kind: "unreachable", reason: "not connected yet" };
   /** Since when the peer has sent nothing although requests other than long polls are in flight. */
   #silentSince: Instant | undefined;
@@ -102,9 +102,9 @@ export class PeerLink {
     return this.#connection === undefined ? undefined : this.#peerRun;
   }
 
-  /** The peer's introduction on the current connection. */
-  get introduction(): Introduction | undefined {
-    return this.#connection === undefined ? undefined : this.#introduction;
+  /** The peer's node info on the current connection. */
+  get nodeInfo(): NodeInfo | undefined {
+    return this.#connection === undefined ? undefined : this.#nodeInfo;
   }
 
   showState(): void {
@@ -169,7 +169,7 @@ export class PeerLink {
 
   /** Closes the connection if this node would now reject the peer. */
   review(): void {
-    const refusal = this.#connection && this.#refusalOf(this.#introduction);
+    const refusal = this.#connection && this.#refusalOf(this.#nodeInfo);
     if (refusal !== undefined) this.#connection?.destroy(refusal);
   }
 
@@ -181,8 +181,8 @@ export class PeerLink {
     this.#connection?.destroy("this node is stopping");
   }
 
-  #refusalOf(introduction: Introduction | undefined): string | undefined {
-    return this.#modules.refusalOfPeer?.(this.#options.peer.id, introduction);
+  #refusalOf(nodeInfo: NodeInfo | undefined): string | undefined {
+    return this.#modules.refusalOfPeer?.(this.#options.peer.id, nodeInfo);
   }
 
   #overflow(limit: "peerInFlightMax" | "peerQueueBytesMax", request: OutgoingRequest): void {
@@ -209,7 +209,7 @@ export class PeerLink {
       this.#reachedAt = at;
       this.#options.identity.secret.found(peer.id, responder.secret);
       this.#peerRun = responder.run;
-      this.#introduction = responder.introduction;
+      this.#nodeInfo = responder.nodeInfo;
       this.#use(responder.socket);
       this.#modules.onAddresses(responder.others);
     } catch (error) {
@@ -240,7 +240,7 @@ export class PeerLink {
     });
     this.#connectedGauge().set(1);
     telemetry.metrics.peerConnections.with(peer.id, "connected").add();
-    const release = this.#introduction?.release ?? SILENT_RELEASE;
+    const release = this.#nodeInfo?.release ?? SILENT_RELEASE;
     telemetry.log.info({ peer: peer.id, release }, "peer connected");
     this.#modules.onConnected?.(peer.id);
   }

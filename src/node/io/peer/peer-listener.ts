@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
-import type { Introduction } from "../../../core/releases/features.ts";
+import type { NodeInfo } from "../../../core/releases/features.ts";
 import { isNodeId, parseNodeId } from "../../../core/ids.ts";
 import { claimsAsMember, isSentToUnknownPeer } from "../../../core/membership/peer-rejection.ts";
 import type { NodeId } from "../../../core/ids.ts";
@@ -33,7 +33,7 @@ import {
   UPGRADE_PROTOCOL,
 } from "./handshake.ts";
 import type { PeerIdentity } from "./handshake.ts";
-import { introductionHeaders, introductionIn } from "./introduction-headers.ts";
+import { nodeInfoHeaders, nodeInfoIn } from "./node-info-headers.ts";
 import { addressHeaders, addressIn } from "./member-addresses.ts";
 import type { ReachablePeer } from "./peer-link.ts";
 
@@ -75,7 +75,7 @@ interface PeerListenerModules {
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
   readonly handler: RequestHandler;
-  readonly introduction?: TransportEvents["introduction"];
+  readonly nodeInfo?: TransportEvents["nodeInfo"];
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
   readonly onLaterEpoch?: (() => void) | undefined;
   /** Called when a peer has authenticated, which shows that it is up, with its advertised address. */
@@ -89,7 +89,7 @@ interface PeerListenerModules {
 interface Inbound {
   readonly connection: FrameConnection;
   readonly run: string;
-  readonly introduction: Introduction | undefined;
+  readonly nodeInfo: NodeInfo | undefined;
 }
 
 /** The peer port: accepts handshakes, and serves each peer's requests on one connection. */
@@ -101,7 +101,7 @@ export class PeerListener {
   readonly #challenges = new WeakMap<Socket, string>();
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
-  /** For each member id, the last rejection that was caused by the dialler's introduction. */
+  /** For each member id, the last rejection that was caused by the dialler's node info. */
   readonly #refusals = new Map<NodeId, { readonly refusal: string; readonly at: Instant }>();
   /** The peers that may connect; none once this node has left the cluster. */
   #members: readonly ReachablePeer[] = [];
@@ -166,16 +166,16 @@ export class PeerListener {
   /** Sets the members that may connect, and closes existing connections that would now be rejected. */
   accept(members: readonly ReachablePeer[]): void {
     this.#members = members;
-    for (const [peer, { connection, introduction }] of this.#connections) {
-      const isExpected = members.some(({ id }) => id === peer) || isCoordinator(introduction);
+    for (const [peer, { connection, nodeInfo }] of this.#connections) {
+      const isExpected = members.some(({ id }) => id === peer) || isCoordinator(nodeInfo);
       const refusal = isExpected
-        ? this.#modules.refusalOfPeer?.(peer, introduction)
+        ? this.#modules.refusalOfPeer?.(peer, nodeInfo)
         : notMemberReason(peer);
       if (refusal !== undefined) connection.destroy(refusal);
     }
   }
 
-  /** Why a process with this peer's id was recently rejected because of its introduction. */
+  /** Why a process with this peer's id was recently rejected because of its node info. */
   refusalOf(peer: NodeId): string | undefined {
     const last = this.#refusals.get(peer);
     const isPresent =
@@ -211,8 +211,8 @@ export class PeerListener {
     }
     const run = this.#modules.runAt(id);
     const isDuplicate = run !== undefined && run !== request.headers[RUN_HEADER];
-    const introduction = introductionIn(request.headers);
-    const rejection = this.#modules.refusalOfPeer?.(id, introduction);
+    const nodeInfo = nodeInfoIn(request.headers);
+    const rejection = this.#modules.refusalOfPeer?.(id, nodeInfo);
     if (rejection !== undefined) {
       this.#refusals.set(id, { refusal: rejection, at: this.#modules.clock.now() });
     }
@@ -229,13 +229,13 @@ export class PeerListener {
   #refusalOfUnknownPeer({ headers, socket }: IncomingMessage): string | undefined {
     if (this.#members.length === 0) return LEFT;
     const from = String(headers["kv-peer-from"]);
-    const introduction = introductionIn(headers);
-    if (isNodeId(from) && isCoordinator(introduction)) {
+    const nodeInfo = nodeInfoIn(headers);
+    if (isNodeId(from) && isCoordinator(nodeInfo)) {
       const rejection = socket instanceof TLSSocket ? certificateRejection(socket) : undefined;
-      return rejection ?? this.#modules.refusalOfPeer?.(from, introduction);
+      return rejection ?? this.#modules.refusalOfPeer?.(from, nodeInfo);
     }
     if (!isNodeId(from)) return notMemberReason(from);
-    const refusal = this.#modules.refusalOfPeer?.(from, introduction);
+    const refusal = this.#modules.refusalOfPeer?.(from, nodeInfo);
     return refusal !== undefined && isSentToUnknownPeer(from, refusal)
       ? refusal
       : notMemberReason(from);
@@ -250,7 +250,7 @@ export class PeerListener {
     const { identity } = this.#options;
     if (url !== PEER_PATH || refusalOf(headers, identity) !== undefined) return false;
     if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
-    if (!claimsAsMember(introductionIn(headers))) return false;
+    if (!claimsAsMember(nodeInfoIn(headers))) return false;
     return number > identity.epoch.number && number > this.#nonMemberEpoch;
   }
 
@@ -297,16 +297,12 @@ export class PeerListener {
       Upgrade: UPGRADE_PROTOCOL,
       [RUN_HEADER]: run,
       [PROOF_HEADER]: proofOf("listener", { secret, challenge, headers, run }),
-      ...introductionHeaders(this.#modules.introduction?.(from)),
+      ...nodeInfoHeaders(this.#modules.nodeInfo?.(from)),
       ...addressHeaders(this.#modules.addresses()),
     };
     const lines = Object.entries(response).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join("")}\r\n`);
-    this.#serve(
-      from,
-      { run: String(headers[RUN_HEADER]), introduction: introductionIn(headers) },
-      socket,
-    );
+    this.#serve(from, { run: String(headers[RUN_HEADER]), nodeInfo: nodeInfoIn(headers) }, socket);
     this.#modules.onPeer(from, addressIn(headers[ADDRESS_HEADER]));
   }
 
@@ -327,7 +323,7 @@ export class PeerListener {
   /** Each peer has one inbound connection. A new one replaces the old, which may be half-open. */
   #serve(
     peer: NodeId,
-    { run, introduction }: { run: string; introduction: Introduction | undefined },
+    { run, nodeInfo }: { run: string; nodeInfo: NodeInfo | undefined },
     socket: Socket,
   ): void {
     const { clock, handler, telemetry } = this.#modules;
@@ -344,14 +340,14 @@ export class PeerListener {
         connection.append(NOT_IN_FLIGHT, () => undefined);
       },
       onFrame: (correlation, payload) =>
-        handler(payload, (encode) => connection.append(correlation, encode), introduction),
+        handler(payload, (encode) => connection.append(correlation, encode), nodeInfo),
       onClose: (reason) => {
         if (this.#connections.get(peer)?.connection === connection) this.#connections.delete(peer);
         telemetry.log.debug({ peer, reason }, "inbound peer connection ended");
       },
     });
-    this.#connections.set(peer, { connection, run, introduction });
-    if (!isCoordinator(introduction)) return;
+    this.#connections.set(peer, { connection, run, nodeInfo });
+    if (!isCoordinator(nodeInfo)) return;
     socket.setTimeout(COORDINATOR_SILENCE_MS, () =>
       connection.destroy(`no traffic for ${COORDINATOR_SILENCE_MS} ms`),
     );
@@ -362,8 +358,8 @@ export class PeerListener {
 const LEFT =
   "this node has left the cluster; to add it again, restart it with an empty data directory";
 
-function isCoordinator(introduction: Introduction | undefined): boolean {
-  return introduction?.role === "coordinator";
+function isCoordinator(nodeInfo: NodeInfo | undefined): boolean {
+  return nodeInfo?.role === "coordinator";
 }
 
 function notMemberReason(peer: string): string {

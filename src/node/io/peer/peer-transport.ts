@@ -3,7 +3,7 @@ import { assert } from "../../../core/assert.ts";
 import { addressText } from "../../../core/address.ts";
 import type { Address } from "../../../core/address.ts";
 import { isLoopback } from "../../../core/config/parse-config.ts";
-import type { Introduction } from "../../../core/releases/features.ts";
+import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { Member } from "../../../core/layout/layout.ts";
 import { partsOfRefusal } from "../../../core/membership/peer-rejection.ts";
@@ -172,8 +172,8 @@ export class PeerTransport implements Transport {
     };
   }
 
-  introductionOf(peer: NodeId): Introduction | undefined {
-    return this.#links.get(peer)?.introduction;
+  nodeInfoOf(peer: NodeId): NodeInfo | undefined {
+    return this.#links.get(peer)?.nodeInfo;
   }
 
   /** Updates the per-peer gauges. */

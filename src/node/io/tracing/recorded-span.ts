@@ -152,10 +152,10 @@ export class RecordedSpan implements Span, ReadableSpan {
 }
 
 /** The SDK drops invalid entries and those beyond the size limit. Of a repeated key it would keep the last, the oldest. */
-function validState(given: string | undefined): string | undefined {
-  if (given === undefined) return undefined;
+function validState(header: string | undefined): string | undefined {
+  if (header === undefined) return undefined;
   const newest = new Map<string, string>();
-  for (const entry of given.split(",")) {
+  for (const entry of header.split(",")) {
     const key = entry.slice(0, entry.indexOf("=") + 1).trim();
     if (!newest.has(key)) newest.set(key, entry);
   }

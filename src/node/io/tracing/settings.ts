@@ -55,7 +55,7 @@ type Exporter = (typeof EXPORTERS)[number];
 function namedExporter(variables: OtelVariables): Exporter | undefined {
   const name = "OTEL_TRACES_EXPORTER";
   const listed = variables.text(name)?.toLowerCase().split(",") ?? [];
-  const [first] = listed.flatMap((given) => EXPORTERS.filter((one) => one === given.trim()));
+  const [first] = listed.flatMap((raw) => EXPORTERS.filter((one) => one === raw.trim()));
   if (first === undefined || listed.length === 1) return variables.choice(name, EXPORTERS);
   variables.warn(`${name} lists several exporters; only ${first} is used`);
   return first;

@@ -20,37 +20,37 @@ export class OtelVariables {
   }
 
   text(name: string): string | undefined {
-    const given = this.#env[name]?.trim();
-    return given === "" ? undefined : given;
+    const raw = this.#env[name]?.trim();
+    return raw === "" ? undefined : raw;
   }
 
   choice<const T extends string>(name: string, choices: readonly T[]): T | undefined {
-    return this.#parse(name, `one of ${choices.join(", ")}`, (given) =>
-      choices.find((one) => one === given.toLowerCase()),
+    return this.#parse(name, `one of ${choices.join(", ")}`, (raw) =>
+      choices.find((one) => one === raw.toLowerCase()),
     );
   }
 
   integer(name: string, min: number): number | undefined {
-    return this.#parse(name, `an integer from ${min} to ${INTEGER_MAX}`, (given) =>
-      /^\d+$/.test(given) ? within(Number(given), min, INTEGER_MAX) : undefined,
+    return this.#parse(name, `an integer from ${min} to ${INTEGER_MAX}`, (raw) =>
+      /^\d+$/.test(raw) ? within(Number(raw), min, INTEGER_MAX) : undefined,
     );
   }
 
   /** 0 means no timeout, for which the specification allows a very long one. */
   timeoutMs(name: string): number | undefined {
-    const given = this.integer(name, 0);
-    return given === 0 ? INTEGER_MAX : given;
+    const raw = this.integer(name, 0);
+    return raw === 0 ? INTEGER_MAX : raw;
   }
 
   fraction(name: string): number | undefined {
-    return this.#parse(name, "a number from 0 to 1", (given) => within(Number(given), 0, 1));
+    return this.#parse(name, "a number from 0 to 1", (raw) => within(Number(raw), 0, 1));
   }
 
   /** @throws KvError `option-invalid`, because the default would send the spans to another collector */
   url(name: string): string | undefined {
-    const given = this.text(name);
-    if (given === undefined) return undefined;
-    if (/^https?:\/\/[^@/]+(\/|$)/i.test(given) && URL.canParse(given)) return given;
+    const raw = this.text(name);
+    if (raw === undefined) return undefined;
+    if (/^https?:\/\/[^@/]+(\/|$)/i.test(raw) && URL.canParse(raw)) return raw;
     // The value is not quoted, because it may contain a password.
     const detail = `${name} must be an http:// or https:// URL without a user name or password`;
     throw new KvError("option-invalid", detail);
@@ -60,15 +60,11 @@ export class OtelVariables {
     this.#log.warn({ detail }, "an OTEL_* setting is ignored");
   }
 
-  #parse<T>(
-    name: string,
-    expected: string,
-    parse: (given: string) => T | undefined,
-  ): T | undefined {
-    const given = this.text(name);
-    if (given === undefined) return undefined;
-    const parsed = parse(given);
-    if (parsed === undefined) this.warn(`${name} must be ${expected}, not '${given}'`);
+  #parse<T>(name: string, expected: string, parse: (raw: string) => T | undefined): T | undefined {
+    const raw = this.text(name);
+    if (raw === undefined) return undefined;
+    const parsed = parse(raw);
+    if (parsed === undefined) this.warn(`${name} must be ${expected}, not '${raw}'`);
     return parsed;
   }
 }

@@ -11,7 +11,7 @@ import { buckets, bucketsError, refreshBuckets } from "./buckets/buckets.ts";
 import { Failed } from "./failed.tsx";
 import { placeOf } from "./names/place.ts";
 
-const documentVersion = computed(() =>
+const configVersion = computed(() =>
   Math.max(0, ...(nodes.value?.nodes ?? []).map(({ status }) => status?.documentVersion ?? 0)),
 );
 
@@ -19,7 +19,7 @@ const documentVersion = computed(() =>
 export function Keys() {
   const place = placeOf(address.value.replace(/^#?\/?keys/, ""));
   // Forms show the bucket's TTL, so the list follows every change of the cluster configuration.
-  const version = documentVersion.value;
+  const version = configVersion.value;
   useEffect(() => void refreshBuckets(), [place.bucket, version]);
   const shown = useRef<Bucket>(undefined);
   const known = buckets.value;

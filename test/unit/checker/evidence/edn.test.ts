@@ -119,8 +119,8 @@ describe("exporting a Jepsen EDN history", () => {
 
   test("exports a delete as a write of nil, adds a read for a failed cas, and retires a process after :info", () => {
     const found = {
-      condition: { version: "a", stamp: 1 },
-      found: { version: undefined, stamp: undefined },
+      condition: { version: "a", timestamp: 1 },
+      found: { version: undefined, timestamp: undefined },
     };
     const operations = [
       remove("d", 0, 1, { outcome: "unknown", error: "timeout" }),

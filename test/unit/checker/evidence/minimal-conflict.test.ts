@@ -21,7 +21,7 @@ import { closeUnknown } from "../../../../src/checker/linearizable/close-unknown
 import { Subhistories } from "../../../../src/checker/linearizable/subhistories.ts";
 import { linearize } from "../../../../src/checker/linearizable/wgl.ts";
 
-const on = (version: string | undefined) => ({ condition: { version, stamp: undefined } });
+const on = (version: string | undefined) => ({ condition: { version, timestamp: undefined } });
 const setsOf = ({ violations }: Finding) =>
   violations.map(({ operations }) => operations as readonly Operation[]);
 const seenBy = (it: Operation) => (it.kind === "get" ? it : (it.found ?? it.condition))?.version;
@@ -72,7 +72,7 @@ describe("a reported conflict is minimal: it is not linearizable, but becomes so
       sets += expectMinimal(
         [put("first", -2, -1, on(undefined)), ...operations].map((it) => ({
           ...it,
-          stamp: undefined,
+          timestamp: undefined,
         })),
       );
     });

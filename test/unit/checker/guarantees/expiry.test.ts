@@ -17,16 +17,16 @@ const BEHIND: ClockRange = { least: -500, greatest: 0 };
 
 /** Checks these gets against a version that expires at 1000. */
 function verdict(clocks: readonly ClockRange[], ...gets: readonly Operation[]): string {
-  const seen = history([put("a", 0, 10, { stamp: 1, expiresAt: 1_000 }), ...gets]);
+  const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), ...gets]);
   return expiry(clocks)(seen).verdict;
 }
 
 function alive(call: number, r = 2): Operation {
-  return get("a", call, call + 10, { stamp: 1, expiresAt: 1_000, r });
+  return get("a", call, call + 10, { timestamp: 1, expiresAt: 1_000, r });
 }
 
 function gone(call: number): Operation {
-  return get("a", call, call + 10, { stamp: 1, expired: true });
+  return get("a", call, call + 10, { timestamp: 1, expired: true });
 }
 
 describe("expiry: a version is absent after its expiry time, allowing for clock skew", () => {
@@ -39,9 +39,9 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
   });
 
   test("reports two expiry times for one version, unless two attempts may share its timestamp", () => {
-    const other = get("a", 20, 30, { stamp: 1, expiresAt: 1_001 });
+    const other = get("a", 20, 30, { timestamp: 1, expiresAt: 1_001 });
     expect(verdict(three, other)).toBe("false");
-    expect(verdict(three, put("a", 11, 12, { stamp: 1 }), other)).toBe("true");
+    expect(verdict(three, put("a", 11, 12, { timestamp: 1 }), other)).toBe("true");
   });
 
   test("reports an early expiry, unless a fast clock explains it", () => {
@@ -59,7 +59,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
     ["after it was reported as expired", 3_000, [gone(1_100), alive(1_200)], "false"],
   ])("%s", (_, timersEndAt, gets, expected) => {
     const checker = expiry(three, { leaseLimitsOf: () => ({ marginMs: 1_000, timersEndAt }) });
-    const seen = history([put("a", 0, 10, { stamp: 1, expiresAt: 1_000 }), ...gets]);
+    const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), ...gets]);
     expect(checker(seen).verdict).toBe(expected);
   });
 
@@ -75,14 +75,14 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
   });
 
   test("one slow clock explains a read after expiry if it lags by more than the maximum clock offset can correct", () => {
-    const seen = history([put("a", 0, 10, { stamp: 1, expiresAt: 1_000 }), alive(1_300)]);
+    const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), alive(1_300)]);
     const verdictWith = (clockOffsetMaxMs: number): string =>
       expiry([BEHIND, ACCURATE, ACCURATE], { clockOffsetMaxMs })(seen).verdict;
     expect([100, 400].map(verdictWith)).toEqual(["true", "false"]);
   });
 
   test("a non-replica coordinator decides expiry by its own clock and those of R replicas", () => {
-    const seen = history([put("a", 0, 10, { stamp: 1, expiresAt: 1_000 }), alive(900)]);
+    const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), alive(900)]);
     const verdictWith = (coordinator: ClockRange, ...replicas: readonly ClockRange[]): string =>
       expiry([], { decidingOn: () => ({ coordinator, replicas }) })(seen).verdict;
     const alwaysAhead: ClockRange = { least: 500, greatest: 500 };
@@ -92,7 +92,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
   });
 
   test("reports an expired version that is live again beyond the clock skew, even if its expiry time is unknown", () => {
-    const read = { stamp: 1 };
+    const read = { timestamp: 1 };
     const seen = (call: number): string =>
       expiry([BEHIND, BEHIND, ACCURATE])(
         history([
@@ -106,7 +106,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
   });
 
   test("reports the expiry of a version written without a TTL", () => {
-    const gets = [get("a", 20, 30, { stamp: 1, expired: true })];
+    const gets = [get("a", 20, 30, { timestamp: 1, expired: true })];
     expect(expiry(three)(history([put("a", 0, 10), ...gets])).verdict).toBe("false");
     expect(expiry(three)(history([put("a", 0, 10, { expires: true }), ...gets])).verdict).toBe(
       "true",
@@ -114,28 +114,28 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
   });
 
   test("requires one expiry time per version, but lets a rewrite have its own", () => {
-    const other = get("a", 20, 30, { stamp: 1, expiresAt: 1_001 });
+    const other = get("a", 20, 30, { timestamp: 1, expiresAt: 1_001 });
     expect(verdict(three, alive(20), other)).toBe("false");
     // A second write creates a new version with its own expiry time.
-    const again = put("a", 40, 50, { stamp: 2, expiresAt: 2_000 });
-    expect(verdict(three, again, get("a", 1_500, 1_510, { stamp: 2, expiresAt: 2_000 }))).toBe(
+    const again = put("a", 40, 50, { timestamp: 2, expiresAt: 2_000 });
+    expect(verdict(three, again, get("a", 1_500, 1_510, { timestamp: 2, expiresAt: 2_000 }))).toBe(
       "true",
     );
   });
 
   test("does not examine versions without a TTL", () => {
-    const seen = history([put("a", 0, 1, { stamp: 1 }), get("a", 2, 3, { stamp: 1 })]);
+    const seen = history([put("a", 0, 1, { timestamp: 1 }), get("a", 2, 3, { timestamp: 1 })]);
     expect(expiry(three)(seen)).toMatchObject({ verdict: "true", examined: 0 });
   });
 });
 
 test("a get that reports a version as expired counts as a read of that version", () => {
-  const [first, second] = [put("a", 0, 1, { stamp: 1 }), put("b", 2, 3, { stamp: 2 })];
-  const stale = history([first, second, get("a", 4, 5, { stamp: 1, expired: true })]);
+  const [first, second] = [put("a", 0, 1, { timestamp: 1 }), put("b", 2, 3, { timestamp: 2 })];
+  const stale = history([first, second, get("a", 4, 5, { timestamp: 1, expired: true })]);
   expect(regular(stale).verdict).toBe("false");
-  const back = [get("b", 4, 5, { stamp: 2, expired: true }), get("a", 6, 7, { stamp: 1 })];
+  const back = [get("b", 4, 5, { timestamp: 2, expired: true }), get("a", 6, 7, { timestamp: 1 })];
   expect(monotonicReads(history([first, second, ...back])).verdict).toBe("false");
-  const fresh = history([first, second, get("b", 4, 5, { stamp: 2, expired: true })]);
+  const fresh = history([first, second, get("b", 4, 5, { timestamp: 2, expired: true })]);
   expect(regular(fresh).verdict).toBe("true");
 });
 
@@ -153,16 +153,16 @@ test("a get may find nothing after a version's expiry time, but not before", () 
 
 test("an earlier expiry explains an empty get, unless the history reports expired versions explicitly", () => {
   const operations = [
-    put("a", 0, 10, { stamp: 1, expiresAt: 1_000 }),
-    put("b", 2_000, 2_010, { stamp: 2 }),
+    put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }),
+    put("b", 2_000, 2_010, { timestamp: 2 }),
     get(undefined, 5_000, 5_010),
   ];
   expect(regular(history(operations)).verdict).toBe("true");
-  expect(regular({ ...history(operations), tellsExpired: true }).verdict).toBe("false");
+  expect(regular({ ...history(operations), identifiesExpired: true }).verdict).toBe("false");
 });
 
 test("a lock cannot be acquired again within its TTL, unless clock skew or a release explains it", () => {
-  const free = { version: undefined, stamp: undefined };
+  const free = { version: undefined, timestamp: undefined };
   const taken = (clockAhead: number, ...between: readonly Operation[]): string => {
     const first = put("a", 0, 5, { expires: true, expiresAt: 3_000, condition: free });
     const second = put("b", 10, 15, { expires: true, expiresAt: 3_010, condition: free });

@@ -1,4 +1,4 @@
-// The liveness checker: operations must succeed in time during the fault-free (`calm`) periods.
+// The liveness checker: operations must succeed in time during the fault-free (`quiescent`) periods.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
@@ -9,7 +9,7 @@ import { forAll } from "../../core/support/for-all.ts";
 import { get, put, refused } from "../support/operations.ts";
 
 /** No fault is active from 100 to 200, and a response may take at most 10. */
-const FAULT_FREE = { responseLimit: 10, calm: [{ from: 100, to: 200 }] };
+const FAULT_FREE = { responseLimit: 10, quiescent: [{ from: 100, to: 200 }] };
 
 describe("liveness while no fault is active", () => {
   test("accepts operations that succeed within the response limit", () => {
@@ -49,7 +49,7 @@ test("ignores operations called during a fault, or less than the response limit 
 });
 
 test("the verdict is unknown without a fault-free period", () => {
-  expect(liveness([put("a", 0, 1)], { responseLimit: 10, calm: [] }).verdict).toBe("unknown");
+  expect(liveness([put("a", 0, 1)], { responseLimit: 10, quiescent: [] }).verdict).toBe("unknown");
 });
 
 test("agrees with the naive definition on random operations and fault-free periods", () => {
@@ -65,11 +65,11 @@ test("agrees with the naive definition on random operations and fault-free perio
     { minLength: 1, maxLength: 3 },
   );
   const responseLimit = 5;
-  forAll([operations, faultFreePeriods], (seen, calm) => {
+  forAll([operations, faultFreePeriods], (seen, quiescent) => {
     const isStuck = (it: Operation): boolean =>
-      calm.some(({ from, to }) => it.call >= from && it.call + responseLimit <= to) &&
+      quiescent.some(({ from, to }) => it.call >= from && it.call + responseLimit <= to) &&
       !(it.end !== undefined && it.end - it.call <= responseLimit);
     const expected = seen.some(isStuck) ? "false" : "true";
-    expect(liveness(seen, { responseLimit, calm }).verdict).toBe(expected);
+    expect(liveness(seen, { responseLimit, quiescent }).verdict).toBe(expected);
   });
 });

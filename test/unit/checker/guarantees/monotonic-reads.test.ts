@@ -10,9 +10,9 @@ import { isBefore, isMonotonic, pairs } from "../support/brute-force.ts";
 import { get, history, put } from "../support/operations.ts";
 import {
   anyHistory,
-  shuffledStamps,
+  shuffledTimestamps,
   withOneReadChanged,
-  withoutStamps,
+  withoutTimestamps,
 } from "../support/register-histories.ts";
 
 const TINY = { operationsMax: 7, keys: 1 };
@@ -26,7 +26,7 @@ describe("monotonic reads without timestamps, compared with brute force", () => 
     forAll(
       [fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))],
       (seen) => {
-        if (monotonicReads(withoutStamps(seen)).verdict === "true") return;
+        if (monotonicReads(withoutTimestamps(seen)).verdict === "true") return;
         caught += 1;
         expect(isMonotonic(seen.operations)).toBe(false);
       },
@@ -42,7 +42,7 @@ describe("monotonic reads without timestamps, compared with brute force", () => 
     forAll(
       [anyHistory(TINY)],
       (seen) => {
-        const operations = withoutStamps(seen).operations.map(unacknowledged);
+        const operations = withoutTimestamps(seen).operations.map(unacknowledged);
         const monotonic = isMonotonic(operations);
         verdictCounts.set(monotonic, (verdictCounts.get(monotonic) ?? 0) + 1);
         expect(verdictOf(...operations)).toBe(monotonic ? "true" : "false");
@@ -56,16 +56,17 @@ describe("monotonic reads without timestamps, compared with brute force", () => 
 });
 
 test("reports a get that returns a lower timestamp than an earlier get", () => {
-  const timestampOf = (it: Operation): number => it.stamp ?? (it.version === undefined ? -1 : NaN);
+  const timestampOf = (it: Operation): number =>
+    it.timestamp ?? (it.version === undefined ? -1 : NaN);
   const goesBack = ({ operations }: History): boolean =>
     pairs(operations.filter((it) => it.kind === "get" && it.outcome === "ok")).some(
       ([a, b]) => a.key === b.key && isBefore(a, b) && timestampOf(b) < timestampOf(a),
     );
   const verdictCounts = new Map<boolean, number>();
   forAll(
-    [shuffledStamps({ operationsMax: 14, keys: 2 })],
+    [shuffledTimestamps({ operationsMax: 14, keys: 2 })],
     (seen) => {
-      const byTimes = monotonicReads(withoutStamps(seen)).verdict === "false";
+      const byTimes = monotonicReads(withoutTimestamps(seen)).verdict === "false";
       const back = goesBack(seen);
       verdictCounts.set(back, (verdictCounts.get(back) ?? 0) + 1);
       expect(monotonicReads(seen).verdict).toBe(byTimes || back ? "false" : "true");
@@ -82,10 +83,10 @@ describe("a get that returns an older version than an earlier get", () => {
     "is reported only if the two read quorums overlap: R=$r, then R=$later, N=3",
     ({ r, later }) => {
       const verdict = verdictOf(
-        put("a", 0, undefined, { stamp: 1 }),
-        put("b", 0, undefined, { stamp: 2 }),
-        get("b", 1, 2, { stamp: 2, r }),
-        get("a", 3, 4, { stamp: 1, r: later }),
+        put("a", 0, undefined, { timestamp: 1 }),
+        put("b", 0, undefined, { timestamp: 2 }),
+        get("b", 1, 2, { timestamp: 2, r }),
+        get("a", 3, 4, { timestamp: 1, r: later }),
       );
       expect(verdict).toBe(r + later > 3 ? "false" : "true");
     },
@@ -103,7 +104,11 @@ describe("a get that returns an older version than an earlier get", () => {
     const operations = [put("a", 0, 1), put("b", 2), newer, get("a", 5, 6, { r: 3 })];
     expect(verdictOf(...operations)).toBe("true");
     expect(
-      verdictOf(put("a", 0), get("a", 1, 2, { r: 1, stamp: 5 }), get(undefined, 3, 4, { r: 3 })),
+      verdictOf(
+        put("a", 0),
+        get("a", 1, 2, { r: 1, timestamp: 5 }),
+        get(undefined, 3, 4, { r: 3 }),
+      ),
     ).toBe("false");
   });
 
@@ -124,10 +129,10 @@ describe("a get that returns an older version than an earlier get", () => {
 
   test("is accepted if the version was written async, and so may have been lost", () => {
     const operations = [
-      put("a", 0, undefined, { durability: "async", stamp: 5 }),
-      get("a", 1, 2, { stamp: 5 }),
+      put("a", 0, undefined, { durability: "async", timestamp: 5 }),
+      get("a", 1, 2, { timestamp: 5 }),
       get(undefined, 3, 4),
-      get("a", 5, 6, { stamp: 5 }),
+      get("a", 5, 6, { timestamp: 5 }),
     ];
     expect(verdictOf(...operations)).toBe("true");
   });

@@ -12,7 +12,7 @@ import {
   anyHistory,
   atomicHistory,
   withOneReadChanged,
-  withoutStamps,
+  withoutTimestamps,
 } from "../support/register-histories.ts";
 
 const TINY = { operationsMax: 7, keys: 1 };
@@ -44,7 +44,7 @@ function hasResurrection({ operations }: History): boolean {
 test("a correct register passes, with and without timestamps", () => {
   forAll([atomicHistory({ operationsMax: 60, keys: 2 })], (seen) => {
     expect(noResurrection(seen).verdict).toBe("true");
-    expect(noResurrection(withoutStamps(seen)).verdict).toBe("true");
+    expect(noResurrection(withoutTimestamps(seen)).verdict).toBe("true");
   });
 });
 
@@ -55,7 +55,7 @@ test("agrees with the naive definition on up to 7 operations without timestamps"
     (seen) => {
       const broken = hasResurrection(seen);
       verdictCounts.set(broken, (verdictCounts.get(broken) ?? 0) + 1);
-      const { verdict } = noResurrection(withoutStamps({ ...seen, replicas: [] }));
+      const { verdict } = noResurrection(withoutTimestamps({ ...seen, replicas: [] }));
       expect(verdict).toBe(broken ? "false" : "true");
     },
     4_000,
@@ -85,8 +85,8 @@ describe("a deleted value, N=3 R=W=2", () => {
   });
 
   test("is reported if it reappears and only timestamps order it before the delete", () => {
-    const concurrent = [put("a", 0, 3, { stamp: 1 }), remove("b", 0, 3, { stamp: 2 })];
-    const seen = [get("b", 4, 5, { stamp: 2 }), get("a", 6, 7, { stamp: 1 })];
+    const concurrent = [put("a", 0, 3, { timestamp: 1 }), remove("b", 0, 3, { timestamp: 2 })];
+    const seen = [get("b", 4, 5, { timestamp: 2 }), get("a", 6, 7, { timestamp: 1 })];
     expect(verdictOf(...concurrent, ...seen)).toBe("false");
   });
 

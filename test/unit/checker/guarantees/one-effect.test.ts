@@ -11,15 +11,15 @@ import { get, history, replicasHolding, put } from "../support/operations.ts";
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   oneEffect(history(operations)).verdict;
 
-const FIRST = put("a", 0, 1, { stamp: 100 });
+const FIRST = put("a", 0, 1, { timestamp: 100 });
 
 describe("a retry after the acknowledgement", () => {
   test("must be acknowledged with the original timestamp", () => {
-    expect(oneEffect(history([FIRST, put("a", 2, 3, { stamp: 100 })]))).toMatchObject({
+    expect(oneEffect(history([FIRST, put("a", 2, 3, { timestamp: 100 })]))).toMatchObject({
       verdict: "true",
       examined: 1,
     });
-    const again = oneEffect(history([FIRST, put("a", 2, 3, { stamp: 101 })]));
+    const again = oneEffect(history([FIRST, put("a", 2, 3, { timestamp: 101 })]));
     expect(again.violations[0]?.sentence).toBe(
       '"a" took effect again, with timestamp 101, by put of "a" by client 0 [2, 3, timestamp 101], although it had been ' +
         'acknowledged: put of "a" by client 0 [0, 1, timestamp 100], put of "a" by client 0 [2, 3, timestamp 101].',
@@ -29,20 +29,20 @@ describe("a retry after the acknowledgement", () => {
   test("must not create a second version, even if its outcome is unknown", () => {
     const lost = put("a", 2);
     expect(verdictOf(FIRST, lost)).toBe("true");
-    expect(verdictOf(FIRST, lost, get("a", 4, 5, { stamp: 100 }))).toBe("true");
-    expect(verdictOf(FIRST, lost, get("a", 4, 5, { stamp: 101 }))).toBe("false");
+    expect(verdictOf(FIRST, lost, get("a", 4, 5, { timestamp: 100 }))).toBe("true");
+    expect(verdictOf(FIRST, lost, get("a", 4, 5, { timestamp: 101 }))).toBe("false");
     expect(oneEffect(history([FIRST, lost], replicasHolding(["a", 101]))).verdict).toBe("false");
   });
 
   test("may see a second version if another attempt began before the acknowledgement", () => {
     const early = put("a", 0);
-    expect(verdictOf(early, FIRST, put("a", 2), get("a", 4, 5, { stamp: 101 }))).toBe("true");
-    expect(verdictOf(early, FIRST, put("a", 2, 3, { stamp: 101 }))).toBe("true");
+    expect(verdictOf(early, FIRST, put("a", 2), get("a", 4, 5, { timestamp: 101 }))).toBe("true");
+    expect(verdictOf(early, FIRST, put("a", 2, 3, { timestamp: 101 }))).toBe("true");
   });
 
   test("may return the timestamp of either of two concurrent attempts", () => {
-    const second = put("a", 0, 1, { stamp: 105 });
-    expect(verdictOf(FIRST, second, put("a", 2, 3, { stamp: 105 }))).toBe("true");
+    const second = put("a", 0, 1, { timestamp: 105 });
+    expect(verdictOf(FIRST, second, put("a", 2, 3, { timestamp: 105 }))).toBe("true");
   });
 });
 
@@ -57,18 +57,21 @@ describe("deduplication of retries", () => {
     },
     { what: "of an async write", first: "async", judged: false },
     { what: "of a write that one replica acknowledged", w: 1, judged: false },
-  ] as const)("a retry $what must be deduplicated: $isRequired", ({ retry, first, w = 2, judged }) => {
-    const acknowledged: Operation = { ...FIRST, durability: first ?? "sync", w };
-    const again = put("a", 2, 3, { stamp: 101, ...retry });
-    expect(verdictOf(acknowledged, again)).toBe(judged ? "false" : "true");
-  });
+  ] as const)(
+    "a retry $what must be deduplicated: $isRequired",
+    ({ retry, first, w = 2, judged }) => {
+      const acknowledged: Operation = { ...FIRST, durability: first ?? "sync", w };
+      const again = put("a", 2, 3, { timestamp: 101, ...retry });
+      expect(verdictOf(acknowledged, again)).toBe(judged ? "false" : "true");
+    },
+  );
 
   /** Other writes between the first attempt and the retry. */
   const others = (count: number, details: Partial<Operation> = {}): readonly Operation[] =>
     Array.from({ length: count }, (_, i) =>
-      put(`other ${i}`, 2, 3, { stamp: 200 + i, ...details }),
+      put(`other ${i}`, 2, 3, { timestamp: 200 + i, ...details }),
     );
-  const RETRY = put("a", 4, 5, { stamp: 999 });
+  const RETRY = put("a", 4, 5, { timestamp: 999 });
 
   test("a retry must be deduplicated after 15 newer writes, but not after 16", () => {
     expect(verdictOf(FIRST, ...others(15), RETRY)).toBe("false");
@@ -76,14 +79,14 @@ describe("deduplication of retries", () => {
   });
 
   test("writes with an equal timestamp count towards the limit of 16", () => {
-    expect(verdictOf(FIRST, ...others(15, { stamp: FIRST.stamp }), RETRY)).toBe("false");
-    expect(verdictOf(FIRST, ...others(16, { stamp: FIRST.stamp }), RETRY)).toBe("true");
+    expect(verdictOf(FIRST, ...others(15, { timestamp: FIRST.timestamp }), RETRY)).toBe("false");
+    expect(verdictOf(FIRST, ...others(16, { timestamp: FIRST.timestamp }), RETRY)).toBe("true");
   });
 
   test("writes of unknown outcome count towards the limit; older, later, rejected and other keys' writes do not", () => {
-    expect(verdictOf(FIRST, ...others(16, { stamp: 99 }), RETRY)).toBe("false");
+    expect(verdictOf(FIRST, ...others(16, { timestamp: 99 }), RETRY)).toBe("false");
     expect(verdictOf(FIRST, ...others(16, { call: 6, end: 7 }), RETRY)).toBe("false");
-    const unknown = { stamp: undefined, end: undefined, outcome: "unknown" } as const;
+    const unknown = { timestamp: undefined, end: undefined, outcome: "unknown" } as const;
     expect(verdictOf(FIRST, ...others(16, unknown), RETRY)).toBe("true");
     expect(verdictOf(FIRST, ...others(16, { outcome: "not-applied" }), RETRY)).toBe("false");
     expect(verdictOf(FIRST, ...others(16, { key: "elsewhere" }), RETRY)).toBe("false");
@@ -92,7 +95,7 @@ describe("deduplication of retries", () => {
   // An HLC timestamp has 2,048 ticks per millisecond.
   test("a retry must be deduplicated until the key has a timestamp more than 10 minutes newer", () => {
     const minutes = (count: number): number => 100 + count * 60_000 * 2_048;
-    const newest = (stamp: number): Operation => put("newest", 2, 3, { stamp });
+    const newest = (timestamp: number): Operation => put("newest", 2, 3, { timestamp });
     expect(verdictOf(FIRST, newest(minutes(10)), RETRY)).toBe("false");
     expect(verdictOf(FIRST, newest(minutes(10) + 1), RETRY)).toBe("true");
   });
@@ -100,7 +103,7 @@ describe("deduplication of retries", () => {
 
 test("a write with two attempts of unknown outcome may be read with two timestamps, but not with three", () => {
   const attempts = [put("a", 0), put("a", 1)];
-  const gets = [5, 6, 7].map((stamp, i) => get("a", 2 + 2 * i, 3 + 2 * i, { stamp }));
+  const gets = [5, 6, 7].map((timestamp, i) => get("a", 2 + 2 * i, 3 + 2 * i, { timestamp }));
   expect(writeOrder(history([...attempts, ...gets.slice(0, 2)])).verdict).toBe("true");
   expect(writeOrder(history([...attempts, ...gets])).violations[0]?.sentence).toMatch(
     /^"a" has more timestamps than attempts: 5, 6, 7 besides those of put of "a"/,

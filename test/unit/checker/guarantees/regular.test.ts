@@ -12,9 +12,9 @@ import { isBefore, isWeaklyRegular } from "../support/brute-force.ts";
 import { add, get, history, replicasHolding, put } from "../support/operations.ts";
 import {
   anyHistory,
-  shuffledStamps,
+  shuffledTimestamps,
   withOneReadChanged,
-  withoutStamps,
+  withoutTimestamps,
 } from "../support/register-histories.ts";
 
 const TINY = { operationsMax: 7, keys: 1 };
@@ -25,8 +25,10 @@ const verdictOf = (...operations: readonly Operation[]): Verdict =>
 test("without timestamps, the checkers for stale, unwritten and rejected values together agree with brute force", () => {
   const verdictCounts = new Map<boolean, number>();
   forAll([fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))], (seen) => {
-    const unstamped = withoutStamps(seen);
-    const findings = [unwritten, outcomeHonesty, regular].map((checker) => checker(unstamped));
+    const withoutTimestamp = withoutTimestamps(seen);
+    const findings = [unwritten, outcomeHonesty, regular].map((checker) =>
+      checker(withoutTimestamp),
+    );
     const isRegular = isWeaklyRegular(seen.operations);
     verdictCounts.set(isRegular, (verdictCounts.get(isRegular) ?? 0) + 1);
     expect(findings.every(({ verdict }) => verdict === "true")).toBe(isRegular);
@@ -45,11 +47,11 @@ test("reports a get whose timestamp is below that of an earlier acknowledged wri
             write.kind !== "get" &&
             write.key === it.key &&
             isBefore(write, it) &&
-            (it.version === undefined || (it.stamp ?? NaN) < (write.stamp ?? NaN)),
+            (it.version === undefined || (it.timestamp ?? NaN) < (write.timestamp ?? NaN)),
         ),
     );
-  forAll([shuffledStamps({ operationsMax: 12, keys: 2 })], (seen) => {
-    const byTimes = regular(withoutStamps(seen)).verdict === "false";
+  forAll([shuffledTimestamps({ operationsMax: 12, keys: 2 })], (seen) => {
+    const byTimes = regular(withoutTimestamps(seen)).verdict === "false";
     expect(regular(seen).verdict).toBe(byTimes || isBelow(seen) ? "false" : "true");
   });
 });
@@ -100,8 +102,8 @@ describe("durability async", () => {
 });
 
 test("checks a get by the timestamp that it returned, even if the write was acknowledged with another", () => {
-  const written = put("a", 0, 1, { stamp: 9 });
-  expect(verdictOf(written, get("a", 2, 3, { stamp: 3 }))).toBe("false");
+  const written = put("a", 0, 1, { timestamp: 9 });
+  expect(verdictOf(written, get("a", 2, 3, { timestamp: 3 }))).toBe("false");
   expect(verdictOf(written, get("a", 2, 3))).toBe("true");
 });
 
@@ -128,8 +130,8 @@ test("the violation message names all three operations of a stale read", () => {
 });
 
 test("a get with R=1 may miss a write with W=1, but not after a retry is acknowledged with W=3", () => {
-  const written = [put("a", 0, 1, { stamp: 6 }), put("b", 2, 3, { stamp: 7, w: 1 })];
-  const retry = put("b", 4, 5, { stamp: 7, w: 3 });
+  const written = [put("a", 0, 1, { timestamp: 6 }), put("b", 2, 3, { timestamp: 7, w: 1 })];
+  const retry = put("b", 4, 5, { timestamp: 7, w: 3 });
   const stale = get("a", 6, 7, { r: 1 });
   expect(verdictOf(...written, stale)).toBe("true");
   expect(verdictOf(...written, retry, stale)).toBe("false");
@@ -140,7 +142,7 @@ test("the checker for unwritten values ignores the records that store sets and c
     ...replicasHolding(["a", 1]),
     {
       node: "n2",
-      records: new Map([["s", { version: "x", stamp: 1, tombstone: false, digest: "x" }]]),
+      records: new Map([["s", { version: "x", timestamp: 1, tombstone: false, digest: "x" }]]),
     },
   ];
   const registers = history([put("a", 0, 1)], replicas);

@@ -25,10 +25,10 @@ function causalityOf(facts: Facts): Causality {
 /** The version's name gives its timestamp: `v7` has timestamp 7. */
 function put(version: string, call: number, end?: number, facts: Facts = {}): Operation {
   const { w = 2, durability = "sync", outcome = end === undefined ? "unknown" : "ok" } = facts;
-  const stamp = outcome === "not-applied" ? undefined : Number(version.slice(1));
+  const timestamp = outcome === "not-applied" ? undefined : Number(version.slice(1));
   const { expiresAt } = facts;
   const causality = causalityOf(facts);
-  return usual.put(version, call, end, { w, durability, outcome, stamp, expiresAt, causality });
+  return usual.put(version, call, end, { w, durability, outcome, timestamp, expiresAt, causality });
 }
 
 function get(versions: readonly string[], call: number, end: number, facts: Facts = {}): Operation {
@@ -38,7 +38,7 @@ function get(versions: readonly string[], call: number, end: number, facts: Fact
 }
 
 function held(siblings: readonly SeenSibling[]): ReturnType<typeof usual.replicasHolding> {
-  const record = { version: "", stamp: 0, tombstone: false, digest: "", siblings };
+  const record = { version: "", timestamp: 0, tombstone: false, digest: "", siblings };
   return ["n1", "n2", "n3"].map((node) => ({ node, records: new Map([["k", record]]) }));
 }
 
@@ -226,7 +226,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
 
 test("if one attempt creates two versions, neither is attributed to a rejected retry", () => {
   const refused = put("v1", 10, 15, { outcome: "not-applied" });
-  const secondVersion = { ...sibling("v1"), stamp: 9, dot: "another" };
+  const secondVersion = { ...sibling("v1"), timestamp: 9, dot: "another" };
   const operations = [put("v1", 0, 5), refused, get([], 20, 25, { siblings: [secondVersion] })];
   const findings = checkAll({ operations, replicas: held([secondVersion]) }, SIBLINGS_CHECKERS);
   expect(summary(findings)).toMatch(/^passed$/m);

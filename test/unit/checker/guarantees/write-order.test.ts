@@ -7,7 +7,7 @@ import { writeOrder } from "../../../../src/checker/guarantees/write-order.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import { isBefore, pairs } from "../support/brute-force.ts";
 import { get, history, replicasHolding, put } from "../support/operations.ts";
-import { atomicHistory, shuffledStamps } from "../support/register-histories.ts";
+import { atomicHistory, shuffledTimestamps } from "../support/register-histories.ts";
 
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   writeOrder(history(operations)).verdict;
@@ -18,14 +18,14 @@ const writesOf = ({ operations }: History): readonly Operation[] =>
 describe("write order, compared with a check of every pair of writes", () => {
   test("reports exactly the histories whose timestamps or final state contradict real-time order", () => {
     const verdictCounts = new Map<boolean, number>();
-    forAll([shuffledStamps({ operationsMax: 10, keys: 2 })], (seen) => {
+    forAll([shuffledTimestamps({ operationsMax: 10, keys: 2 })], (seen) => {
       const observations = [
         ...seen.operations,
         ...seen.replicas.flatMap(({ records }) => [...records.values()]),
       ];
       const timestampOf = (write: Operation): number =>
-        observations.find((it) => it.version === write.version && it.stamp !== undefined)?.stamp ??
-        NaN;
+        observations.find((it) => it.version === write.version && it.timestamp !== undefined)
+          ?.timestamp ?? NaN;
       const isFinal = (write: Operation): boolean =>
         seen.replicas[0]?.records.get(write.key)?.version === write.version;
       const isDisordered = pairs(writesOf(seen)).some(
@@ -50,7 +50,7 @@ describe("write order, compared with a check of every pair of writes", () => {
       const [a, b] = ordered;
       const swap = (it: Operation): Operation => ({
         ...it,
-        stamp: it === a ? b.stamp : it === b ? a.stamp : it.stamp,
+        timestamp: it === a ? b.timestamp : it === b ? a.timestamp : it.timestamp,
       });
       caught += 1;
       expect(verdictOf(...seen.operations.map(swap))).toBe("false");
@@ -70,43 +70,48 @@ describe("timestamps of sequential writes", () => {
     { earlier: 1, r: 3, w: 3, judged: true },
     { earlier: 3, r: 1, w: 1, judged: false },
     { earlier: 3, r: 2, w: 1, judged: false },
-  ])("must increase for W=$earlier followed by R=$r W=$w (N=3): $isRequired", ({ earlier, r, w, judged }) => {
-    const verdict = verdictOf(
-      put("a", 0, 1, { stamp: 9, w: earlier }),
-      put("b", 2, 3, { stamp: 5, r, w }),
-    );
-    expect(verdict).toBe(judged ? "false" : "true");
-  });
+  ])(
+    "must increase for W=$earlier followed by R=$r W=$w (N=3): $isRequired",
+    ({ earlier, r, w, judged }) => {
+      const verdict = verdictOf(
+        put("a", 0, 1, { timestamp: 9, w: earlier }),
+        put("b", 2, 3, { timestamp: 5, r, w }),
+      );
+      expect(verdict).toBe(judged ? "false" : "true");
+    },
+  );
 
   test("an async write is exempt as the earlier write, which may have been lost, but not as the later one", () => {
-    const older = { stamp: 9, durability: "async" } as const;
-    const newer = { stamp: 5, durability: "async" } as const;
-    expect(verdictOf(put("a", 0, 1, older), put("b", 2, 3, { stamp: 5 }))).toBe("true");
-    expect(verdictOf(put("a", 0, 1, { stamp: 9 }), put("b", 2, 3, newer))).toBe("false");
+    const older = { timestamp: 9, durability: "async" } as const;
+    const newer = { timestamp: 5, durability: "async" } as const;
+    expect(verdictOf(put("a", 0, 1, older), put("b", 2, 3, { timestamp: 5 }))).toBe("true");
+    expect(verdictOf(put("a", 0, 1, { timestamp: 9 }), put("b", 2, 3, newer))).toBe("false");
   });
 
   test("reports sequential writes with equal timestamps", () => {
-    expect(verdictOf(put("a", 0, 1, { stamp: 9 }), put("b", 2, 3, { stamp: 9 }))).toBe("false");
+    expect(verdictOf(put("a", 0, 1, { timestamp: 9 }), put("b", 2, 3, { timestamp: 9 }))).toBe(
+      "false",
+    );
   });
 
   test("checks an unacknowledged later write if a get reveals its timestamp", () => {
-    expect(verdictOf(put("a", 0, 1, { stamp: 9 }), put("b", 2), get("b", 3, 4, { stamp: 5 }))).toBe(
-      "false",
-    );
+    expect(
+      verdictOf(put("a", 0, 1, { timestamp: 9 }), put("b", 2), get("b", 3, 4, { timestamp: 5 })),
+    ).toBe("false");
   });
 });
 
 test("reports a version whose stored timestamp differs from the acknowledged one", () => {
-  const seen = history([put("a", 0, 1, { stamp: 9 })], replicasHolding(["a", 9], ["a", 10]));
+  const seen = history([put("a", 0, 1, { timestamp: 9 })], replicasHolding(["a", 9], ["a", 10]));
   expect(writeOrder(seen).violations[0]?.sentence).toBe(
     '"a" has two timestamps: 9 (put of "a" by client 0 [0, 1, timestamp 9]) and 10 at replica n2.',
   );
 });
 
 test("later writes must be ordered after a W=1 write once its retry is acknowledged with W=3", () => {
-  const first = put("a", 0, 1, { stamp: 7, w: 1 });
-  const retry = put("a", 2, 3, { stamp: 7, w: 3 });
-  const later = put("b", 4, 5, { stamp: 6 });
+  const first = put("a", 0, 1, { timestamp: 7, w: 1 });
+  const retry = put("a", 2, 3, { timestamp: 7, w: 3 });
+  const later = put("b", 4, 5, { timestamp: 6 });
   expect(verdictOf(first, later)).toBe("true");
   expect(verdictOf(first, retry, later)).toBe("false");
 });

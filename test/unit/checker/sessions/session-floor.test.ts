@@ -5,9 +5,9 @@ import type { Operation } from "../../../../src/checker/history.ts";
 import { sessionFloor } from "../../../../src/checker/sessions/session-floor.ts";
 import { get, history, put } from "../support/operations.ts";
 
-const inSession = (stamp: number | undefined, client = 1): Partial<Operation> => ({
+const inSession = (timestamp: number | undefined, client = 1): Partial<Operation> => ({
   client,
-  stamp,
+  timestamp,
   inSession: true,
   r: 1,
   w: 1,
@@ -30,7 +30,7 @@ describe("in one session", () => {
   test("a write must be newer than every version of the key that the client read or attempted", () => {
     const read = get("b", 0, 1, inSession(9));
     const tried = put("t", 2, undefined, inSession(12));
-    const next = (stamp: number) => put("w", 4, 5, inSession(stamp));
+    const next = (timestamp: number) => put("w", 4, 5, inSession(timestamp));
     expect(isViolation(read, next(9))).toBe(true);
     expect(isViolation(read, next(10))).toBe(false);
     expect(isViolation(read, tried, next(11))).toBe(true);
@@ -56,6 +56,6 @@ describe("in one session", () => {
   test("the guarantee does not cover other clients, or requests without a session token", () => {
     const wrote = put("a", 0, 1, inSession(5));
     expect(isViolation(wrote, get("z", 2, 3, inSession(4, 2)))).toBe(false);
-    expect(isViolation(wrote, get("z", 2, 3, { client: 1, stamp: 4, r: 1 }))).toBe(false);
+    expect(isViolation(wrote, get("z", 2, 3, { client: 1, timestamp: 4, r: 1 }))).toBe(false);
   });
 });

@@ -20,9 +20,9 @@ import { get, history, replicasHolding, put } from "../support/operations.ts";
 import {
   anyHistory,
   atomicHistory,
-  shuffledStamps,
+  shuffledTimestamps,
   withOneReadChanged,
-  withoutStamps,
+  withoutTimestamps,
 } from "../support/register-histories.ts";
 import { forgetsReads, inSessions, missesOwnWrite, reordersWrites } from "../support/sessions.ts";
 
@@ -38,12 +38,12 @@ function failingCheckers(seen: History): readonly string[] {
     .map(({ checker }) => checker);
 }
 
-const by = (client: number, stamp?: number): Partial<Operation> => ({ client, stamp });
+const by = (client: number, timestamp?: number): Partial<Operation> => ({ client, timestamp });
 
 test("the sessions of a correct register pass, with and without timestamps", () => {
   forAll([atomicHistory({ operationsMax: 60, keys: 2 }).map(inSessions)], (seen) => {
     expect(failingCheckers(seen)).toEqual([]);
-    expect(failingCheckers(withoutStamps(seen))).toEqual([]);
+    expect(failingCheckers(withoutTimestamps(seen))).toEqual([]);
   });
 });
 
@@ -61,7 +61,7 @@ describe("session checkers without timestamps, on up to 7 operations", () => {
       (seen) => {
         const broken = isBroken(seen);
         verdictCounts.set(broken, (verdictCounts.get(broken) ?? 0) + 1);
-        expect(checker(withoutStamps(seen)).verdict).toBe(broken ? "false" : "true");
+        expect(checker(withoutTimestamps(seen)).verdict).toBe(broken ? "false" : "true");
       },
       2_000,
     );
@@ -75,7 +75,7 @@ describe("session checkers without timestamps, on up to 7 operations", () => {
     forAll(
       [tiny],
       (seen) => {
-        const { verdict } = sessionMonotonicReads(withoutStamps(seen));
+        const { verdict } = sessionMonotonicReads(withoutTimestamps(seen));
         const clients = new Set(seen.operations.map(({ client }) => client));
         // Check each process's gets against the writes of all processes.
         const explained = [...clients].every((client) =>
@@ -91,10 +91,10 @@ describe("session checkers without timestamps, on up to 7 operations", () => {
 });
 
 describe("session checkers with random timestamps", () => {
-  const shuffled = shuffledStamps({ operationsMax: 9, keys: 1 }).map(inSessions);
-  const isStamped = ({ stamp }: Operation): boolean => stamp !== undefined;
+  const shuffled = shuffledTimestamps({ operationsMax: 9, keys: 1 }).map(inSessions);
+  const hasTimestamp = ({ timestamp }: Operation): boolean => timestamp !== undefined;
   const breaks = (seen: History, known: (it: Operation) => boolean): boolean => {
-    const timestamped = seen.operations.filter((it) => it.outcome === "ok" && isStamped(it));
+    const timestamped = seen.operations.filter((it) => it.outcome === "ok" && hasTimestamp(it));
     const writes = timestamped.filter(({ kind }) => kind !== "get");
     const isEarly = (it: Operation): boolean =>
       seen.operations.some(
@@ -107,7 +107,7 @@ describe("session checkers with random timestamps", () => {
         writes.includes(b) &&
         a.client === b.client &&
         isBefore(a, b) &&
-        (a.stamp ?? 0) > (b.stamp ?? 0),
+        (a.timestamp ?? 0) > (b.timestamp ?? 0),
     );
   };
 
@@ -145,8 +145,8 @@ describe("each guarantee, N=3 R=W=2, processes 1 and 2", () => {
   });
 
   test("monotonic writes: detects reordering from timestamps, gets or the final state", () => {
-    const stamped = [put("a", 0, 1, by(1, 9)), put("b", 2, 3, by(1, 5))];
-    expect(failingCheckers(history(stamped))).toEqual(["monotonic-writes"]);
+    const timestamped = [put("a", 0, 1, by(1, 9)), put("b", 2, 3, by(1, 5))];
+    expect(failingCheckers(history(timestamped))).toEqual(["monotonic-writes"]);
     const writes = [put("a", 0, 1, by(1)), put("b", 2, 3, by(1))];
     const seen = [...writes, get("b", 4, 5, by(2)), get("a", 6, 7, by(3))];
     expect(failingCheckers(history(seen))).toEqual(["monotonic-writes"]);
@@ -155,12 +155,12 @@ describe("each guarantee, N=3 R=W=2, processes 1 and 2", () => {
   });
 
   test("writes follow reads: applies even if the version that was read was never acknowledged", () => {
-    const stamped = [
+    const timestamped = [
       put("a", 0, undefined, by(2)),
       get("a", 1, 2, by(1, 9)),
       put("b", 3, 4, by(1, 5)),
     ];
-    expect(failingCheckers(history(stamped))).toEqual(["writes-follow-reads"]);
+    expect(failingCheckers(history(timestamped))).toEqual(["writes-follow-reads"]);
     const seen = [
       put("a", 0, undefined, by(2)),
       get("a", 1, 2, by(1)),

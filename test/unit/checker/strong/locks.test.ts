@@ -8,8 +8,8 @@ import type { LeaseMargins } from "../../../../src/checker/strong/locks.ts";
 type Facts = Partial<LockAttempt>;
 
 const ttlMs = 100;
-/** A lease may end 10 ms early or 50 ms late. `calm` lists the fault-free periods. */
-const MARGINS: LeaseMargins = { earlyMs: 10, lateMs: 50, calm: [{ from: 0, to: Infinity }] };
+/** A lease may end 10 ms early or 50 ms late. `quiescent` lists the fault-free periods. */
+const MARGINS: LeaseMargins = { earlyMs: 10, lateMs: 50, quiescent: [{ from: 0, to: Infinity }] };
 
 /** An attempt in [at, at + 1]. A write's id and token default to its time. */
 function attempt(kind: LockAttempt["kind"], at: number, facts: Facts): LockAttempt {
@@ -116,11 +116,13 @@ describe("lock violations", () => {
 });
 
 test("a restart may reset a lease's timer, but only once", () => {
-  const calm = [
+  const quiescent = [
     { from: 0, to: 50 },
     { from: 100, to: Infinity },
   ];
   const attempts = [A, get(110, 10), get(250, 10)];
-  expect(violated(attempts, { ...MARGINS, calm })).toEqual([]);
-  expect(violated([...attempts, get(270, 10)], { ...MARGINS, calm })).toEqual(["lease-length"]);
+  expect(violated(attempts, { ...MARGINS, quiescent })).toEqual([]);
+  expect(violated([...attempts, get(270, 10)], { ...MARGINS, quiescent })).toEqual([
+    "lease-length",
+  ]);
 });

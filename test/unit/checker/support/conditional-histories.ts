@@ -7,7 +7,7 @@ interface Step {
   /** The time from the call to the linearization point, and from there to the response. */
   readonly before: number;
   readonly after: number;
-  readonly fate: "answered" | "late" | "lost" | "refused";
+  readonly ending: "answered" | "late" | "lost" | "refused";
   /** The condition of a write. */
   readonly asks: "anything" | "what is there" | "an older version" | "nothing";
   readonly expires: boolean;
@@ -24,7 +24,7 @@ const step = (operationsMax: number): fc.Arbitrary<Step> =>
     call: fc.nat(SPREAD * operationsMax),
     before: fc.nat(6),
     after: fc.nat(6),
-    fate: fc.oneof(
+    ending: fc.oneof(
       { weight: 5, arbitrary: fc.constant("answered") },
       { weight: 3, arbitrary: fc.constantFrom("late", "lost", "refused") },
     ),
@@ -41,7 +41,7 @@ const step = (operationsMax: number): fc.Arbitrary<Step> =>
 
 /** Later than any operation, so that this expiry time cannot explain a get that finds nothing. */
 const EXPIRES_AT = 1_000;
-const ABSENT: Present = { version: undefined, stamp: undefined };
+const ABSENT: Present = { version: undefined, timestamp: undefined };
 const USUAL = { key: "k", n: 3, r: 2, w: 2, durability: "sync", expired: false } as const;
 
 interface Held extends Present {
@@ -66,34 +66,35 @@ export function conditionalHistory(operationsMax: number): fc.Arbitrary<History>
 }
 
 function execute(script: readonly Step[]): readonly Operation[] {
-  const late = ({ fate, kind, after }: Step): number =>
-    fate === "late" && kind !== "get" ? 7 * after : 0;
+  const late = ({ ending, kind, after }: Step): number =>
+    ending === "late" && kind !== "get" ? 7 * after : 0;
   const effectAt = (it: Step): number => it.call + it.before + late(it);
   const inOrder = script.toSorted((a, b) => effectAt(a) - effectAt(b));
   let held: Held = { ...ABSENT, expiresAt: undefined, isPresent: false, isOver: false };
-  const older: Present[] = [{ version: "unwritten", stamp: undefined }];
+  const older: Present[] = [{ version: "unwritten", timestamp: undefined }];
   const operations: Operation[] = [];
-  for (const [stamp, step] of inOrder.entries()) {
+  for (const [timestamp, step] of inOrder.entries()) {
     if (step.isOverBefore && held.isPresent && held.expiresAt !== undefined) {
       held = { ...held, isPresent: false, isOver: true };
     }
     const { version, expiresAt } = held;
     const respondedAt = effectAt(step) + step.after;
-    const isAnswered = step.fate === "answered" || (step.kind === "get" && step.fate === "late");
-    const common = { ...USUAL, client: stamp, kind: step.kind, call: step.call } as const;
+    const isAnswered =
+      step.ending === "answered" || (step.kind === "get" && step.ending === "late");
+    const common = { ...USUAL, client: timestamp, kind: step.kind, call: step.call } as const;
     if (step.kind === "get") {
       operations.push({
         ...common,
         end: isAnswered ? respondedAt : undefined,
         outcome: isAnswered ? "ok" : "unknown",
         version: isAnswered ? version : undefined,
-        stamp: isAnswered ? held.stamp : undefined,
+        timestamp: isAnswered ? held.timestamp : undefined,
         expiresAt: isAnswered ? expiresAt : undefined,
         expired: isAnswered && held.isOver,
       });
       continue;
     }
-    const present: Present = held.isPresent ? { version, stamp: held.stamp } : ABSENT;
+    const present: Present = held.isPresent ? { version, timestamp: held.timestamp } : ABSENT;
     const condition = {
       anything: undefined,
       "what is there": present,
@@ -101,11 +102,11 @@ function execute(script: readonly Step[]): readonly Operation[] {
       nothing: ABSENT,
     }[step.asks];
     const isMet = condition === undefined || condition.version === present.version;
-    const applied = isMet && (step.fate === "answered" || step.fate === "late");
+    const applied = isMet && (step.ending === "answered" || step.ending === "late");
     const written = {
       ...common,
-      version: `v${stamp}`,
-      stamp: undefined,
+      version: `v${timestamp}`,
+      timestamp: undefined,
       expiresAt: undefined,
       expires: step.expires && step.kind === "put",
       ...(condition !== undefined && { condition }),
@@ -114,18 +115,18 @@ function execute(script: readonly Step[]): readonly Operation[] {
       if (held.isPresent) older.push(present);
       held = {
         version: written.version,
-        stamp,
+        timestamp,
         expiresAt: written.expires ? EXPIRES_AT : undefined,
         isPresent: step.kind === "put",
         isOver: false,
       };
     }
-    if (step.fate === "refused") {
+    if (step.ending === "refused") {
       operations.push({ ...written, end: respondedAt, outcome: "not-applied" });
-    } else if (step.fate !== "answered") {
+    } else if (step.ending !== "answered") {
       operations.push({ ...written, end: undefined, outcome: "unknown" });
     } else if (applied) {
-      const reported = { stamp, expiresAt: held.expiresAt };
+      const reported = { timestamp, expiresAt: held.expiresAt };
       operations.push({ ...written, ...reported, end: respondedAt, outcome: "ok" });
     } else {
       // A rejected retry cannot guarantee that the write has no effect.
@@ -142,11 +143,11 @@ export function withOneAnswerChanged(operationsMax: number): fc.Arbitrary<Histor
     .tuple(conditionalHistory(operationsMax), fc.nat(), fc.nat())
     .map(([correct, which, what]) => {
       const { operations } = correct;
-      const telling = operations.filter(
+      const revealing = operations.filter(
         ({ kind, outcome, condition, found }) =>
           found !== undefined || (outcome === "ok" && (kind === "get" || condition !== undefined)),
       );
-      const changed = telling[which % Math.max(1, telling.length)];
+      const changed = revealing[which % Math.max(1, revealing.length)];
       const versions = [
         undefined,
         ...operations.flatMap(({ kind, version }) => (kind === "put" ? [version] : [])),
@@ -160,7 +161,7 @@ export function withOneAnswerChanged(operationsMax: number): fc.Arbitrary<Histor
 }
 
 function saying(operation: Operation, version: string | undefined): Operation {
-  const present = { version, stamp: undefined };
+  const present = { version, timestamp: undefined };
   if (operation.found !== undefined) return { ...operation, found: present };
   if (operation.kind !== "get") return { ...operation, condition: present };
   return { ...operation, ...present, expiresAt: undefined, expired: false };

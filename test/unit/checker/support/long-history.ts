@@ -14,13 +14,13 @@ export function longHistory({ operations, keys }: { operations: number; keys: nu
     const span = [at - (call ?? 0), at + (end ?? 0)] as const;
     const common = { client: nth % clients, key: `k${rng.below(keys)}` };
     if (rng.fraction() < 0.5) {
-      const { version, stamp } = held.get(common.key) ?? {};
-      return get(version, ...span, { ...common, stamp });
+      const { version, timestamp } = held.get(common.key) ?? {};
+      return get(version, ...span, { ...common, timestamp });
     }
     const isLost = rng.fraction() < 0.02;
     const written = put(`v${nth}`, span[0], isLost ? undefined : span[1], {
       ...common,
-      stamp: nth,
+      timestamp: nth,
     });
     held.set(common.key, written);
     return written;

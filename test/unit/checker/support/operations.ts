@@ -5,7 +5,7 @@ import type { History, Operation, ReplicaState } from "../../../../src/checker/h
 const USUAL = {
   client: 0,
   key: "k",
-  stamp: undefined,
+  timestamp: undefined,
   expiresAt: undefined,
   expired: false,
   n: 3,
@@ -76,14 +76,14 @@ export function history(
 
 /** Replicas n1, n2, … of key "k", each with a version and its timestamp, or with nothing. */
 export function replicasHolding(
-  ...records: readonly (readonly [version: string, stamp: number] | undefined)[]
+  ...records: readonly (readonly [version: string, timestamp: number] | undefined)[]
 ): readonly ReplicaState[] {
   return records.map((held, i) => ({
     node: `n${i + 1}`,
     records: new Map(
       held === undefined
         ? []
-        : [["k", { version: held[0], stamp: held[1], tombstone: false, digest: held[0] }]],
+        : [["k", { version: held[0], timestamp: held[1], tombstone: false, digest: held[0] }]],
     ),
   }));
 }

@@ -14,24 +14,24 @@ export function plainHistory(
     f: fc.constantFrom("read", "read", "write", "cas"),
     old: value,
     next: value,
-    fate: fc.constantFrom("ok", "ok", "ok", "late", "lost"),
+    ending: fc.constantFrom("ok", "ok", "ok", "late", "lost"),
     isWrong: fc.nat(3).map((it) => wrongReads && it === 0),
     before: fc.nat(5),
     after: fc.nat(5),
   });
   return fc.array(step, { minLength: 3, maxLength: operationsMax, size: "max" }).map((steps) => {
     let held: string | undefined;
-    return steps.map(({ f, old, next, fate, isWrong, before, after }, client): Operation => {
+    return steps.map(({ f, old, next, ending, isWrong, before, after }, client): Operation => {
       const [call, end] = [5 + 2 * client - before, 5 + 2 * client + after];
       if (f === "read") return get(isWrong ? next : held, call, end, { client });
       const isMet = f === "write" || old === held;
-      if (isMet && fate !== "lost") held = next;
-      return put("", call, fate === "ok" ? end : undefined, {
+      if (isMet && ending !== "lost") held = next;
+      return put("", call, ending === "ok" ? end : undefined, {
         client,
         kind: next === undefined ? "delete" : "put",
         version: next,
-        condition: f === "cas" ? { version: old, stamp: undefined } : undefined,
-        ...(fate === "ok" && !isMet && { outcome: "not-applied" }),
+        condition: f === "cas" ? { version: old, timestamp: undefined } : undefined,
+        ...(ending === "ok" && !isMet && { outcome: "not-applied" }),
       });
     });
   });

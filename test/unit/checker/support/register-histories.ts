@@ -14,7 +14,7 @@ interface Step {
   /** The time from the call to the linearization point, and from there to the response. */
   readonly before: number;
   readonly after: number;
-  readonly fate: "answered" | "late" | "lost" | "refused";
+  readonly ending: "answered" | "late" | "lost" | "refused";
 }
 
 const step = ({ keys }: Sizes): fc.Arbitrary<Step> =>
@@ -24,7 +24,7 @@ const step = ({ keys }: Sizes): fc.Arbitrary<Step> =>
     call: fc.nat(24),
     before: fc.nat(6),
     after: fc.nat(6),
-    fate: fc.oneof(
+    ending: fc.oneof(
       { weight: 5, arbitrary: fc.constant("answered") },
       { weight: 3, arbitrary: fc.constantFrom("late", "lost", "refused") },
     ),
@@ -46,20 +46,20 @@ export function atomicHistory(sizes: Sizes): fc.Arbitrary<History> {
 }
 
 function execute(script: readonly Step[]): History {
-  const held = new Map<string, { version: string; stamp: number }>();
+  const held = new Map<string, { version: string; timestamp: number }>();
   const operations: Operation[] = [];
-  const late = (it: Step): number => (it.fate === "late" && it.kind !== "get" ? 7 * it.after : 0);
+  const late = (it: Step): number => (it.ending === "late" && it.kind !== "get" ? 7 * it.after : 0);
   const effectAt = (it: Step): number => it.call + it.before + late(it);
   const inOrder = script.toSorted((a, b) => effectAt(a) - effectAt(b));
-  for (const [stamp, it] of inOrder.entries()) {
+  for (const [timestamp, it] of inOrder.entries()) {
     const key = `k${it.key}`;
     const sizes = { n: 3, r: 2, w: 2 } as const;
     const expiry = { expiresAt: undefined, expired: false } as const;
-    const common = { client: stamp, key, call: it.call, ...sizes, ...expiry } as const;
+    const common = { client: timestamp, key, call: it.call, ...sizes, ...expiry } as const;
     const durability = "sync" as const;
     if (it.kind === "get") {
       const found = held.get(key);
-      const answered = it.fate !== "lost";
+      const answered = it.ending !== "lost";
       operations.push({
         ...common,
         kind: "get",
@@ -67,30 +67,31 @@ function execute(script: readonly Step[]): History {
         end: answered ? effectAt(it) + it.after : undefined,
         outcome: answered ? "ok" : "unknown",
         version: answered ? found?.version : undefined,
-        stamp: answered ? found?.stamp : undefined,
+        timestamp: answered ? found?.timestamp : undefined,
       });
       continue;
     }
-    const version = `v${stamp}`;
-    const applied = it.fate === "answered" || it.fate === "late";
-    if (applied) held.set(key, { version, stamp });
+    const version = `v${timestamp}`;
+    const applied = it.ending === "answered" || it.ending === "late";
+    if (applied) held.set(key, { version, timestamp });
     // The response is either an immediate "unknown" or missing. The write may take effect at any later time.
-    const hasResponse = it.fate !== "late" || it.after % 2 === 0;
-    const responseAt = it.fate === "late" ? it.call + it.before : effectAt(it) + it.after;
+    const hasResponse = it.ending !== "late" || it.after % 2 === 0;
+    const responseAt = it.ending === "late" ? it.call + it.before : effectAt(it) + it.after;
     operations.push({
       ...common,
       kind: it.kind,
       durability,
-      end: hasResponse && it.fate !== "lost" ? responseAt : undefined,
-      outcome: it.fate === "answered" ? "ok" : it.fate === "refused" ? "not-applied" : "unknown",
+      end: hasResponse && it.ending !== "lost" ? responseAt : undefined,
+      outcome:
+        it.ending === "answered" ? "ok" : it.ending === "refused" ? "not-applied" : "unknown",
       version,
-      stamp: it.fate === "answered" ? stamp : undefined,
+      timestamp: it.ending === "answered" ? timestamp : undefined,
     });
   }
   const records = new Map(
-    Array.from(held, ([key, { version, stamp }]) => [
+    Array.from(held, ([key, { version, timestamp }]) => [
       key,
-      { version, stamp, tombstone: false, digest: `${version}@${stamp}` },
+      { version, timestamp, tombstone: false, digest: `${version}@${timestamp}` },
     ]),
   );
   const replicas: ReplicaState[] = ["n1", "n2", "n3"].map((node) => ({ node, records }));
@@ -128,19 +129,19 @@ function reread(operation: Operation, { operations }: History, choice: number): 
   if (operation.kind !== "get" || operation.outcome !== "ok") return operation;
   const writes = operations.filter((it) => it.kind !== "get" && it.key === operation.key);
   const versions = [undefined, "unwritten", ...writes.map((it) => it.version)];
-  return { ...operation, version: versions[choice % versions.length], stamp: undefined };
+  return { ...operation, version: versions[choice % versions.length], timestamp: undefined };
 }
 
 /** The history as clients would see it if the API returned no timestamps. */
-export function withoutStamps(history: History): History {
+export function withoutTimestamps(history: History): History {
   return {
     ...history,
-    operations: history.operations.map((it) => ({ ...it, stamp: undefined })),
+    operations: history.operations.map((it) => ({ ...it, timestamp: undefined })),
   };
 }
 
 /** A history in which each version has one arbitrary timestamp. */
-export function shuffledStamps(sizes: Sizes): fc.Arbitrary<History> {
+export function shuffledTimestamps(sizes: Sizes): fc.Arbitrary<History> {
   const timestamps = Array.from({ length: sizes.operationsMax }, (_, i) => i);
   return fc
     .tuple(
@@ -155,14 +156,14 @@ export function shuffledStamps(sizes: Sizes): fc.Arbitrary<History> {
         version === undefined ? undefined : shuffled[Number(version.slice(1))];
       return {
         operations: operations.map((it) =>
-          it.outcome === "ok" ? { ...it, stamp: timestampOf(it.version) } : it,
+          it.outcome === "ok" ? { ...it, timestamp: timestampOf(it.version) } : it,
         ),
         replicas: replicas.map(({ node, records }) => ({
           node,
           records: new Map(
             Array.from(records, ([key, it]) => [
               key,
-              { ...it, stamp: timestampOf(it.version) ?? 0 },
+              { ...it, timestamp: timestampOf(it.version) ?? 0 },
             ]),
           ),
         })),

@@ -16,8 +16,8 @@ export interface SiblingsHistory {
 
 /** The sibling that a get returns for `version`. */
 export function sibling(version: string): SeenSibling {
-  const stamp = Number(version.slice(1));
-  return { version, dot: `a-${version}`, stamp, expiresAt: undefined, expired: false };
+  const timestamp = Number(version.slice(1));
+  return { version, dot: `a-${version}`, timestamp, expiresAt: undefined, expired: false };
 }
 
 const step: fc.Arbitrary<Step> = fc.oneof(
@@ -67,11 +67,11 @@ function play(blindWrites: BlindWrites, steps: readonly Step[]): SiblingsHistory
     held = [...held.filter((it) => !seen.has(it)), version];
     const sent = context === undefined ? undefined : text(context);
     const causality = { ...facts, sent, context: undefined, siblings: [] };
-    operations.push(put(version, ...times, { stamp: at, causality }));
+    operations.push(put(version, ...times, { timestamp: at, causality }));
   }
   const record = {
     version: "",
-    stamp: 0,
+    timestamp: 0,
     tombstone: false,
     digest: "",
     siblings: held.map(sibling),

@@ -26,8 +26,8 @@ describe("colours", () => {
     [{ terminal: true, env: { FORCE_COLOR: "1", TERM: "dumb" } }, true],
     [{ terminal: true, env: { FORCE_COLOR: "1", NO_COLOR: "1" } }, false],
     [{ terminal: true, flag: false, env: { FORCE_COLOR: "1" } }, false],
-  ] as const)("with %j, colours are enabled: %s", ([{ terminal, ...given }, expected]) => {
-    expect(wantsColors({ flag: true, env: {}, ...given, terminal })).toBe(expected);
+  ] as const)("with %j, colours are enabled: %s", ([{ terminal, ...overrides }, expected]) => {
+    expect(wantsColors({ flag: true, env: {}, ...overrides, terminal })).toBe(expected);
   });
 
   test("the colour settings apply to a real command's output and errors", async () => {

@@ -166,7 +166,7 @@ describe("kv bucket set --n", () => {
     const ran = await kv(["bucket", "set", "default", "--n", "5", "-e", cluster.url]);
     expect([ran.exitCode, cluster.asked]).toMatchObject([
       0,
-      [{ kind: "put", name: "default", given: { n: 5 } }],
+      [{ kind: "put", name: "default", properties: { n: 5 } }],
     ]);
     expect(lines(ran)[0]).toBe("bucket 'default' gets N=5");
     expect(ran.stderr).toContain("the rebalance has started");

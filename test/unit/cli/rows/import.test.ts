@@ -135,10 +135,10 @@ describe("kv import", () => {
     const stdin = `{"key":"a","value":"v","expiresAt":"${ends}"}\n{"key":"b","value":"v","ttl":60.25}`;
     const ran = await kv(["import", "-", "-e", node.url, "--concurrency", "1"], { stdin });
     expect(ran.stdout.toString()).toMatch(/^imported 2, retried 0, refused 0, \d/);
-    const [left, given] = writes(node).map(({ query }) => Number(query.get("ttl")));
+    const [left, ttl] = writes(node).map(({ query }) => Number(query.get("ttl")));
     expect(left).toBeGreaterThan(1_700);
     expect(left).toBeLessThan(1_802);
-    expect(given).toBe(60.25);
+    expect(ttl).toBe(60.25);
   });
 
   test("writes the rows of one key in file order, even if the first needs a retry", async () => {

@@ -209,7 +209,7 @@ describe("the health assessment", () => {
     const peer = parseNodeId("n3");
     const reason = refusalOfPeer(
       { id: parseNodeId("n1"), finality },
-      { peer, introduction: undefined },
+      { peer, nodeInfo: undefined },
     );
     const unreachableView = (node: string, other: string, why: string) => ({
       members: statusOf(node).members.map((member) =>

@@ -52,7 +52,7 @@ describe("request deadlines", () => {
 
   test("responses that arrive after the deadline are ignored", async () => {
     const cluster = await VirtualCluster.open();
-    cluster.deliveryPolicy = ({ leg }) => [leg === "answer" ? 2 * TIMEOUT_MS : LATENCY_MS];
+    cluster.deliveryPolicy = ({ leg }) => [leg === "response" ? 2 * TIMEOUT_MS : LATENCY_MS];
     const timeoutMs = TIMEOUT_MS;
     const read = failureOf(cluster.node(1).get("k", { timeoutMs }));
     const write = failureOf(cluster.node(1).put("k", "v", { timeoutMs }));
@@ -74,8 +74,8 @@ describe("request deadlines", () => {
     const startedAt = cluster.time.now();
     await cluster.run(n1.put(key, "v", { timeoutMs: TIMEOUT_MS }));
     expect(cluster.requests.map(({ kind, to, at }) => [kind, to, at - startedAt])).toEqual([
-      ["learn", "n2", 0],
-      ["learn", "n3", 50],
+      ["timestamp", "n2", 0],
+      ["timestamp", "n3", 50],
       ["write", "n2", 52],
       ["write", "n3", 52],
     ]);
@@ -143,7 +143,7 @@ describe("request deadlines", () => {
     expect(cluster.time.now() - startedAt).toBe(50);
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     await cluster.time.advance(60_000);
-    expect(cluster.requests.map(({ kind }) => kind)).toEqual(["learn", "learn"]);
+    expect(cluster.requests.map(({ kind }) => kind)).toEqual(["timestamp", "timestamp"]);
     expect(cluster.stored(key)).toEqual([undefined, undefined, undefined, undefined]);
   });
 

@@ -33,7 +33,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     const { cluster, n1, n2, n3, key } = await openCluster();
     // Delay the write responses of both peers, as if their disks were slow. n3 is the slowest.
     cluster.deliveryPolicy = ({ from, leg }) => {
-      const isResponse = leg === "answer" && n1.id !== from;
+      const isResponse = leg === "response" && n1.id !== from;
       if (!isResponse || cluster.requests.at(-1)?.kind !== "write") return [LATENCY_MS];
       return [from === n2.id ? SLOW_MS : SLOW_MS + 100];
     };
@@ -75,7 +75,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
       [SLOW_MS, 1],
     ] as const) {
       const { cluster, n1, key } = await openCluster();
-      cluster.deliveryPolicy = ({ leg }) => [leg === "answer" ? ms - LATENCY_MS : LATENCY_MS];
+      cluster.deliveryPolicy = ({ leg }) => [leg === "response" ? ms - LATENCY_MS : LATENCY_MS];
       await cluster.run(n1.get(key));
       expect(operationLines(n1)).toHaveLength(count);
     }

@@ -46,7 +46,7 @@ describe("a batch (N=3 R=W=2)", () => {
     const first = await cluster.run(cluster.node(1).operations.batch(batch));
     const again = await cluster.run(cluster.node(2).operations.batch(batch));
     const timestamps = (results: readonly BatchResult[]): unknown[] =>
-      results.map((it) => it.kind === "write" && it.result.version.stamp);
+      results.map((it) => it.kind === "write" && it.result.version.timestamp);
     expect(timestamps(again)).toEqual(timestamps(first));
   });
 

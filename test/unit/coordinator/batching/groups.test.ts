@@ -28,7 +28,9 @@ async function run(
 
 /** The kinds of the requests about keys that were sent during the last batch. */
 function sent({ requests }: VirtualCluster): readonly string[] {
-  return requests.map(({ kind }) => kind).filter((kind) => /read|digest|learn|write/.test(kind));
+  return requests
+    .map(({ kind }) => kind)
+    .filter((kind) => /read|digest|timestamp|write/.test(kind));
 }
 
 /** The numbers of items that ran in a group, fell back from one, and ran individually from the start. */
@@ -47,7 +49,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
   test("64 puts take 3 messages, 64 gets 1 and 64 deletes 3, and each key counts as a request", async () => {
     const cluster = await VirtualCluster.open();
     expect(await run(cluster, PUTS)).toEqual(WRITTEN);
-    expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
+    expect(sent(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
     expect(cluster.divergentKeys(KEYS)).toEqual([]);
     expect(await run(cluster, GETS)).toEqual(VALUES);
     expect(sent(cluster)).toEqual(["digest-many"]);
@@ -55,7 +57,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
       cluster,
       KEYS.map((key) => ({ ...put(key, ""), content: undefined })),
     );
-    expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
+    expect(sent(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
     expect(await run(cluster, GETS)).toEqual(KEYS.map(() => undefined));
     const { telemetry } = cluster.node(1);
     const ops = ["write", "read", "delete"];
@@ -183,14 +185,14 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     dropWrites(cluster, ["n2", "n3"]);
     const results = await run(cluster, PUTS, { timeoutMs: 300 });
     expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
-    expect(sent(cluster)).toEqual(["learn-many", "write-many", "write-many"]);
+    expect(sent(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
   });
 
   test("a retried write that a replica already stores is never reported as not-applied", async () => {
     const cluster = await VirtualCluster.open();
     await run(cluster, PUTS);
     cluster.deliveryPolicy = ({ leg, request }) =>
-      leg === "request" && decodeRequest(request).request.kind === "learn" ? [] : [LATENCY_MS];
+      leg === "request" && decodeRequest(request).request.kind === "timestamp" ? [] : [LATENCY_MS];
     const results = await run(cluster, PUTS, { timeoutMs: 300 });
     expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
   });
@@ -222,7 +224,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
       ),
     ).toEqual(WRITTEN);
     expect(kindsTo("n2")).toContain("write-many");
-    expect([...kindsTo("n3")].filter((kind) => kind !== "learn")).toEqual(["write"]);
+    expect([...kindsTo("n3")].filter((kind) => kind !== "timestamp")).toEqual(["write"]);
     expect(
       await run(
         cluster,

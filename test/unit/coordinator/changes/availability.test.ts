@@ -11,8 +11,8 @@ import { FeedSubscriber } from "../../../support/virtual/copy.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 async function enableChanges(cluster: VirtualCluster): Promise<void> {
-  const given = { changes: "on" } as const;
-  const change = { kind: "put", name: DEFAULT_BUCKET, given, expect: "any" } as const;
+  const properties = { changes: "on" } as const;
+  const change = { kind: "put", name: DEFAULT_BUCKET, properties, expect: "any" } as const;
   await cluster.run(cluster.node(1).change(change));
 }
 
@@ -76,9 +76,9 @@ test("changes=off deletes the bucket's log", async () => {
   const [logKind] = changeKey(DEFAULT_BUCKET, 0);
   let removed = 0;
   disk.onRemoved = (key) => void (removed += key[0] === logKind ? 1 : 0);
-  const given = { changes: "off" } as const;
+  const properties = { changes: "off" } as const;
   await cluster.run(
-    cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "any" }),
+    cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "any" }),
   );
   await cluster.time.advance(5_000);
   expect(removed).toBe(3);

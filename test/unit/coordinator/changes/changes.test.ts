@@ -24,7 +24,12 @@ async function switchChanges(
   cluster: VirtualCluster,
   changes: BucketProperties["changes"],
 ): Promise<void> {
-  const change = { kind: "put", name: DEFAULT_BUCKET, given: { changes }, expect: "any" } as const;
+  const change = {
+    kind: "put",
+    name: DEFAULT_BUCKET,
+    properties: { changes },
+    expect: "any",
+  } as const;
   await cluster.run(cluster.node(1).change(change));
 }
 
@@ -230,12 +235,12 @@ test("the feed agrees with a read after the proposer's messages are lost during 
   await cluster.run(n1.put("k", "old"));
   await copy.follow([n2]);
   // Drop all of n1's messages, so that its write cannot reach another replica.
-  const { deliveryPolicy: fate } = cluster;
-  cluster.deliveryPolicy = (message) => (message.from === n1.id ? [] : fate(message));
+  const { deliveryPolicy } = cluster;
+  cluster.deliveryPolicy = (message) => (message.from === n1.id ? [] : deliveryPolicy(message));
   const writeId = parseWriteId("lost-write");
   void n1.put("k", "lost", { writeId }).catch(() => {});
   await cluster.time.advance(50);
-  cluster.deliveryPolicy = fate;
+  cluster.deliveryPolicy = deliveryPolicy;
   await copy.follow([n3]);
   const delivered = copy.values.get("k");
   const found = await cluster.run(n2.get("k"));
@@ -249,7 +254,7 @@ describe("a change feed cursor", () => {
     await cluster.run(
       cluster
         .node(1)
-        .change({ kind: "put", name: other, given: { changes: "on" }, expect: "absent" }),
+        .change({ kind: "put", name: other, properties: { changes: "on" }, expect: "absent" }),
     );
     await copy.follow([cluster.node(1)]);
     const { cursor = "" } = copy;

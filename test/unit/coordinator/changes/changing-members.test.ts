@@ -18,14 +18,14 @@ const FAST_ANTI_ENTROPY = {
 };
 
 async function open(
-  given: Readonly<Record<string, unknown>> = {},
+  properties: Readonly<Record<string, unknown>> = {},
   options: VirtualClusterOptions = {},
 ): Promise<{ cluster: VirtualCluster; copy: FeedSubscriber }> {
   const cluster = await VirtualCluster.open({ options: FAST_ANTI_ENTROPY, ...options });
   const change = {
     kind: "put",
     name: DEFAULT_BUCKET,
-    given: { changes: "on", ...given },
+    properties: { changes: "on", ...properties },
     expect: "any",
   } as const;
   await cluster.run(cluster.node(1).change(change));

@@ -25,7 +25,7 @@ async function setChanges(
   changes: "on" | "off",
 ): Promise<void> {
   await cluster.run(
-    cluster.node(1).change({ kind: "put", name, given: { changes }, expect: "any" }),
+    cluster.node(1).change({ kind: "put", name, properties: { changes }, expect: "any" }),
   );
 }
 

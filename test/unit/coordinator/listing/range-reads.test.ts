@@ -26,8 +26,10 @@ async function open(
 ): Promise<VirtualCluster> {
   const cluster = await VirtualCluster.open(options);
   await cluster.untilFinalised();
-  const given = { partitionSegments: 2, ...properties };
-  await cluster.run(cluster.node(1).change({ kind: "put", name: bucket, given, expect: "absent" }));
+  const all = { partitionSegments: 2, ...properties };
+  await cluster.run(
+    cluster.node(1).change({ kind: "put", name: bucket, properties: all, expect: "absent" }),
+  );
   return cluster;
 }
 
@@ -149,7 +151,7 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     const change = {
       kind: "put",
       name: bucket,
-      given: { partitionSegments: 2 },
+      properties: { partitionSegments: 2 },
       expect: "any",
     } as const;
     const finality = { release: "0.6.0", identity: "0".repeat(16) };

@@ -74,8 +74,8 @@ describe("a session that reads through a replica that missed its writes (N=3 W=2
   test("sees its own writes in a listing", async () => {
     const { cluster, key } = await openWithStaleReplica();
     const { session } = await cluster.run(cluster.node(1).put(key, "v", { session: "new" }));
-    const list = (given: string | undefined) =>
-      cluster.run(cluster.node(3).list({ r: "one", session: given }));
+    const list = (token: string | undefined) =>
+      cluster.run(cluster.node(3).list({ r: "one", session: token }));
     expect((await list(undefined)).keys).toHaveLength(0);
     const listed = await list(session);
     expect([listed.keys.length, listed.quorum.needed]).toEqual([1, 2]);
@@ -165,7 +165,7 @@ describe("a write in a session", () => {
       const first = n1.put(key, "v", { w, session: "new", timeoutMs: 200 });
       const { session, stamp = Infinity } = await cluster.run(
         first.then(
-          ({ session: token, version }) => ({ session: token, stamp: version.stamp }),
+          ({ session: token, version }) => ({ session: token, stamp: version.timestamp }),
           ({ data }: KvError) => data,
         ),
       );
@@ -175,7 +175,7 @@ describe("a write in a session", () => {
       const { version } = await cluster.run(n2.put(key, "w", { w: "one", session }));
       // The fast clock affects other keys only if the first write's outcome is unknown.
       const plain = await cluster.run(n2.put(cluster.keyOf(n1, n3, n2), "w", { session }));
-      const isAbove = [version, plain.version].map((it) => it.stamp > stamp);
+      const isAbove = [version, plain.version].map((it) => it.timestamp > stamp);
       expect([outcome, ...isAbove]).toEqual([outcome, true, w !== "one"]);
     }
   });

@@ -92,7 +92,7 @@ describe("digest reads (N=3)", () => {
     cluster.requests.length = 0;
     const { version } = await cluster.run(n1.get("k"));
     expect(cluster.requests.slice(0, 2).map(({ kind }) => kind)).toEqual(["digest", "read"]);
-    expect(version).toMatchObject({ stamp: value.record.stamp, content: undefined });
+    expect(version).toMatchObject({ timestamp: value.record.timestamp, content: undefined });
   });
 
   test("return a newer tombstone instead of the coordinator's stale value", async () => {

@@ -28,7 +28,7 @@ async function openWarmedUp(
 /** Delays the node's responses, briefly enough that it does not become suspect. */
 function delayResponsesOf(cluster: VirtualCluster, node: string, forMs: number): void {
   cluster.deliveryPolicy = ({ from, leg }) => [
-    from === node && leg === "answer" ? forMs : LATENCY_MS,
+    from === node && leg === "response" ? forMs : LATENCY_MS,
   ];
 }
 
@@ -49,7 +49,7 @@ describe("a read with a slow replica", () => {
   test("counts the hedged request as wasted if the slow replica responds first", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     cluster.deliveryPolicy = ({ from, leg }) => {
-      if (leg !== "answer") return [LATENCY_MS];
+      if (leg !== "response") return [LATENCY_MS];
       return [from === "n2" ? 8 : from === "n3" ? 30 : LATENCY_MS];
     };
     const startedAt = cluster.time.now();
@@ -179,7 +179,7 @@ describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
     const key = cluster.keyOf(n1, n2, n3, n4, n5);
     cluster.silence([n2]);
     await cluster.run(n1.put(key, "v"));
-    const queried = cluster.requests.filter(({ kind }) => kind === "learn").map(({ to }) => to);
+    const queried = cluster.requests.filter(({ kind }) => kind === "timestamp").map(({ to }) => to);
     expect(queried).toEqual(["n2", "n3", "n4"]);
     expect(n1.telemetry.count("hedges", "won")).toBe(1);
   });
@@ -211,7 +211,7 @@ describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
     n4.disk.fail("getMany");
     const startedAt = cluster.time.now();
     await cluster.run(n1.put(key, "v"));
-    const queried = cluster.requests.filter(({ kind }) => kind === "learn");
+    const queried = cluster.requests.filter(({ kind }) => kind === "timestamp");
     expect(queried.map(({ to, at }) => [to, at - startedAt])).toEqual([
       ["n2", 0],
       ["n3", 0],

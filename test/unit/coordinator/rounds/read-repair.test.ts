@@ -77,12 +77,12 @@ describe("replicas that differ", () => {
     };
     const read = await cluster.run(n3.get(key));
     expect(valueOf(read)).toBe("new");
-    expect(n3.record(key)?.version.stamp).toBe(read.version?.stamp);
+    expect(n3.record(key)?.version.timestamp).toBe(read.version?.timestamp);
     expect(repairs(n3, "met")).toBe(1);
     expect(n3.telemetry.count("staleReplies", "n3")).toBe(1);
     n3.losePower();
-    expect(await cluster.run(n3.start().then(() => n3.record(key)?.version.stamp))).toBe(
-      read.version?.stamp,
+    expect(await cluster.run(n3.start().then(() => n3.record(key)?.version.timestamp))).toBe(
+      read.version?.timestamp,
     );
   });
 
@@ -160,7 +160,7 @@ describe("replicas that differ", () => {
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const read = n1.get(key);
     // While the write-back is under way a newer version arrives.
-    cluster.deliveryPolicy = ({ leg }) => [leg === "answer" ? 30 : LATENCY_MS];
+    cluster.deliveryPolicy = ({ leg }) => [leg === "response" ? 30 : LATENCY_MS];
     const write = n2.put(key, "newer", { w: 1 });
     const [{ version }] = await cluster.run(Promise.all([read, write]));
     expect(version).toBeDefined();

@@ -30,9 +30,9 @@ test("the sequencer writes a new version to its own replica first, even if all p
   const key = addressOf("k");
   const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
   const identity = writeIdentity({ writeId: parseWriteId("w"), content, ttlSeconds: undefined });
-  const stamp = timestampOfMs(1_700_000_000_000);
+  const timestamp = timestampOfMs(1_700_000_000_000);
   const actor = parseActorId("7".repeat(24));
-  const version = { stamp, actor, writeId: identity.writeId, content, expiresAt: undefined };
+  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt: undefined };
   const contacted: NodeId[] = [];
   const replicaOf = (node: NodeId): PeerHandler =>
     ({
@@ -59,8 +59,8 @@ test("the sequencer writes a new version to its own replica first, even if all p
     },
     IDS.toReversed(),
     {
-      record: encodeRecord(key, version, recentOf(stamp, identity)),
-      stamp,
+      record: encodeRecord(key, version, recentOf(timestamp, identity)),
+      timestamp,
       purpose: "client",
       watchOwn: (response) => {
         own = response;

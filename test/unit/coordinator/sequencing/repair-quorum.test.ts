@@ -56,7 +56,7 @@ async function threeReplicas() {
   if (n3 === undefined) throw new Error("n3 has not started");
   const { clock, transport } = n3;
   const repair = async (w: number): Promise<SequencerResponse> => {
-    const request = { kind: "mint", mint: repairAt(w) } as const;
+    const request = { kind: "forward", forward: repairAt(w) } as const;
     const response = await cluster.run(
       requestPeer(
         { peer: n1.id, request, deadline: clock.now() + TIMEOUT_MS },

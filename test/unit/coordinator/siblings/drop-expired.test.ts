@@ -23,7 +23,7 @@ test("dropExpired does not hang past its deadline if a replica never responds", 
   const actor = parseActorId("1".repeat(24));
   const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
   const version = {
-    stamp: timestampOfMs(1),
+    timestamp: timestampOfMs(1),
     actor,
     writeId: parseWriteId("w"),
     content,

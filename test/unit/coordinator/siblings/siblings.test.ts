@@ -208,7 +208,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
       .siblings(key)
       ?.entries.map(({ actor }) => actor);
     expect(actors).not.toContain(cluster.node(4).actor);
-    expect(cluster.requests.filter(({ kind }) => kind === "mint")).toHaveLength(5);
+    expect(cluster.requests.filter(({ kind }) => kind === "forward")).toHaveLength(5);
   });
 
   test("a non-replica coordinator skips a replica that is down when it forwards a write", async () => {
@@ -325,10 +325,10 @@ test("a forwarded write is never hedged, because a second sequencer could apply 
   if (n1 === undefined) throw new Error("five nodes");
   const key = cluster.keyOf(...others.slice(0, 3));
   cluster.deliveryPolicy = ({ leg, payload }) =>
-    leg === "request" && decodeRequest(payload).request.kind === "mint" ? [] : [LATENCY_MS];
+    leg === "request" && decodeRequest(payload).request.kind === "forward" ? [] : [LATENCY_MS];
   const failure = await failureOf(cluster.run(n1.put(key, "v", { timeoutMs: 2_000 })));
   expect(failure).toMatchObject({ code: "write-unknown", outcome: "unknown" });
-  expect(cluster.requests.filter(({ kind }) => kind === "mint")).toHaveLength(1);
+  expect(cluster.requests.filter(({ kind }) => kind === "forward")).toHaveLength(1);
 });
 
 describe("a replica whose disk hangs", () => {
@@ -534,7 +534,7 @@ describe("a sequencer's actor id", () => {
       cluster.requests.at(-1)?.kind === "read" && from === n1.id ? [] : [LATENCY_MS];
     await cluster.run(n1.put("k", "second"));
     cluster.deliveryPolicy = () => [LATENCY_MS];
-    expect(cluster.requests.some(({ kind }) => kind === "mint")).toBe(true);
+    expect(cluster.requests.some(({ kind }) => kind === "forward")).toBe(true);
     expect(n3.siblings("k")?.entries).toHaveLength(2);
     // The repair begins when every write that the node had acknowledged has ended.
     await cluster.time.advance(40_000);

@@ -71,7 +71,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
 
   test("is rejected if its write id may have been evicted from the window", async () => {
     const { cluster, key, n2, send, others, value } = await open();
-    const { stamp: after } = (await cluster.run(n2.increment(key))).version;
+    const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
     await send({});
     await others(4);
     expect(await send(RETRY)).toBe("increment-unknown");
@@ -83,7 +83,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
   test("is applied if the window reaches back to a version that the client saw before its first attempt", async () => {
     const { cluster, key, n2, send, others } = await open();
     await others(10);
-    const { stamp: after } = (await cluster.run(n2.increment(key))).version;
+    const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
     await others(4);
     expect(await send({ ...RETRY, after })).toBe(16);
   });
@@ -173,7 +173,7 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     cluster.deliveryPolicy = ({ leg, from, to, request }) => {
       const sent = request.length === 0 ? undefined : decodeRequest(request).request;
       const isBatch = sent?.kind === "accept" && valueOf(sent.record) === "3";
-      if (isBatch && leg === "answer" && to === n1.id) return [];
+      if (isBatch && leg === "response" && to === n1.id) return [];
       return isBatch && from === n1.id && to === n2.id ? [late] : [LATENCY_MS];
     };
     await cluster.run(holder);
@@ -199,7 +199,7 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     ]);
     await cluster.run(holder);
     cluster.deliveryPolicy = ({ leg, to }) =>
-      leg === "answer" && to === n1.id ? [] : [LATENCY_MS];
+      leg === "response" && to === n1.id ? [] : [LATENCY_MS];
     await cluster.time.advance(5);
     cluster.network.cut(n1.id, n2.id);
     cluster.network.cut(n1.id, n3.id);

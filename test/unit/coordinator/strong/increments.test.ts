@@ -53,7 +53,7 @@ describe("an increment (N=3)", () => {
     cluster.requests.length = 0;
     expect((await cluster.errorOf(take())).data).toMatchObject({ value: 2, expiresAt });
     // A rejected increment writes nothing.
-    expect(cluster.requests.map(({ kind }) => kind)).toEqual(["mint", "digest"]);
+    expect(cluster.requests.map(({ kind }) => kind)).toEqual(["forward", "digest"]);
     await cluster.time.advance(4_100);
     const next = await cluster.run(take());
     expect(next.counter).toBe(1);
@@ -113,8 +113,8 @@ describe("increments that wait for the key's lock (N=3)", () => {
     cluster.requests.length = 0;
     const all = await cluster.run(Promise.all(Array.from({ length: 50 }, () => n1.increment(key))));
     expect(all.map(({ counter }) => counter)).toEqual(all.map((_, i) => i + 2));
-    const stamps = all.map(({ version }) => version.stamp);
-    expect(stamps).toEqual([...new Set(stamps)].toSorted((a, b) => a - b));
+    const timestamps = all.map(({ version }) => version.timestamp);
+    expect(timestamps).toEqual([...new Set(timestamps)].toSorted((a, b) => a - b));
     const proposals = cluster.requests.filter(({ kind }) => kind === "accept").length / 2;
     expect(proposals).toBeLessThanOrEqual(2);
   });

@@ -280,9 +280,14 @@ describe.each([
 
 test("two proposals of one write with the same timestamp start different leases", () => {
   const actor = parseActorId("a".repeat(24));
-  const version = { stamp: 9 as HlcTimestamp, writeId: parseWriteId("w") };
-  const [first, second] = [1, 2].map((stamp) =>
-    leaseOf(version, LEASE_MS, "requested", ballotOf({ stamp: stamp as HlcTimestamp, actor })),
+  const version = { timestamp: 9 as HlcTimestamp, writeId: parseWriteId("w") };
+  const [first, second] = [1, 2].map((timestamp) =>
+    leaseOf(
+      version,
+      LEASE_MS,
+      "requested",
+      ballotOf({ timestamp: timestamp as HlcTimestamp, actor }),
+    ),
   );
   expect(first?.id).not.toBe(second?.id);
 });

@@ -132,7 +132,7 @@ class ProposerFixture implements Replicas {
       latest: () => NOW,
       prepare: () => {},
       assign: () => this.#assignTimestamp(),
-      assignPromptly: () => ({ actor: ACTOR, stamp: NOW }),
+      assignPromptly: () => ({ actor: ACTOR, timestamp: NOW }),
     },
     telemetry: new RecordingTelemetry(),
     windowLimits: () => ({ entriesMax: 4, agedUpTo: NOW }),
@@ -144,7 +144,7 @@ class ProposerFixture implements Replicas {
   /** The next timestamps that this node assigns. Later ones count up from the last. */
   readonly timestamps: (HlcTimestamp | StorageError)[] = [];
   #lastAssigned: HlcTimestamp = NOW;
-  documentVersion = 1;
+  configVersion = 1;
 
   constructor() {
     const onRequest = (): void => this.before.shift()?.();
@@ -185,8 +185,8 @@ class ProposerFixture implements Replicas {
   }
 
   /** Makes these replicas promise a competitor's ballot. */
-  promised(stamp: HlcTimestamp, numbers: readonly number[], actor = HIGHER_ACTOR): void {
-    const ballot = ballotOf({ stamp, actor });
+  promised(timestamp: HlcTimestamp, numbers: readonly number[], actor = HIGHER_ACTOR): void {
+    const ballot = ballotOf({ timestamp, actor });
     for (const number of numbers) {
       const replica = this.replica(number);
       replica.register = promise(KEY, replica.register, ballot) ?? replica.register;
@@ -198,9 +198,9 @@ class ProposerFixture implements Replicas {
     const identity = writeIdentity({ writeId: parseWriteId(id), content, ttlSeconds: undefined });
     const deadline = new Deadline(this.#clock, TIMEOUT_MS);
     deadline.halve();
-    const { documentVersion } = this;
-    const plan: ForwardPlan & { documentVersion: number } = {
-      documentVersion,
+    const { configVersion } = this;
+    const plan: ForwardPlan & { configVersion: number } = {
+      configVersion,
       intent: "write",
       key: KEY,
       content,
@@ -232,28 +232,28 @@ class ProposerFixture implements Replicas {
   }
 }
 
-function at(stamp: number): HlcTimestamp {
-  return (NOW + stamp) as HlcTimestamp;
+function at(timestamp: number): HlcTimestamp {
+  return (NOW + timestamp) as HlcTimestamp;
 }
 
 /** The record that results from these writes, which are listed newest first. */
 function recordAfter(
-  ...writes: readonly (readonly [id: string, stamp: HlcTimestamp])[]
+  ...writes: readonly (readonly [id: string, timestamp: HlcTimestamp])[]
 ): LwwRecord {
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
   const about = { content, ttlSeconds: undefined };
   const recent = writes
-    .map(([id, stamp]) => {
+    .map(([id, timestamp]) => {
       const value = { ...content, value: utf8(id) };
       return recentOf(
-        stamp,
+        timestamp,
         writeIdentity({ ...about, writeId: parseWriteId(id), content: value }),
       );
     })
     .reduce(mergeRecent);
-  const [id, stamp] = writes[0] ?? ["", NO_TIMESTAMP];
+  const [id, timestamp] = writes[0] ?? ["", NO_TIMESTAMP];
   const version = {
-    stamp,
+    timestamp,
     actor: HIGHER_ACTOR,
     writeId: parseWriteId(id),
     content,
@@ -295,7 +295,7 @@ describe("a proposer", () => {
     const first = await fixture.put("first");
     if (first.kind !== "written") throw new Error("there was no condition");
     const second = await fixture.put("second", {
-      ifMatch: [etagOf({ stamp: first.stamp, writeId: parseWriteId("first") })],
+      ifMatch: [etagOf({ timestamp: first.timestamp, writeId: parseWriteId("first") })],
     });
     expect(second.kind).toBe("written");
   });
@@ -309,7 +309,7 @@ describe("a proposer", () => {
       return rounds.length - fixture.before.length;
     };
     expect([await phasesOfPut("first"), await phasesOfPut("second")]).toEqual([2, 1]);
-    fixture.documentVersion = 2;
+    fixture.configVersion = 2;
     expect([await phasesOfPut("third"), await phasesOfPut("fourth")]).toEqual([2, 1]);
   });
 

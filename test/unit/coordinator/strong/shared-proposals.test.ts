@@ -43,7 +43,7 @@ function counts({ requests }: VirtualCluster, ...kinds: readonly string[]): read
   return kinds.map((wanted) => requests.filter(({ kind }) => kind === wanted).length);
 }
 
-function drop(cluster: VirtualCluster, lost: "request" | "answer", kind: string): void {
+function drop(cluster: VirtualCluster, lost: "request" | "response", kind: string): void {
   cluster.deliveryPolicy = ({ leg, request }) =>
     leg === lost && decodeRequest(request).request.kind === kind ? [] : [LATENCY_MS];
 }
@@ -99,7 +99,7 @@ describe("operations that wait for one strong key (N=3)", () => {
 
   test("every write of a proposal that a replica may have accepted has an unknown outcome", async () => {
     const cluster = await open();
-    drop(cluster, "answer", "accept");
+    drop(cluster, "response", "accept");
     const proposer = proposerOf(cluster, "k");
     const ends = Promise.allSettled([proposer.put("k", "a"), proposer.put("k", "b")]);
     await cluster.time.advance(20 * LATENCY_MS);
@@ -126,7 +126,7 @@ describe("operations that wait for one strong key (N=3)", () => {
 describe("the strong writes of one batch (N=3)", () => {
   test("32 keys take one forward per proposer, and one message per proposer, replica and phase", async () => {
     const cluster = await open();
-    const kinds = ["mint-many", "vote-many", "mint", "promise", "accept"];
+    const kinds = ["forward-many", "vote-many", "forward", "promise", "accept"];
     expect(await outcomes(cluster, PUTS)).toEqual(KEYS);
     expect(counts(cluster, ...kinds)).toEqual([2, 12, 0, 0, 0]);
     await run(
@@ -149,16 +149,16 @@ describe("the strong writes of one batch (N=3)", () => {
     await cluster.time.advance(2_000);
     expect(await outcomes(cluster, PUTS)).toEqual(KEYS);
     const kinds = cluster.requests.filter(({ to }) => to === older.id).map(({ kind }) => kind);
-    expect(new Set(kinds)).toEqual(new Set(["mint", "promise", "accept"]));
+    expect(new Set(kinds)).toEqual(new Set(["forward", "promise", "accept"]));
   });
 
   test("a lost response makes only that proposer's writes unknown, and they go to no other replica", async () => {
     const cluster = await open();
-    drop(cluster, "answer", "mint-many");
+    drop(cluster, "response", "forward-many");
     expect(await outcomes(cluster, PUTS)).toEqual(
       KEYS.map((key) => (proposerOf(cluster, key) === cluster.node(1) ? key : UNKNOWN)),
     );
-    expect(counts(cluster, "mint")).toEqual([0]);
+    expect(counts(cluster, "forward")).toEqual([0]);
   });
 
   test("a key that is stuck at its proposer does not fail the other keys of the message", async () => {

@@ -94,7 +94,7 @@ describe("a read that needs a proposal", () => {
     await cluster.run(second.put(key, "over", { ttlSeconds: 1 }));
     await cluster.time.advance(2_000);
     cluster.deliveryPolicy = (message) => {
-      if (kindOf(message) === "mint" && message.to === first.id)
+      if (kindOf(message) === "forward" && message.to === first.id)
         cluster.time.after(0, () => first.kill());
       return [LATENCY_MS];
     };
@@ -137,7 +137,7 @@ describe("a strong read concurrent with writes (N=3)", () => {
     const written = first.put(key, "c");
     cluster.requests.length = 0;
     expect(valueOf(await cluster.run(third.get(key)))).toBe("c");
-    expect(cluster.requests.map(({ kind }) => kind)).not.toContain("mint");
+    expect(cluster.requests.map(({ kind }) => kind)).not.toContain("forward");
     await cluster.run(written);
   });
 

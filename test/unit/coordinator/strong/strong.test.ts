@@ -83,7 +83,7 @@ describe("a strong bucket (N=3)", () => {
     await cluster.run(cluster.node(1).put(key, "b"));
     expect(takeRequestKinds(cluster)).toEqual(["accept", "accept"]);
     await cluster.run(cluster.node(3).put(key, "c"));
-    expect(takeRequestKinds(cluster)).toEqual(["mint", "accept", "accept"]);
+    expect(takeRequestKinds(cluster)).toEqual(["forward", "accept", "accept"]);
     await cluster.time.advance(10);
     await cluster.run(cluster.node(2).get(key));
     expect(takeRequestKinds(cluster)).toEqual(["digest"]);
@@ -124,7 +124,7 @@ describe("a strong bucket (N=3)", () => {
     const condition = { ifMatch: ['"none"'] };
     for (const [node, requests] of [
       [n1, ["accept", "accept"]],
-      [n2, ["mint", "accept", "accept"]],
+      [n2, ["forward", "accept", "accept"]],
     ] as const) {
       const error = await cluster.errorOf(node.put(key, "", { condition }));
       expect([error.code, error.data.etag]).toEqual(["condition-unmet", etagOf(written.version)]);
@@ -191,7 +191,10 @@ describe("a strong bucket (N=3)", () => {
     const again = { writeId: writeIdOf("w"), ...ABSENT };
     const first = await cluster.run(cluster.node(1).put("k", "a", again));
     const second = await cluster.run(cluster.node(2).put("k", "a", { ...again, attempt: 2 }));
-    expect(second.version).toEqual({ stamp: first.version.stamp, writeId: first.version.writeId });
+    expect(second.version).toEqual({
+      timestamp: first.version.timestamp,
+      writeId: first.version.writeId,
+    });
   });
 
   test("reports a retry with a stale ETag as not-applied, or as unknown after 16 more writes", async () => {

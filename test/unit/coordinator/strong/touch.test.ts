@@ -63,7 +63,7 @@ describe("a touch", () => {
     ["replaced", (node: VirtualNode) => node.put("k", "new"), "new"],
     ["deleted", (node: VirtualNode) => node.delete("k"), undefined],
   ])("that is slow does not bring back a value that was %s meanwhile", (_, change, wanted) => {
-    test.each(["mint", "accept"])("(its %s requests are delayed)", async (delayed) => {
+    test.each(["forward", "accept"])("(its %s requests are delayed)", async (delayed) => {
       const cluster = await open();
       const [proposer, other] = cluster
         .preferenceList("k")

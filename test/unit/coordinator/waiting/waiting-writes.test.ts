@@ -92,7 +92,7 @@ describe("writes that wait for a key to have no value", () => {
       expect(granted).toEqual(["w0"]);
       const release = ["accept", "accept"];
       const kinds = cluster.requests.map(({ kind }) => kind);
-      expect(kinds).toEqual([...release, "mint", "accept", "accept"]);
+      expect(kinds).toEqual([...release, "forward", "accept", "accept"]);
     },
   );
 
@@ -132,7 +132,9 @@ describe("writes that wait for a key to have no value", () => {
     await enqueue([n1]);
     cluster.cut([n3], [n1]);
     await handOver(n3, 100);
-    expect(cluster.requests).toContainEqual(expect.objectContaining({ kind: "mint", to: n2.id }));
+    expect(cluster.requests).toContainEqual(
+      expect.objectContaining({ kind: "forward", to: n2.id }),
+    );
     expect(granted).toEqual(["w0"]);
   });
 
@@ -239,7 +241,7 @@ describe("writes that wait for a key to have no value", () => {
   test("long waits take no admission slots, make no peer suspect, and do not stall the GC watermark", async () => {
     const options = { operationsMax: 2, ...FAST_GC };
     const { cluster, n1, n2, key, enqueue } = await heldLock({ options });
-    const watermark = (): number => n2.telemetry.gauge("floor") ?? 0;
+    const watermark = (): number => n2.telemetry.gauge("gcWatermark") ?? 0;
     await cluster.time.runUntil(() => watermark() > 0);
     await enqueue([n2, n2, n2]);
     const before = watermark();

@@ -61,8 +61,8 @@ describe("bucket properties", () => {
       { mode: "lww", blindWrites: "refuse" } as const,
       /^blindWrites: only buckets of mode siblings/,
     ],
-  ])("%j is rejected as inconsistent in a cluster of 3 members", (given, detail) => {
-    expect(() => newBucket(given, 3)).toThrow(detail);
+  ])("%j is rejected as inconsistent in a cluster of 3 members", (input, detail) => {
+    expect(() => newBucket(input, 3)).toThrow(detail);
   });
 
   test("an update keeps the properties that it omits, is idempotent and is validated", () => {

@@ -15,7 +15,7 @@ import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import type { ActorId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { bitsOf, stamp, withBitFlipped } from "../support/arbitraries.ts";
+import { bitsOf, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const REFUSAL = expect.objectContaining({ code: "context-invalid" });
@@ -28,7 +28,7 @@ function actorOf(number: number): ActorId {
 }
 
 const context: fc.Arbitrary<CausalContext> = fc
-  .array(fc.tuple(fc.nat(5).map(actorOf), stamp), { maxLength: 5 })
+  .array(fc.tuple(fc.nat(5).map(actorOf), timestamp), { maxLength: 5 })
   .map((entries) => new Map(entries));
 
 function sorted(of: CausalContext): readonly (readonly [ActorId, HlcTimestamp])[] {

@@ -10,7 +10,7 @@ import { parseBucketName, parseKey, parseNodeId } from "../../../../src/core/ids
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import type { LogPosition } from "../../../../src/core/messages/changes.ts";
 import { longestChangesRequest } from "../../../support/longest-changes-request.ts";
-import { key, stamp } from "../support/arbitraries.ts";
+import { key, timestamp } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const FEED = { bucket: parseBucketName("users"), prefix: utf8("a/") };
@@ -37,13 +37,13 @@ const position: fc.Arbitrary<LogPosition> = fc.record({
 });
 const cursor: fc.Arbitrary<ChangeCursor> = fc.record({
   since: fc.maxSafeNat(),
-  fence: stamp,
+  fence: timestamp,
   members: fc
     .array(fc.tuple(fc.constantFrom(...MEMBERS), position))
     .map((entries) => new Map(entries)),
   snapshot: fc.option(
     fc.record({
-      fence: stamp,
+      fence: timestamp,
       after: fc.option(
         fc.oneof(
           key,

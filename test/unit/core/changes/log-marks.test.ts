@@ -24,8 +24,11 @@ test("resuming at the position returned for a timestamp skips no entry with a hi
     (seed, entries, randomFence) => {
       const timestamps = randomTimestamps(seed, entries);
       const marks = new LogMarks([], NO_TIMESTAMP);
-      for (const [at, stamp] of timestamps.entries()) marks.add(at + 1, stamp);
-      for (const fence of [randomFence as HlcTimestamp, ...marks.all.map(([, stamp]) => stamp)]) {
+      for (const [at, timestamp] of timestamps.entries()) marks.add(at + 1, timestamp);
+      for (const fence of [
+        randomFence as HlcTimestamp,
+        ...marks.all.map(([, timestamp]) => timestamp),
+      ]) {
         const through = marks.before(fence) ?? 0;
         expect(Math.max(0, ...timestamps.slice(0, through))).toBeLessThanOrEqual(fence);
       }
@@ -40,9 +43,9 @@ test("resuming at the position returned for a timestamp skips no entry with a hi
 test("a log of 300,000 entries keeps at most 256 marks, and locates a recent timestamp to within 1,024 entries", () => {
   const timestamps = randomTimestamps(1, 300_000);
   const marks = new LogMarks([], NO_TIMESTAMP);
-  for (const [at, stamp] of timestamps.entries()) marks.add(at + 1, stamp);
+  for (const [at, timestamp] of timestamps.entries()) marks.add(at + 1, timestamp);
   expect(marks.all.length).toBeLessThanOrEqual(256);
   const fence = 10 * 290_000;
-  const first = timestamps.findIndex((stamp) => stamp > fence);
+  const first = timestamps.findIndex((timestamp) => timestamp > fence);
   expect(marks.before(fence as HlcTimestamp)).toBeGreaterThan(first - 1_024);
 });

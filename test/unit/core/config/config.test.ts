@@ -78,8 +78,8 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
 const NUMERIC = OPTION_NAMES.filter((name) => typeof OPTIONS[name].default === "number");
 
 function sampleOf(name: OptionName): Sample {
-  const given = SAMPLES[name];
-  if (given !== undefined) return given;
+  const input = SAMPLES[name];
+  if (input !== undefined) return input;
   const { default: value, parse } = OPTIONS[name];
   for (let good = 1; NUMERIC.includes(name) && good < 2 ** 40; good *= 2) {
     try {
@@ -130,14 +130,14 @@ describe("the option table", () => {
 describe("option sources", () => {
   const layered: readonly Origin[] = ["flags", "variables", "file"];
 
-  test.each(subsets(layered).map((given) => [given]))(
+  test.each(subsets(layered).map((input) => [input]))(
     "precedence is flag, variable, file, default when an option is set in %j",
-    (given) => {
+    (input) => {
       const texts: Partial<Record<Origin, Texts>> = { file: REQUIRED };
-      for (const [rank, origin] of given.entries()) {
+      for (const [rank, origin] of input.entries()) {
         texts[origin] = { ...texts[origin], spareDelayMs: String(rank + 1) };
       }
-      const expected = given.length === 0 ? OPTIONS.spareDelayMs.default : 1;
+      const expected = input.length === 0 ? OPTIONS.spareDelayMs.default : 1;
       expect(config(texts).spareDelayMs).toBe(expected);
     },
   );
@@ -315,8 +315,8 @@ describe("constraints between options", () => {
       { tlsCert: "c", tlsKey: "k", tlsClients: "verified" },
       "--tls-clients verified needs --tls-ca",
     ],
-  ])("a single node rejects the incomplete TLS options %j", (given, why) => {
-    const error = thrownBy(() => config({ flags: { ...singleNode, ...given } }));
+  ])("a single node rejects the incomplete TLS options %j", (input, why) => {
+    const error = thrownBy(() => config({ flags: { ...singleNode, ...input } }));
     expect(error).toMatchObject({ code: "option-invalid", message: why });
   });
 
@@ -341,8 +341,8 @@ describe("constraints between options", () => {
     [{ secret: "new", secretFormer: "old", secretFormerFile: "/etc/old" }, /both given/],
     [{ secretFormer: "old" }, /a previous secret .* needs a current one/],
     [{ secretFormerFile: "/etc/old" }, /a previous secret .* needs a current one/],
-  ])("a misconfigured previous secret is rejected without being revealed: %j", (given, why) => {
-    const error = thrownBy(() => config({ flags: { ...REQUIRED, ...given } }));
+  ])("a misconfigured previous secret is rejected without being revealed: %j", (input, why) => {
+    const error = thrownBy(() => config({ flags: { ...REQUIRED, ...input } }));
     expect(error).toMatchObject({ code: "option-invalid" });
     expect(String(error)).toMatch(why);
     expect(String(error)).not.toMatch(/"?old"?$/);
@@ -390,12 +390,12 @@ describe("constraints between options", () => {
     [{ file: { users: "u.json" } }, "'users' in the file (u.json)"],
     [{ flags: { ...TLS, tlsCa: "a", tlsClients: "verified" } }, "--tls-clients (verified)"],
   ])("a node that authenticates clients requires a secret: %j", (guard, named) => {
-    const given = { ...guard, flags: { ...REQUIRED, ...guard.flags } };
-    const error = thrownBy(() => config(given));
+    const input = { ...guard, flags: { ...REQUIRED, ...guard.flags } };
+    const error = thrownBy(() => config(input));
     expect(error).toMatchObject({ code: "secret-required" });
     expect(String(error)).toContain(named);
     expect(String(error)).toContain("--peer-listen 127.0.0.1:7180");
-    expect(config({ ...given, flags: { ...given.flags, secretFile: "f" } }).secretFile).toBe("f");
+    expect(config({ ...input, flags: { ...input.flags, secretFile: "f" } }).secretFile).toBe("f");
   });
 
   test("the client port may listen on all interfaces without a secret", () => {
@@ -427,8 +427,8 @@ describe("a coordinator-only node", () => {
     [{ recordCacheBytes: "0" }, "--record-cache-bytes is not for a node of --role coordinator"],
     [{ id: "n2" }, "--peers names this node, 'n2', which is not a member"],
     [{ tlsCert: "cert", tlsKey: "key" }, "--tls-cert needs --tls-ca"],
-  ])("is refused with %o", (given, why) => {
-    const error = thrownBy(() => config({ flags: { ...COORDINATOR, ...given } }));
+  ])("is refused with %o", (input, why) => {
+    const error = thrownBy(() => config({ flags: { ...COORDINATOR, ...input } }));
     expect(String(error)).toContain(why);
   });
 });

@@ -36,7 +36,7 @@ const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 function write(nth: number, fields: Partial<Version> = {}): Version {
   const deleted = nth % 2 === 1;
   return {
-    stamp: timestampOfMs(nth),
+    timestamp: timestampOfMs(nth),
     actor: parseActorId((nth % 3 === 0 ? "a" : "b").repeat(24)),
     writeId: parseWriteId(`w${nth}`),
     content: deleted
@@ -82,38 +82,38 @@ function responding(
 function newestOf(records: readonly (KvRecord | undefined)[]): Version | undefined {
   return records
     .flatMap((record) => record?.versions ?? [])
-    .toSorted((a, b) => b.stamp - a.stamp)[0];
+    .toSorted((a, b) => b.timestamp - a.timestamp)[0];
 }
 
 interface ExplainInput extends Responses {
-  readonly answers: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>;
+  readonly responses: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>;
 }
 
 function inputOf(
-  answers: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>,
+  responses: ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>>,
   fields: {
     readonly w?: number;
     readonly background?: boolean;
     readonly clock?: HlcTimestamp;
   } = {},
 ): ExplainInput {
-  const n = answers.size;
+  const n = responses.size;
   const { w = 1, background = false, clock: own = timestampOfMs(5) } = fields;
   const readRepair = background ? "background" : "blocking";
   const properties = { ...defaultBucketProperties(n), n, w: Math.min(w, n), readRepair } as const;
-  return { key: KEY, properties, clock: own, answers };
+  return { key: KEY, properties, clock: own, responses };
 }
 
 /** Brute-force reference: one line for each set of R replicas, with the outcome of reading it. */
-function naiveReads({ answers, properties, clock: own }: ExplainInput): readonly string[] {
+function naiveReads({ responses, properties, clock: own }: ExplainInput): readonly string[] {
   const { n, w, readRepair } = properties;
-  const repairable = [...answers.values()].filter(
+  const repairable = [...responses.values()].filter(
     (answer) =>
       answer.kind === "ok" ||
       answer.reason === "damaged-record" ||
       answer.reason === "resynchronising",
   ).length;
-  const ok = [...answers].flatMap(([node, answer]) =>
+  const ok = [...responses].flatMap(([node, answer]) =>
     answer.kind === "ok" ? [{ node, ...answer.value }] : [],
   );
   const lines = subsets(ok).flatMap((set) => {
@@ -162,8 +162,8 @@ describe("the forecast of read results", () => {
     ] = [anyResponses, clock, fc.integer({ min: 1, max: 5 }), fc.boolean()];
     forAll(
       inputs,
-      (answers, own, w, background) => {
-        const input = inputOf(answers, { w, background, clock: own });
+      (responses, own, w, background) => {
+        const input = inputOf(responses, { w, background, clock: own });
         expect(linesOf(explain(input))).toEqual(naiveReads(input));
       },
       1_000,
@@ -171,8 +171,8 @@ describe("the forecast of read results", () => {
   });
 
   test("lists no result twice for the same R", () => {
-    forAll([anyResponses], (answers) => {
-      for (const { results } of explain(inputOf(answers)).reads ?? []) {
+    forAll([anyResponses], (responses) => {
+      for (const { results } of explain(inputOf(responses)).reads ?? []) {
         const names = results.map(({ outcome, versions, repairs }) =>
           JSON.stringify([outcome, versions, repairs]),
         );
@@ -200,7 +200,7 @@ describe("siblings", () => {
     return supersede(KEY, before, {
       version,
       context,
-      recent: recentOf(version.stamp, identity),
+      recent: recentOf(version.timestamp, identity),
       clock: NO_TIMESTAMP,
     });
   }
@@ -216,7 +216,7 @@ describe("siblings", () => {
       key: KEY,
       properties: { ...SIBLINGS, n: records.length },
       clock: timestampOfMs(5),
-      answers: responding(timestampOfMs(5), ...records),
+      responses: responding(timestampOfMs(5), ...records),
     });
 
   test.each([
@@ -256,9 +256,9 @@ describe("the per-replica report", () => {
   test("compares each replica with the newest version, and gives the reason for each failure", () => {
     forAll(
       [anyResponses],
-      (answers) => {
-        const { replicas, newest } = explain(inputOf(answers));
-        const records = [...answers.values()].flatMap((answer) =>
+      (responses) => {
+        const { replicas, newest } = explain(inputOf(responses));
+        const records = [...responses.values()].flatMap((answer) =>
           answer.kind === "ok" ? [answer.value.record] : [],
         );
         const expected = newestOf(records);
@@ -270,11 +270,11 @@ describe("the per-replica report", () => {
         const actual = replicas.map((it) =>
           it.failure === undefined ? [it.node, it.relation, it.inSync] : [it.node, it.failure],
         );
-        const reference = [...answers].map(([node, answer]) => {
+        const reference = [...responses].map(([node, answer]) => {
           if (answer.kind !== "ok") return [node, answer];
           const { record } = answer.value;
           const behind = record === undefined ? "absent" : "behind";
-          const relation = record?.stamp === expected?.stamp ? "equal" : behind;
+          const relation = record?.timestamp === expected?.timestamp ? "equal" : behind;
           return [node, relation, digestOf(record) === digestOf(merged)];
         });
         expect(actual).toEqual(reference);
@@ -300,7 +300,7 @@ describe("the per-replica report", () => {
           versions: [
             {
               actor: "b".repeat(24),
-              stamp: timestampOfMs(4),
+              timestamp: timestampOfMs(4),
               writeId: "w4",
               content: { bytes: 7, contentType: "text/plain", contentEncoding: undefined },
               expiresAt: 7,

@@ -15,7 +15,7 @@ import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 
 const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 const NAME = parseBucketName("carts");
-const CREATE = { kind: "put", name: NAME, given: { w: 3 }, expect: "absent" } as const;
+const CREATE = { kind: "put", name: NAME, properties: { w: 3 }, expect: "absent" } as const;
 const CREATED = changedConfig(FIRST, CREATE);
 const code = (wanted: string) => expect.objectContaining({ code: wanted });
 
@@ -32,10 +32,14 @@ test("repeating a change does not create a new version", () => {
 });
 
 test("rejects creating an existing bucket with different properties, and updating a missing bucket", () => {
-  expect(() => changedConfig(CREATED, { ...CREATE, given: {} })).toThrow(code("bucket-exists"));
+  expect(() => changedConfig(CREATED, { ...CREATE, properties: {} })).toThrow(
+    code("bucket-exists"),
+  );
   const present = { ...CREATE, expect: "present" } as const;
   expect(() => changedConfig(FIRST, present)).toThrow(code("bucket-not-found"));
-  expect(changedConfig(CREATED, { ...present, given: { r: 1 } }).buckets.get(NAME)).toMatchObject({
+  expect(
+    changedConfig(CREATED, { ...present, properties: { r: 1 } }).buckets.get(NAME),
+  ).toMatchObject({
     r: 1,
     w: 3,
   });
@@ -53,7 +57,7 @@ test(`there are at most ${BUCKETS_MAX} buckets, not counting removed ones; those
   expect(() => changedConfig(config, more)).toThrow(code("too-many-buckets"));
   const removed = changedConfig(config, { kind: "remove", name: parseBucketName("b9") });
   expect(changedConfig(removed, more).buckets.size).toBe(BUCKETS_MAX);
-  expect(changedConfig(config, { ...CREATE, given: { r: 1 }, expect: "any" }).version).toBe(
+  expect(changedConfig(config, { ...CREATE, properties: { r: 1 }, expect: "any" }).version).toBe(
     config.version + 1,
   );
 });
@@ -80,7 +84,7 @@ test("the name of a removed bucket can be reused once its reservation is release
 
 test("change feeds require a finalised upgrade, and restart each time they are turned on", () => {
   const setChanges = (config: ClusterConfig, changes: "on" | "off") =>
-    changedConfig(config, { ...CREATE, given: { changes }, expect: "present" });
+    changedConfig(config, { ...CREATE, properties: { changes }, expect: "present" });
   expect(() => setChanges(CREATED, "on")).toThrow(
     expect.objectContaining({
       code: "upgrade-incomplete",
@@ -107,14 +111,19 @@ test("rejects removing a missing bucket or the default bucket", () => {
 });
 
 test("cluster configurations and bucket changes round-trip through JSON", () => {
-  const given = { mode: "siblings", ttlSeconds: 5, siblingsMax: 3, blindWrites: "refuse" } as const;
-  const other = { ...CREATE, name: parseBucketName("sets"), given };
+  const properties = {
+    mode: "siblings",
+    ttlSeconds: 5,
+    siblingsMax: 3,
+    blindWrites: "refuse",
+  } as const;
+  const other = { ...CREATE, name: parseBucketName("sets"), properties };
   const removed = changedConfig(changedConfig(CREATED, other), { kind: "remove", name: NAME });
   const json: unknown = JSON.parse(JSON.stringify(clusterConfigJson(removed)));
   expect(parseClusterConfig(json, FIRST.layout)).toEqual(removed);
   const changes = [
     other,
-    { ...CREATE, given: { ttlSeconds: undefined } },
+    { ...CREATE, properties: { ttlSeconds: undefined } },
     { kind: "remove", name: NAME },
   ] as const;
   for (const change of changes) {
@@ -146,12 +155,12 @@ test("while a rebalance lowers N, a bucket's value limit can be changed but R an
   const plan = { ...NO_PLAN, leave: [parseNodeId("n3")], sizes };
   const shrinking = changedConfig({ ...FIRST, voters }, plan);
   const put = { kind: "put", name: DEFAULT_BUCKET, expect: "present" } as const;
-  const changed = changedConfig(shrinking, { ...put, given: { valueBytesMax: 100 } });
+  const changed = changedConfig(shrinking, { ...put, properties: { valueBytesMax: 100 } });
   expect(changed.buckets.get(DEFAULT_BUCKET)).toMatchObject({ valueBytesMax: 100, next: { n: 2 } });
-  expect(() => changedConfig(shrinking, { ...put, given: { r: 1 } })).toThrow(
+  expect(() => changedConfig(shrinking, { ...put, properties: { r: 1 } })).toThrow(
     "r: n of 'default' is going from 3 to 2; change r after that rebalance has finished",
   );
-  expect(() => changedConfig(shrinking, { ...put, given: { w: 3 } })).toThrow(
+  expect(() => changedConfig(shrinking, { ...put, properties: { w: 3 } })).toThrow(
     "w: n of 'default' is going from 3 to 2; change w after that rebalance has finished",
   );
 });

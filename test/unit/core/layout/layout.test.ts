@@ -42,11 +42,11 @@ describe("a layout", () => {
   });
 
   test("sorts its members by id without mutating the input", () => {
-    const given = [...members(12)].reverse();
-    const before = [...given];
-    const ids = layoutOf(given).members.map(({ id }) => id);
+    const input = [...members(12)].reverse();
+    const before = [...input];
+    const ids = layoutOf(input).members.map(({ id }) => id);
     expect(ids).toEqual(ids.toSorted());
-    expect(given).toEqual(before);
+    expect(input).toEqual(before);
   });
 });
 

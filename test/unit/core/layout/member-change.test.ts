@@ -80,7 +80,7 @@ describe("a membership change is rejected for", () => {
   const ofFour = changedConfig(FOUR, {
     kind: "put",
     name: parseBucketName("wide"),
-    given: { n: 4 },
+    properties: { n: 4 },
     expect: "absent",
   });
   const peers = Array.from({ length: MEMBERS_MAX }, (_, i) => `m${i}=h:${i + 1}`).join();
@@ -109,8 +109,8 @@ test("removing a non-member fails with member-not-found", () => {
 });
 
 test("a bucket created during a decommission cannot have more replicas than remaining members", () => {
-  const given = { n: 4 };
-  const create = { kind: "put", name: parseBucketName("b"), given, expect: "absent" } as const;
+  const properties = { n: 4 };
+  const create = { kind: "put", name: parseBucketName("b"), properties, expect: "absent" } as const;
   expect(() => changedConfig(changedConfig(FOUR, remove("n4")), create)).toThrow("replicas");
   expect(changedConfig(FOUR, create).version).toBe(FOUR.version + 1);
 });

@@ -36,14 +36,14 @@ const change = fc
     w: fc.integer({ min: 1, max: 5 }),
     dead: fc.integer({ min: 0, max: 2 }),
   })
-  .map(({ from, to, joining, dead, ...given }) => {
+  .map(({ from, to, joining, dead, ...wanted }) => {
     const stay = Math.min(from, to);
     const before = names("a", from);
     const after = [...before.slice(0, stay), ...names("z", Math.max(joining, to - stay))];
-    const n = Math.min(given.n, before.length);
-    const r = Math.min(given.r, n);
-    const w = Math.min(Math.max(given.w, n + 1 - r), n);
-    const next = Math.min(given.next, after.length);
+    const n = Math.min(wanted.n, before.length);
+    const r = Math.min(wanted.r, n);
+    const w = Math.min(Math.max(wanted.w, n + 1 - r), n);
+    const next = Math.min(wanted.next, after.length);
     const gone = before.slice(stay).slice(0, dead);
     return { before, after, dead: gone, bucket: newBucket({ n, r, w }, before.length), next };
   });

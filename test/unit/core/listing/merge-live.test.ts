@@ -34,7 +34,7 @@ type ReplicaEntries = readonly PageEntry<KvRecord>[];
 type RecordOf = (key: Key, version: Version) => KvRecord;
 
 function sibling(key: Key, version: Version): KvRecord {
-  const recent = recentOf(version.stamp, writeIdentity({ ...version, ttlSeconds: undefined }));
+  const recent = recentOf(version.timestamp, writeIdentity({ ...version, ttlSeconds: undefined }));
   // Some writers have seen what the first actor wrote.
   const seen = version.writeId === "b" && version.actor !== FIRST_ACTOR;
   const context = new Map(seen ? [[FIRST_ACTOR, 2 as HlcTimestamp]] : []);
@@ -43,11 +43,17 @@ function sibling(key: Key, version: Version): KvRecord {
 }
 
 /** Each ballot maps to exactly one version. */
-function register(key: Key, { stamp, actor, writeId }: Version): KvRecord {
+function register(key: Key, { timestamp, actor, writeId }: Version): KvRecord {
   const value = { value: new Uint8Array(), contentType: undefined, contentEncoding: undefined };
   const content = actor === FIRST_ACTOR ? undefined : value;
-  const version = { stamp, actor, writeId, content, expiresAt: stamp === 1 ? 1 : undefined };
-  const accepted = ballotOf({ stamp, actor });
+  const version = {
+    timestamp,
+    actor,
+    writeId,
+    content,
+    expiresAt: timestamp === 1 ? 1 : undefined,
+  };
+  const accepted = ballotOf({ timestamp, actor });
   const held = newLwwRecord(recordKey(BUCKET, key), version);
   return encodeStrong(recordKey(BUCKET, key), { promised: accepted, accepted, held });
 }

@@ -2,7 +2,7 @@
 // release, and rejects peers that do not match. Release 0.1.0 announces no release (undefined).
 
 import { describe, expect, test } from "vitest";
-import type { Introduction } from "../../../../src/core/releases/features.ts";
+import type { NodeInfo } from "../../../../src/core/releases/features.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { partsOfRefusal, refusalOfPeer } from "../../../../src/core/membership/peer-rejection.ts";
 
@@ -16,9 +16,9 @@ function refusal(
   { final, identity }: { final?: string; identity?: string },
 ) {
   const finality = final === undefined ? undefined : { release: final, identity: OWN };
-  const introduction: Introduction | undefined =
+  const nodeInfo: NodeInfo | undefined =
     release === undefined ? undefined : { release, features: [], since: 0, identity };
-  return refusalOfPeer({ id: SELF, finality }, { peer: PEER, introduction });
+  return refusalOfPeer({ id: SELF, finality }, { peer: PEER, nodeInfo });
 }
 
 test.each([
@@ -47,7 +47,7 @@ describe("a finalised node and an unfinalised node", () => {
       { id: SELF, finality: undefined, ...host },
       {
         peer: PEER,
-        introduction: { release: "0.2.0", features: [], since: 0, identity: OWN, ...peer },
+        nodeInfo: { release: "0.2.0", features: [], since: 0, identity: OWN, ...peer },
       },
     );
 
@@ -73,8 +73,8 @@ describe("a finalised node and an unfinalised node", () => {
 test.each([
   ["another cluster", { identity: FOREIGN }, "correct --peers, and give each"],
   ["an earlier release", {}, "start 'n2' with 0.3.0"],
-])("a rejection reason splits into problem and advice: %s", (_name, introduction, advice) => {
-  const reason = refusal("0.2.0", { final: "0.3.0", ...introduction }) ?? "";
+])("a rejection reason splits into problem and advice: %s", (_name, nodeInfo, advice) => {
+  const reason = refusal("0.2.0", { final: "0.3.0", ...nodeInfo }) ?? "";
   const parts = partsOfRefusal(reason);
   expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
   expect(parts?.advice.startsWith(advice)).toBe(true);

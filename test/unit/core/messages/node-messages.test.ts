@@ -36,14 +36,14 @@ function encoded(encode: (writer: ByteWriter) => void): Uint8Array {
 }
 
 describe("a heartbeat response", () => {
-  const stamp = fc.maxSafeNat().map((it) => it as HlcTimestamp);
+  const timestamp = fc.maxSafeNat().map((it) => it as HlcTimestamp);
   const response = fc.record({
     directory: fc.record({
       directoryId: fc.constantFrom("0123456789abcdef", "fedcba9876543210"),
       startEpoch: fc.nat(0xffffffff),
       position: fc.maxSafeNat(),
     }),
-    documentVersion: fc.nat(0xffffffff),
+    configVersion: fc.nat(0xffffffff),
     wallMs: fc.maxSafeNat(),
     resynchronising: fc.boolean(),
     readOnly: fc.boolean(),
@@ -51,7 +51,12 @@ describe("a heartbeat response", () => {
     claims: fc.constantFrom(true, undefined),
     listening: fc.constantFrom(true, undefined),
     wantsReport: fc.constantFrom(true, undefined),
-    floor: fc.record({ fence: stamp, compared: stamp, floor: stamp, highestFence: stamp }),
+    watermark: fc.record({
+      fence: timestamp,
+      compared: timestamp,
+      local: timestamp,
+      highestFence: timestamp,
+    }),
   });
 
   test("round-trips, and is rejected if truncated", () => {

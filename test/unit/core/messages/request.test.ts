@@ -44,23 +44,26 @@ describe("requests", () => {
   test.each([
     ["read", '{"ifMatch":[]}'],
     ["repair", '{"ifMatch":["\\"none\\""]}'],
-  ] as const)("for a strong %s are encoded with the placeholder condition %s, as in earlier releases", (intent, expected) => {
-    const about = { content: undefined, ttlSeconds: undefined };
-    const identity = writeIdentity({ ...about, writeId: parseWriteId("w") });
-    const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
-    const fields = {
-      ...about,
-      key,
-      identity,
-      durability: "sync",
-      w: 2,
-      context: undefined,
-    } as const;
-    const mint = { ...fields, intent, condition: undefined };
-    expect(latin1Text(encoded((writer) => encodeSequencerRequest(writer, mint)))).toContain(
-      expected,
-    );
-  });
+  ] as const)(
+    "for a strong %s are encoded with the placeholder condition %s, as in earlier releases",
+    (intent, expected) => {
+      const about = { content: undefined, ttlSeconds: undefined };
+      const identity = writeIdentity({ ...about, writeId: parseWriteId("w") });
+      const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
+      const fields = {
+        ...about,
+        key,
+        identity,
+        durability: "sync",
+        w: 2,
+        context: undefined,
+      } as const;
+      const forward = { ...fields, intent, condition: undefined };
+      expect(latin1Text(encoded((writer) => encodeSequencerRequest(writer, forward)))).toContain(
+        expected,
+      );
+    },
+  );
 
   test("a remaining time is rounded up to whole milliseconds and never negative", () => {
     const remaining = fc.double({ min: -1_000, max: 30_000, noNaN: true });
@@ -160,7 +163,7 @@ describe("payloadBytesMax", () => {
   const VALUE_BYTES = 1_048_576;
   const key: RecordKey = recordKey(parseBucketName("b".repeat(63)), parseKey(new Uint8Array(1024)));
   const longest: Version = {
-    stamp: Number.MAX_SAFE_INTEGER as HlcTimestamp,
+    timestamp: Number.MAX_SAFE_INTEGER as HlcTimestamp,
     actor: parseActorId("f".repeat(24)),
     writeId: parseWriteId("w".repeat(64)),
     content: {

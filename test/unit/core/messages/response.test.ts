@@ -16,17 +16,17 @@ import {
 } from "../../../../src/core/messages/response.ts";
 import type { TimestampQueryResponse } from "../../../../src/core/messages/response.ts";
 import { digestOf } from "../../../../src/core/version/record.ts";
-import { bitsOf, bytes, recordKeys, stamp, withBitFlipped } from "../support/arbitraries.ts";
+import { bitsOf, bytes, recordKeys, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { u32, keyed, encoded, decodedOr, truncationsOf, readOf, FAILURES } from "./support.ts";
 
 describe("replica responses", () => {
   const records = fc.option(keyed, { nil: undefined, freq: 5 });
-  const known = fc.record({ stamp, contentHash: u32 });
-  const queryResult = fc.record({ newest: stamp, known: fc.option(known, { nil: undefined }) });
+  const known = fc.record({ timestamp, contentHash: u32 });
+  const queryResult = fc.record({ newest: timestamp, known: fc.option(known, { nil: undefined }) });
 
   test("a read response round-trips with a record, no record or any failure", () => {
-    forAll([recordKeys, records, stamp], (some, of, clock) => {
+    forAll([recordKeys, records, timestamp], (some, of, clock) => {
       const key = of?.key ?? some;
       const payload = encoded((w) => encodeReadResponse(w, readOf(of?.record, clock)));
       const decoded = decodeReadResponse(payload, key);
@@ -43,7 +43,7 @@ describe("replica responses", () => {
   });
 
   test("a digest response round-trips with a record, no record or any failure", () => {
-    forAll([records, stamp], (of, clock) => {
+    forAll([records, timestamp], (of, clock) => {
       const response = { kind: "ok", value: { digest: digestOf(of?.record), clock } } as const;
       expect(decodeDigestResponse(encoded((w) => encodeDigestResponse(w, response)))).toEqual(
         response,

@@ -22,7 +22,7 @@ import {
   key,
   newLwwRecord,
   recordKeys,
-  stamp,
+  timestamp,
   version,
 } from "../support/arbitraries.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -51,8 +51,12 @@ export const write: fc.Arbitrary<PeerRequest> = fc
 const repair: fc.Arbitrary<PeerRequest> = keyed.map((of) => ({ kind: "repair", ...of }));
 const idHash = fc.constantFrom("0123456789abcdef", "ffffffffffffffff") as fc.Arbitrary<WriteIdHash>;
 export const queryRequest: fc.Arbitrary<PeerRequest> = fc
-  .tuple(fc.constantFrom("read" as const, "digest" as const, "learn" as const), recordKeys, idHash)
-  .map(([kind, key, hash]) => (kind === "learn" ? { kind, key, idHash: hash } : { kind, key }));
+  .tuple(
+    fc.constantFrom("read" as const, "digest" as const, "timestamp" as const),
+    recordKeys,
+    idHash,
+  )
+  .map(([kind, key, hash]) => (kind === "timestamp" ? { kind, key, idHash: hash } : { kind, key }));
 const directory = fc.record({
   directoryId: fc.constantFrom("0123456789abcdef", "ffffffffffffffff"),
   startEpoch: u32,
@@ -90,11 +94,11 @@ const scan: fc.Arbitrary<PeerRequest> = fc
   }));
 const clusterConfig: fc.Arbitrary<PeerRequest> = fc
   .constantFrom(
-    { ask: "tell" } as const,
+    { ask: "get" } as const,
     { ask: "adopt", document: { version: 2, buckets: {}, removed: ["gone"] } } as const,
     {
       ask: "change",
-      change: { kind: "put", name: parseBucketName("b"), given: { w: 2 }, expect: "any" },
+      change: { kind: "put", name: parseBucketName("b"), properties: { w: 2 }, expect: "any" },
     } as const,
     { ask: "change", change: { kind: "remove", name: parseBucketName("b") } } as const,
   )
@@ -107,7 +111,7 @@ export const list: fc.Arbitrary<PeerRequest & { kind: "list" }> = fc
     partitions: fc.uniqueArray(fc.nat(255), { minLength: 1 }),
     entriesMax: fc.integer({ min: 1, max: LIST_ENTRIES_MAX }),
     withRecent: fc.boolean(),
-    aliveAt: fc.option(stamp, { nil: undefined }),
+    aliveAt: fc.option(timestamp, { nil: undefined }),
   })
   .map(({ partitions, entriesMax, withRecent, aliveAt, ...range }) => ({
     kind: "list",
@@ -129,7 +133,7 @@ const keyLookup: fc.Arbitrary<PeerRequest & { kind: "list" }> = fc
     const list = { range, partitions: [...partitions].toSorted((a, b) => a - b), ...asked };
     return { kind: "list", list };
   });
-const mint: fc.Arbitrary<PeerRequest & { kind: "mint" }> = fc
+const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
   .record({
     key: recordKeys,
     of: version,
@@ -137,7 +141,7 @@ const mint: fc.Arbitrary<PeerRequest & { kind: "mint" }> = fc
     durability: fc.constantFrom("sync" as const, "async" as const),
     w: fc.integer({ min: 1, max: 7 }),
     context: fc.option(
-      version.map(({ actor, stamp }) => new Map([[actor, stamp]])),
+      version.map(({ actor, timestamp }) => new Map([[actor, timestamp]])),
       { nil: undefined },
     ),
     asked: fc.constantFrom(
@@ -165,17 +169,17 @@ const mint: fc.Arbitrary<PeerRequest & { kind: "mint" }> = fc
         extension.withEffects && ttlSeconds !== undefined ? ttlSeconds / 1_000 : ttlSeconds,
     };
     const identity = writeIdentity({ writeId, content, ...rest });
-    return { kind: "mint", mint: { ...rest, identity, content } };
+    return { kind: "forward", forward: { ...rest, identity, content } };
   });
-const mintMany: fc.Arbitrary<PeerRequest> = fc
-  .array(mint, { minLength: 1, maxLength: 3 })
-  .map((all) => ({ kind: "mint-many", requests: all.map((it) => it.mint) }));
+const forwardMany: fc.Arbitrary<PeerRequest> = fc
+  .array(forward, { minLength: 1, maxLength: 3 })
+  .map((all) => ({ kind: "forward-many", requests: all.map((it) => it.forward) }));
 const log: fc.Arbitrary<PeerRequest> = fc
   .record({
     bucket: bucketName,
     prefix: fc.oneof(fc.constant(new Uint8Array(0)), key),
     since: fc.maxSafeNat(),
-    fence: stamp,
+    fence: timestamp,
     position: fc.option(
       fc.oneof(
         fc.constant("end" as const),
@@ -189,8 +193,8 @@ const log: fc.Arbitrary<PeerRequest> = fc
   .map((it) => ({ kind: "log", log: it }));
 const nodeId = fc.constantFrom("n1", "c1-0a1b2c").map(parseNodeId);
 const coordinatorHeartbeat: fc.Arbitrary<PeerRequest> = fc
-  .record({ from: nodeId, documentVersion: fc.nat(), isLeaving: fc.boolean() })
-  .map((heartbeatFields) => ({ kind: "attend", attendance: heartbeatFields }));
+  .record({ from: nodeId, configVersion: fc.nat(), isLeaving: fc.boolean() })
+  .map((heartbeatFields) => ({ kind: "coordinator-heartbeat", heartbeat: heartbeatFields }));
 const missed: fc.Arbitrary<PeerRequest> = fc
   .record({ replica: nodeId, keys: fc.array(recordKeys, { maxLength: 5 }) })
   .map((it) => ({ kind: "missed", missed: it }));
@@ -216,7 +220,7 @@ const tree: fc.Arbitrary<PeerRequest> = nodeId
   .map((it) => ({ kind: "tree", tree: it }));
 const reportRequest: fc.Arbitrary<PeerRequest> = fc
   .record({ from: nodeId, report: fc.uint8Array({ maxLength: 20 }) })
-  .map((reportFields) => ({ kind: "tell", told: reportFields }));
+  .map((reportFields) => ({ kind: "peer-report", message: reportFields }));
 const turn: fc.Arbitrary<PeerRequest> = fc
   .record({
     key: recordKeys,
@@ -229,8 +233,8 @@ export const message: fc.Arbitrary<Message> = fc.record({
   request: fc.oneof(
     write,
     repair,
-    mint,
-    mintMany,
+    forward,
+    forwardMany,
     queryRequest,
     heartbeat,
     coordinatorHeartbeat,
@@ -261,7 +265,7 @@ export function requestBytes({ envelope: header, request }: Message): Uint8Array
 export function plain({ envelope: header, request }: Message): unknown {
   switch (request.kind) {
     case "heartbeat":
-    case "attend":
+    case "coordinator-heartbeat":
     case "report":
     case "convergence":
     case "usage":
@@ -270,8 +274,8 @@ export function plain({ envelope: header, request }: Message): unknown {
       return [header, request];
     case "mirror":
       return [header, hex(request.json)];
-    case "tell":
-      return [header, request.told.from, hex(request.told.report)];
+    case "peer-report":
+      return [header, request.message.from, hex(request.message.report)];
     case "turn":
       return [header, { ...request.turn, key: hex(request.turn.key) }];
     case "missed":
@@ -295,7 +299,7 @@ export function plain({ envelope: header, request }: Message): unknown {
     case "read-many":
     case "digest-many":
       return [header, request.kind, request.keys.map(hex)];
-    case "learn-many":
+    case "timestamp-many":
       return [header, request.queries.map(({ key, idHash }) => [hex(key), idHash])];
     case "write-many":
       return [
@@ -303,9 +307,9 @@ export function plain({ envelope: header, request }: Message): unknown {
         request.durability,
         request.writes.map(({ key, record }) => [hex(key), hex(record.bytes)]),
       ];
-    case "mint-many":
+    case "forward-many":
       return request.requests.map((it) =>
-        plain({ envelope: header, request: { kind: "mint", mint: it } }),
+        plain({ envelope: header, request: { kind: "forward", forward: it } }),
       );
     case "vote-many":
       return request.requests.map((it) => plain({ envelope: header, request: it }));
@@ -315,10 +319,10 @@ export function plain({ envelope: header, request }: Message): unknown {
       const { kind, key, record, purpose } = request;
       return [header, kind, hex(key), hex(record.bytes), purpose];
     }
-    case "learn":
+    case "timestamp":
       return [header, request.kind, hex(request.key), request.idHash];
-    case "mint": {
-      const { key, content, context, ...rest } = request.mint;
+    case "forward": {
+      const { key, content, context, ...rest } = request.forward;
       const value = content && hex(content.value);
       return [
         header,

@@ -54,8 +54,8 @@ test("a member blocks a rebalance while it is unreachable, outdated, resyncing, 
   const planned = changedConfig(withVoters([N1, N2, N3]), additionOf({ id: N4 }));
   const epoch = planned.layout.epoch.number;
   const moving = changedConfig(planned, { kind: "advance", epoch });
-  const done = { documentVersion: moving.version, resynchronising: false, transferring: false };
-  const inPlanned = { ...done, documentVersion: planned.version };
+  const done = { configVersion: moving.version, resynchronising: false, transferring: false };
+  const inPlanned = { ...done, configVersion: planned.version };
   expect(blockerOf(moving, undefined)).toBe("unreachable");
   expect(blockerOf(moving, inPlanned)).toBe("outdated");
   expect(blockerOf(moving, { ...done, resynchronising: true })).toBe("resynchronising");

@@ -21,10 +21,10 @@ interface QueryScript extends RoundScript<TimestampQueryResponse> {
   readonly hurryAfter: number;
 }
 
-const stamp = fc.nat(9).map((n) => n as HlcTimestamp);
-const known = fc.record({ stamp, contentHash: fc.nat(2) });
+const timestamp = fc.nat(9).map((n) => n as HlcTimestamp);
+const known = fc.record({ timestamp, contentHash: fc.nat(2) });
 const queryResult: fc.Arbitrary<TimestampQueryResponse> = fc.record({
-  newest: stamp,
+  newest: timestamp,
   known: fc.option(known, { nil: undefined }),
 });
 const newestIs = (newest: number): ReplicaResponse<TimestampQueryResponse> => ({

@@ -93,7 +93,7 @@ describe("ReadQuorum", () => {
   });
 
   test("fetches records known only by digest, then returns if replicas agree or writes back their merge", () => {
-    const seen = { answer: 0, fetch: 0, "write-back": 0 };
+    const seen = { respond: 0, fetch: 0, "write-back": 0 };
     forAll(
       [script],
       (round) => {
@@ -114,7 +114,7 @@ describe("ReadQuorum", () => {
         const records = [...replies.values()].map(({ record }) => record);
         const merge = naiveMerge(records);
         const same = new Set(records.map(text)).size === 1;
-        expect(action.kind).toBe(same ? "answer" : "write-back");
+        expect(action.kind).toBe(same ? "respond" : "write-back");
         expect(text(action.record)).toBe(text(merge));
         const holding = [...replies].filter(([, { record }]) => text(record) === text(merge));
         const holders = action.kind === "write-back" ? [...action.holders] : [...replies.keys()];
@@ -122,7 +122,7 @@ describe("ReadQuorum", () => {
       },
       3_000,
     );
-    expect(Math.min(seen.answer, seen.fetch, seen["write-back"])).toBeGreaterThan(100);
+    expect(Math.min(seen.respond, seen.fetch, seen["write-back"])).toBeGreaterThan(100);
   });
 
   test("a later round reuses earlier responses, except digests that match no full record", () => {
@@ -168,7 +168,7 @@ describe("ReadQuorum", () => {
       expect(outcomeOf(() => quorum.finalAction())).toEqual(
         round.answers.length < round.needed
           ? { error: "AssertionError" }
-          : { value: { kind: "answer", record: undefined } },
+          : { value: { kind: "respond", record: undefined } },
       );
     });
   });

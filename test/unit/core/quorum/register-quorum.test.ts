@@ -20,11 +20,11 @@ const ACTOR = parseActorId("0123456789abcdef01234567");
 
 function accepted(ms: number, promisedMs = ms) {
   const [ballot, promised] = [ms, promisedMs].map((at) =>
-    ballotOf({ stamp: timestampOfMs(at), actor: ACTOR }),
+    ballotOf({ timestamp: timestampOfMs(at), actor: ACTOR }),
   );
   if (ballot === undefined || promised === undefined) throw new Error("two ballots");
   const content = { value: utf8(`v${ms}`), contentType: undefined, contentEncoding: undefined };
-  const dot = { stamp: timestampOfMs(ms), actor: ACTOR };
+  const dot = { timestamp: timestampOfMs(ms), actor: ACTOR };
   const held = newLwwRecord(KEY, { ...dot, writeId: "w" as never, content, expiresAt: undefined });
   return encodeStrong(KEY, { promised, accepted: ballot, held });
 }
@@ -91,13 +91,13 @@ describe("a read of a strong key (N=3)", () => {
   ] as const)("needs a Paxos round when %s", (_name, responses) => {
     const { quorum, after } = verdicts(responses);
     expect(after.at(-1)).toBe("unreachable");
-    expect(quorum.told).toBeGreaterThanOrEqual(2);
+    expect(quorum.responded).toBeGreaterThanOrEqual(2);
   });
 
   test("waits for a majority to respond even when agreement is no longer possible (N=5)", () => {
     const responses = [full(a), digest(b), DOWN, DOWN, full(c)];
     const { quorum, after } = verdicts(responses, 5);
     expect(after).toEqual(["pending", "pending", "pending", "pending", "unreachable"]);
-    expect(quorum.told).toBe(3);
+    expect(quorum.responded).toBe(3);
   });
 });

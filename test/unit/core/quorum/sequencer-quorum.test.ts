@@ -15,7 +15,7 @@ const LOST: ReplicaResponse<SequencerResponse> = { kind: "unknown", reason: "con
 const SILENT = undefined;
 const WRITTEN: ReplicaResponse<SequencerResponse> = {
   kind: "ok",
-  value: { kind: "written", stamp: 5 as HlcTimestamp, acked: 2, context: NOTHING_SEEN },
+  value: { kind: "written", timestamp: 5 as HlcTimestamp, acked: 2, context: NOTHING_SEEN },
 };
 
 function failed(error: KvError): ReplicaResponse<SequencerResponse> {

@@ -23,7 +23,7 @@ describe("Tally", () => {
           expect(tally.verdict()).toBe(naiveVerdict(round, soFar));
           expect(tally.yes).toBe(kinds.filter((kind) => kind === "ok").length);
           expect(tally.outstanding).toBe(round.replicas.length - soFar.length);
-          expect(tally.answered).toBe(soFar.length);
+          expect(tally.responded).toBe(soFar.length);
           expect(tally.refused).toBe(kinds.filter((kind) => kind === "refused").length);
         }
         expect(tally.needed).toBe(round.needed);

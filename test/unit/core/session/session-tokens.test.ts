@@ -7,7 +7,7 @@ import { base64url, fromBase64url } from "../../../../src/core/encoding/bytes.ts
 import { SessionTokens } from "../../../../src/core/session/session-tokens.ts";
 import { FRESH_SESSION, SEEN_MAX, Session } from "../../../../src/core/session/session.ts";
 import type { Fingerprint, Seen } from "../../../../src/core/session/session.ts";
-import { bitsOf, stamp, withBitFlipped } from "../support/arbitraries.ts";
+import { bitsOf, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const REFUSAL = expect.objectContaining({ code: "session-invalid" });
@@ -18,14 +18,14 @@ const seen: fc.Arbitrary<Seen> = fc.record({
     .bigInt({ min: 0n, max: 2n ** 64n - 1n })
     .map((n) => n.toString(16).padStart(16, "0") as Fingerprint),
   lacking,
-  stamp,
+  timestamp,
   writer: fc.nat(2 ** 32 - 1),
 });
 
 describe("a session token", () => {
   test("round-trips between nodes, even during a secret rotation, and fits in a header", () => {
     const states = fc.record({
-      clock: stamp,
+      clock: timestamp,
       lacking,
       seen: fc.array(seen, { maxLength: SEEN_MAX }),
     });

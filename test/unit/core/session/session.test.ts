@@ -27,9 +27,9 @@ function addressOf(key: number): RecordKey {
   return address;
 }
 
-function recordOf(key: number, stamp: number, writeId = `w-${stamp}`): LwwRecord {
+function recordOf(key: number, timestamp: number, writeId = `w-${timestamp}`): LwwRecord {
   const version = {
-    stamp: stamp as HlcTimestamp,
+    timestamp: timestamp as HlcTimestamp,
     actor: parseActorId("0".repeat(24)),
     writeId: parseWriteId(writeId),
     content: undefined,
@@ -49,17 +49,17 @@ class Replicas {
     this.#rng = rng;
   }
 
-  write(key: number, stamp: number, w: number): void {
+  write(key: number, timestamp: number, w: number): void {
     for (const replica of this.#some(w)) {
-      replica.set(key, Math.max(stamp, replica.get(key) ?? 0));
+      replica.set(key, Math.max(timestamp, replica.get(key) ?? 0));
     }
   }
 
   /** The newest timestamp among R random replicas, and how many of them have it. */
-  read(key: number, r: number): { stamp: number; holders: number } {
+  read(key: number, r: number): { timestamp: number; holders: number } {
     const timestamps = this.#some(r).map((replica) => replica.get(key) ?? 0);
-    const stamp = Math.max(...timestamps);
-    return { stamp, holders: timestamps.filter((it) => it === stamp).length };
+    const timestamp = Math.max(...timestamps);
+    return { timestamp, holders: timestamps.filter((it) => it === timestamp).length };
   }
 
   #some(count: number): readonly Map<number, number>[] {
@@ -94,14 +94,15 @@ describe("a session", () => {
         const quorum = Math.max(session.reachOf(hash), 2);
         let r = session.knowsVersionOf(hash) ? size : Math.max(size, quorum);
         let found = replicas.read(key, r);
-        const recordFound = () => (found.stamp === 0 ? undefined : recordOf(key, found.stamp));
+        const recordFound = () =>
+          found.timestamp === 0 ? undefined : recordOf(key, found.timestamp);
         while (r < quorum && !session.hasSeen(hash, recordFound())) {
           r = quorum;
           found = replicas.read(key, r);
         }
-        expect(found.stamp).toBeGreaterThanOrEqual(newestSeen.get(key) ?? 0);
+        expect(found.timestamp).toBeGreaterThanOrEqual(newestSeen.get(key) ?? 0);
         session = session.afterRead(hash, recordFound(), N - found.holders);
-        newestSeen.set(key, found.stamp);
+        newestSeen.set(key, found.timestamp);
       }
       expect(session.state.seen.length).toBeLessThanOrEqual(SEEN_MAX);
     });

@@ -60,7 +60,7 @@ export const recordKeys: fc.Arbitrary<RecordKey> = fc
   .tuple(bucketName, key)
   .map(([bucket, k]) => recordKey(bucket, k));
 
-export const stamp: fc.Arbitrary<HlcTimestamp> = fc.maxSafeNat().map((n) => n as HlcTimestamp);
+export const timestamp: fc.Arbitrary<HlcTimestamp> = fc.maxSafeNat().map((n) => n as HlcTimestamp);
 
 const actor: fc.Arbitrary<ActorId> = textOf("0123456789abcdef", { min: 24, max: 24 }).map(
   parseActorId,
@@ -86,7 +86,7 @@ const content: fc.Arbitrary<Content> = fc.record({
 });
 
 export const version: fc.Arbitrary<Version> = fc.record({
-  stamp,
+  timestamp,
   actor,
   writeId,
   content: fc.option(content, { nil: undefined, freq: 4 }),
@@ -95,7 +95,7 @@ export const version: fc.Arbitrary<Version> = fc.record({
 
 /** Versions of one key that often tie on the fields that order them. */
 export const collidingVersion: fc.Arbitrary<Version> = fc.record({
-  stamp: fc.constantFrom(1, 2, 2048).map((n) => n as HlcTimestamp),
+  timestamp: fc.constantFrom(1, 2, 2048).map((n) => n as HlcTimestamp),
   actor: fc.constantFrom("0", "1", "f").map((digit) => parseActorId(digit.repeat(24))),
   writeId: fc.constantFrom("A", "a", "b").map(parseWriteId),
   content: fc.option(
@@ -112,7 +112,7 @@ export const collidingVersion: fc.Arbitrary<Version> = fc.record({
 /** The record that a coordinator creates for a new version. */
 export function newLwwRecord(key: RecordKey, of: Version): LwwRecord {
   const identity = writeIdentity({ ...of, ttlSeconds: undefined });
-  return encodeRecord(key, of, recentOf(of.stamp, identity));
+  return encodeRecord(key, of, recentOf(of.timestamp, identity));
 }
 
 export function nodeIds(n: number): readonly NodeId[] {

@@ -9,7 +9,7 @@ import { isMet, isRepair, REPAIR } from "../../../../src/core/version/strong/con
 import { etagOf } from "../../../../src/core/version/etag.ts";
 
 const PRESENT = {
-  stamp: timestampOfMs(5),
+  timestamp: timestampOfMs(5),
   writeId: parseWriteId("w"),
   actor: parseActorId("0123456789abcdef01234567"),
   content: { value: utf8("v"), contentType: undefined, contentEncoding: undefined },

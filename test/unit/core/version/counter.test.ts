@@ -80,11 +80,11 @@ describe("the write-id window", () => {
     const gap = fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 2 ** 46 }));
     forAll([fc.array(fc.tuple(gap, integer, fc.boolean()), { maxLength: 50 })], (steps) => {
       const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
-      let stamp = NO_TIMESTAMP;
+      let timestamp = NO_TIMESTAMP;
       const added = steps.map(([later, value, isRetry], id) => {
-        stamp = (stamp + later) as HlcTimestamp;
-        window.add(identityOf(id), { stamp, value, isRetry });
-        return { stamp, value };
+        timestamp = (timestamp + later) as HlcTimestamp;
+        window.add(identityOf(id), { timestamp, value, isRetry });
+        return { timestamp, value };
       });
       const read = new IncrementWindow(window.encode(), LIMITS);
       expect(added.map((_, id) => read.find(identityOf(id)))).toMatchObject(added);
@@ -120,7 +120,7 @@ describe("the write-id window", () => {
         if (verdict.kind !== "new") continue;
         const value = applied.size + 1;
         applied.set(id, value);
-        window.add(identity, { stamp: value as HlcTimestamp, value, isRetry });
+        window.add(identity, { timestamp: value as HlcTimestamp, value, isRetry });
         bytes = window.encode();
       }
     });
@@ -137,7 +137,7 @@ describe("the write-id window", () => {
       let id = 0;
       const add = (isRetry: boolean): void => {
         window.add(identityOf(id), {
-          stamp: ((id + 1) * gap) as HlcTimestamp,
+          timestamp: ((id + 1) * gap) as HlcTimestamp,
           value: from + 2 * id,
           isRetry,
         });
@@ -161,8 +161,8 @@ describe("the write-id window", () => {
   test("stays within its size limit, which fits the length field of a register", () => {
     const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
     for (let id = 1; id <= 3 * INCREMENT_WINDOW_MAX; id++) {
-      const stamp = (id * 2 ** 41) as HlcTimestamp;
-      window.add(identityOf(id), { stamp, value: id - MAX, isRetry: window.acceptsRetries });
+      const timestamp = (id * 2 ** 41) as HlcTimestamp;
+      window.add(identityOf(id), { timestamp, value: id - MAX, isRetry: window.acceptsRetries });
     }
     expect(window.encode().length).toBeLessThanOrEqual(INCREMENT_WINDOW_BYTES_MAX);
     expect(INCREMENT_WINDOW_BYTES_MAX).toBeLessThan(2 ** 16);
@@ -171,14 +171,18 @@ describe("the write-id window", () => {
 
 describe("a strong record with a write-id window", () => {
   const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
-  const stamp = 0x1234567890abc as HlcTimestamp;
+  const timestamp = 0x1234567890abc as HlcTimestamp;
   const actor = parseActorId("00112233445566778899aabb");
   const entries = new IncrementWindow(EMPTY_BYTES, LIMITS);
-  entries.add(identityOf(1), { stamp: (stamp - 1) as HlcTimestamp, value: -300, isRetry: true });
-  entries.add(identityOf(2), { stamp, value: -299, isRetry: false });
+  entries.add(identityOf(1), {
+    timestamp: (timestamp - 1) as HlcTimestamp,
+    value: -300,
+    isRetry: true,
+  });
+  entries.add(identityOf(2), { timestamp, value: -299, isRetry: false });
   const window = entries.encode();
   const content = contentOfCounter(-299, undefined);
-  const version = { stamp, actor, writeId: parseWriteId("w2"), content, expiresAt: undefined };
+  const version = { timestamp, actor, writeId: parseWriteId("w2"), content, expiresAt: undefined };
   const accepted = ballotOf(version);
   const held = encodeRecord(key, version, EMPTY_BYTES);
   const register = encodeStrong(key, { promised: accepted, accepted, held, window });

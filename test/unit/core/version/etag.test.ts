@@ -7,14 +7,17 @@ import { etagOf } from "../../../../src/core/version/etag.ts";
 import { forAll } from "../support/for-all.ts";
 
 test("the ETag of a version is pinned, because clients store it and all nodes must agree", () => {
-  const version = { stamp: timestampOfMs(1_796_000_000_123), writeId: parseWriteId("order-7:1") };
+  const version = {
+    timestamp: timestampOfMs(1_796_000_000_123),
+    writeId: parseWriteId("order-7:1"),
+  };
   expect(etagOf(version)).toBe('"107tdfeu0hs-170rg8p"');
 });
 
 test("an ETag starts with the timestamp in base 36, with no zero digit lost", () => {
   const round = fc.tuple(fc.nat(10), fc.nat(1)).map(([digits, less]) => 36 ** digits - less);
-  forAll([fc.oneof(fc.maxSafeNat(), round)], (stamp) => {
-    const etag = etagOf({ stamp: stamp as HlcTimestamp, writeId: parseWriteId("w") });
-    expect(etag.slice(1, etag.indexOf("-"))).toBe(BigInt(stamp).toString(36));
+  forAll([fc.oneof(fc.maxSafeNat(), round)], (timestamp) => {
+    const etag = etagOf({ timestamp: timestamp as HlcTimestamp, writeId: parseWriteId("w") });
+    expect(etag.slice(1, etag.indexOf("-"))).toBe(BigInt(timestamp).toString(36));
   });
 });

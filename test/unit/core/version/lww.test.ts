@@ -31,7 +31,7 @@ function merge(a: LwwRecord | undefined, b: LwwRecord): LwwRecord {
 function naiveSortKey({ version: of }: LwwRecord): string {
   const { content, expiresAt } = of;
   return [
-    String(of.stamp).padStart(16, "0"),
+    String(of.timestamp).padStart(16, "0"),
     content === undefined ? "tombstone" : "a value",
     of.actor,
     hex(utf8(of.writeId)).padEnd(128, "0"),
@@ -172,7 +172,7 @@ describe("merge", () => {
 
 describe("last-write-wins ordering", () => {
   const of = (fields: {
-    stamp?: number;
+    timestamp?: number;
     dead?: boolean;
     actor?: string;
     writeId?: string;
@@ -180,7 +180,7 @@ describe("last-write-wins ordering", () => {
   }): LwwRecord =>
     newLwwRecord(KEY, {
       expiresAt: undefined,
-      stamp: (fields.stamp ?? 5) as HlcTimestamp,
+      timestamp: (fields.timestamp ?? 5) as HlcTimestamp,
       actor: parseActorId((fields.actor ?? "5").repeat(24)),
       writeId: parseWriteId(fields.writeId ?? "m"),
       content:
@@ -196,7 +196,7 @@ describe("last-write-wins ordering", () => {
   test.each([
     [
       "the later timestamp wins regardless of other fields",
-      of({ stamp: 6, actor: "0", writeId: "0", value: 0 }),
+      of({ timestamp: 6, actor: "0", writeId: "0", value: 0 }),
       of({ dead: true, actor: "f", writeId: "z" }),
     ],
     [
@@ -234,6 +234,6 @@ describe("last-write-wins ordering", () => {
 
 test("a merged record has the higher of the two timestamps", () => {
   forAll([record, record], (a, b) => {
-    expect(merge(a, b).stamp).toBe(Math.max(a.version.stamp, b.version.stamp));
+    expect(merge(a, b).timestamp).toBe(Math.max(a.version.timestamp, b.version.timestamp));
   });
 });

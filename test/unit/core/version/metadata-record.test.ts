@@ -25,7 +25,7 @@ const RECENT = new Uint8Array(20).fill(7);
 const actor = parseActorId("00112233445566778899aabb");
 
 const version = (value: string) => ({
-  stamp: timestampOfMs(5),
+  timestamp: timestampOfMs(5),
   actor,
   writeId: parseWriteId("w"),
   content: { value: utf8(value), contentType: "text/plain", contentEncoding: undefined },

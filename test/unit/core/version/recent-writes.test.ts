@@ -21,21 +21,21 @@ import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { forAll } from "../support/for-all.ts";
 
 interface Entry {
-  readonly stamp: number;
+  readonly timestamp: number;
   readonly id: string;
   readonly ttlSeconds: number | undefined;
 }
 
 /** Timestamps inside and outside the retention window, close together and far apart. */
 const entry: fc.Arbitrary<Entry> = fc.record({
-  stamp: fc.oneof(fc.nat(3), fc.integer({ min: 0, max: 2 * RECENT_MS })).map(timestampOfMs),
+  timestamp: fc.oneof(fc.nat(3), fc.integer({ min: 0, max: 2 * RECENT_MS })).map(timestampOfMs),
   id: fc.constantFrom("a", "b", "c", "d"),
   ttlSeconds: fc.constantFrom(undefined, 1),
 });
 
-function encoded({ stamp, id, ttlSeconds }: Entry): RecentWrites {
+function encoded({ timestamp, id, ttlSeconds }: Entry): RecentWrites {
   const identity = writeIdentity({ writeId: parseWriteId(id), content: undefined, ttlSeconds });
-  return recentOf(stamp as HlcTimestamp, identity);
+  return recentOf(timestamp as HlcTimestamp, identity);
 }
 
 const list: fc.Arbitrary<RecentWrites> = fc
@@ -64,7 +64,7 @@ describe("a record's recent writes", () => {
       const kept: readonly string[] = hex(recent).match(/.{40}/g) ?? [];
       for (const it of merged) {
         const isKept = kept.includes(hex(encoded(it)));
-        expect(isKept || hasEvicted(recent, it.stamp as HlcTimestamp)).toBe(true);
+        expect(isKept || hasEvicted(recent, it.timestamp as HlcTimestamp)).toBe(true);
       }
     });
   });
@@ -87,7 +87,7 @@ describe("a record's recent writes", () => {
       const before = entries.map(encoded).reduce(mergeRecent, Uint8Array.of());
       const after = mergeRecent(
         before,
-        encoded({ ...newest, stamp: timestampOfMs(3 * RECENT_MS) }),
+        encoded({ ...newest, timestamp: timestampOfMs(3 * RECENT_MS) }),
       );
       const since = mergeRecent(before, encoded(newest));
       expect(mergeRecent(after, before)).toBe(after);
@@ -108,19 +108,19 @@ describe("a record's recent writes", () => {
       const recent = entries.map(encoded).reduce(mergeRecent);
       const kept = entries.filter((it) => hex(recent).includes(hex(encoded(it))));
       const same = kept.filter(({ id }) => id === sought.id);
-      const newest = Math.max(-1, ...same.map(({ stamp }) => stamp));
+      const newest = Math.max(-1, ...same.map(({ timestamp }) => timestamp));
       const { idHash } = writeIdentity({
         writeId: parseWriteId(sought.id),
         content: undefined,
         ttlSeconds: undefined,
       });
-      expect(findRecent(recent, idHash)?.stamp ?? -1).toBe(newest);
+      expect(findRecent(recent, idHash)?.timestamp ?? -1).toBe(newest);
     });
   });
 
   test("fill at most 16 entries of 20 bytes", () => {
     const many = Array.from({ length: 40 }, (_, i) =>
-      encoded({ stamp: timestampOfMs(i), id: `id-${i}`, ttlSeconds: undefined }),
+      encoded({ timestamp: timestampOfMs(i), id: `id-${i}`, ttlSeconds: undefined }),
     );
     const merged = many.reduce(mergeRecent);
     expect(merged.byteLength).toBe(RECENT_MAX * RECENT_ENTRY_BYTES);

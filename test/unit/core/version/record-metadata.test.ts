@@ -66,7 +66,7 @@ function replicasAfter(steps: readonly Step[]): SiblingsRecord[] {
     const version = versionOf({ at, i, dead, expiresAt });
     const identity = writeIdentity({ ...version, ttlSeconds: undefined });
     const context = blind ? NOTHING_SEEN : (before?.context ?? NOTHING_SEEN);
-    const recent = recentOf(version.stamp, identity);
+    const recent = recentOf(version.timestamp, identity);
     held[at] = supersede(KEY, before, { version, context, recent, clock: NO_TIMESTAMP });
   }
   return held.filter((it) => it !== undefined);
@@ -85,7 +85,7 @@ function versionOf(of: {
   const { at, i, dead, expiresAt } = of;
   return {
     actor: parseActorId(String(at).repeat(24)),
-    stamp: (i + 1) as HlcTimestamp,
+    timestamp: (i + 1) as HlcTimestamp,
     writeId: `w${i}` as Version["writeId"],
     content: dead
       ? undefined
@@ -145,7 +145,7 @@ describe("record metadata", () => {
     expect(metadata.bytes.byteLength).toBeLessThan(60);
     const found = decodeRecord(KEY, metadata.bytes);
     expect(found.kind).toBe("record");
-    expect(metadata.versions[0]).toMatchObject({ stamp: 1, writeId: "w0", expiresAt: 5 });
+    expect(metadata.versions[0]).toMatchObject({ timestamp: 1, writeId: "w0", expiresAt: 5 });
     expect(metadata.versions[0]?.content?.value).toHaveLength(0);
   });
 });

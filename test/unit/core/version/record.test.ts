@@ -31,7 +31,7 @@ const KEY = recordKey(parseBucketName("default"), parseKey(utf8("some/key")));
 function naiveRecordBytes(key: RecordKey, of: Version, recent: RecentWrites): number[] {
   const text = (it: string): number[] => [it.length, ...utf8(it)];
   const u64 = (it: number): number[] => [...bigEndian(it, 8)];
-  const { stamp, actor, writeId, content, expiresAt } = of;
+  const { timestamp, actor, writeId, content, expiresAt } = of;
   const flags =
     (content === undefined ? 1 : 0) +
     (content?.contentType === undefined ? 0 : 2) +
@@ -41,7 +41,7 @@ function naiveRecordBytes(key: RecordKey, of: Version, recent: RecentWrites): nu
     2,
     1,
     flags,
-    ...u64(stamp),
+    ...u64(timestamp),
     ...(actor.match(/../g) ?? []).map((b) => parseInt(b, 16)),
     ...(expiresAt === undefined ? [] : u64(expiresAt)),
     ...text(writeId),
@@ -108,7 +108,7 @@ describe("a record", () => {
         const record = decodeRecord(key, encoded);
         expect(record.kind === "record" && record.versions.map(plain)).toEqual([plain(of)]);
         expect(record.kind === "record" && record.bytes).toBe(encoded);
-        expect(record.kind === "record" && record.stamp).toBe(of.stamp);
+        expect(record.kind === "record" && record.timestamp).toBe(of.timestamp);
       },
       1_000,
     );
@@ -125,7 +125,7 @@ describe("a record", () => {
 
   // Existing data must stay readable: changing these bytes requires a new format number.
   const of: Version = {
-    stamp: 0x1234567890abc as HlcTimestamp,
+    timestamp: 0x1234567890abc as HlcTimestamp,
     actor: parseActorId("00112233445566778899aabb"),
     writeId: parseWriteId("w1"),
     content: { value: utf8("hi"), contentType: "text/plain", contentEncoding: undefined },
@@ -185,7 +185,7 @@ describe("a record", () => {
       expect(overhead).toBeLessThanOrEqual(RECORD_OVERHEAD_BYTES_MAX);
     });
     const longest: Version = {
-      stamp: 1 as HlcTimestamp,
+      timestamp: 1 as HlcTimestamp,
       actor: parseActorId("f".repeat(24)),
       writeId: parseWriteId("w".repeat(64)),
       content: {
@@ -243,7 +243,7 @@ describe("corruption detection", () => {
   test("detects 2,000 random single-bit flips in a 256 KiB value", () => {
     const value = Uint8Array.from({ length: 256 * 1024 }, (_, i) => (i * 31) ^ (i >> 8));
     const of: Version = {
-      stamp: 1 as HlcTimestamp,
+      timestamp: 1 as HlcTimestamp,
       actor: parseActorId("a".repeat(24)),
       writeId: parseWriteId("w"),
       content: { value, contentType: undefined, contentEncoding: undefined },
@@ -374,7 +374,7 @@ describe("corruption detection", () => {
     ["a tombstone with bytes after it is malformed", undefined, damaged],
   ])("with a valid checksum, %s", (_, head, verdict) => {
     const { bytes: encoded } = newLwwRecord(KEY, {
-      stamp: 1 as HlcTimestamp,
+      timestamp: 1 as HlcTimestamp,
       actor: parseActorId("a".repeat(24)),
       writeId: parseWriteId("w"),
       content: undefined,

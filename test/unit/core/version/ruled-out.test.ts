@@ -15,17 +15,17 @@ const content = { value: Uint8Array.of(1), contentType: undefined, contentEncodi
 const BEGIN = timestampOfMs(1_800_000_000_000);
 
 function write(nth: number) {
-  const stamp = (BEGIN + nth) as HlcTimestamp;
+  const timestamp = (BEGIN + nth) as HlcTimestamp;
   const writeId = parseWriteId(`w-${nth}`);
   const identity = writeIdentity({ writeId, content, ttlSeconds: undefined });
   const version = {
-    stamp,
+    timestamp,
     writeId,
     actor: parseActorId("a".repeat(24)),
     content,
     expiresAt: undefined,
   };
-  return { version, etag: etagOf(version), recent: recentOf(stamp, identity) };
+  return { version, etag: etagOf(version), recent: recentOf(timestamp, identity) };
 }
 
 /** A key's recent writes after `count` writes. */
@@ -55,7 +55,7 @@ describe("a retried write whose condition fails and whose write id is not in the
 
 test("timestampOfEtag returns a version's timestamp, and undefined for a malformed ETag", () => {
   const { etag, version } = write(7);
-  expect(timestampOfEtag(etag)).toBe(version.stamp);
+  expect(timestampOfEtag(etag)).toBe(version.timestamp);
   for (const other of ['"a"', "a-b", '"-b"', `W/${etag}`, '"zzzzzzzzzzz-a"']) {
     expect(timestampOfEtag(other)).toBeUndefined();
   }

@@ -44,12 +44,12 @@ const DELETED = "deleted-";
 /** Every version that expires has done so by then. */
 const ALL_EXPIRED_AT = timestampOfMs(1_000);
 
-function versionOf(of: { actor: ActorId; stamp: number; name: string }): Version {
+function versionOf(of: { actor: ActorId; timestamp: number; name: string }): Version {
   const value = { value: utf8(of.name), contentType: undefined, contentEncoding: undefined };
   const content = of.name.startsWith(DELETED) ? undefined : value;
   return {
     actor: of.actor,
-    stamp: of.stamp as HlcTimestamp,
+    timestamp: of.timestamp as HlcTimestamp,
     writeId: parseWriteId(of.name),
     content,
     expiresAt: of.name.startsWith(EXPIRED) ? 1_000 : undefined,
@@ -60,7 +60,7 @@ function write(
   before: SiblingsRecord | undefined,
   of: {
     replica: number;
-    stamp: number;
+    timestamp: number;
     name: string;
     context?: CausalContext;
     clock?: HlcTimestamp;
@@ -68,7 +68,7 @@ function write(
 ): SiblingsRecord {
   const version = versionOf({ ...of, actor: actorOf(of.replica) });
   const identity = writeIdentity({ ...version, ttlSeconds: undefined });
-  const recent = recentOf(version.stamp, identity);
+  const recent = recentOf(version.timestamp, identity);
   const { context = NOTHING_SEEN, clock = NO_TIMESTAMP } = of;
   return supersede(KEY, before, { version, context, recent, clock });
 }
@@ -161,19 +161,19 @@ class World {
     const name = `${dead}w${(this.#writes += 1)}`;
     const actor = actorOf(at);
     const own = this.records[at]?.context.get(actor) ?? 0;
-    const stamp = Math.max(
+    const timestamp = Math.max(
       (this.#clocks[at] ?? 0) + 1,
       own + 1,
       (seen.context.get(actor) ?? 0) + 1,
     );
-    this.#clocks[at] = stamp;
+    this.#clocks[at] = timestamp;
     const before = this.records[at];
     const clock = late === true ? ALL_EXPIRED_AT : NO_TIMESTAMP;
-    const record = write(before, { replica: at, stamp, name, context: seen.context, clock });
+    const record = write(before, { replica: at, timestamp, name, context: seen.context, clock });
     this.records[at] = record;
     this.#past.set(name, seen.past);
     this.events[at] = { names: new Set([...(this.events[at]?.names ?? []), name, ...seen.past]) };
-    const returnedContext = seenBy(versionOf({ actor, stamp, name }), {
+    const returnedContext = seenBy(versionOf({ actor, timestamp, name }), {
       context: seen.context,
       before,
       record,
@@ -277,9 +277,9 @@ describe("siblings, compared with a model of full causal histories", () => {
   });
 
   test("a record with any one bit flipped is detected as corrupt", () => {
-    const value = write(undefined, { replica: 1, stamp: 1, name: "value" });
-    const expired = write(value, { replica: 2, stamp: 2, name: `${EXPIRED}value` });
-    const { bytes } = write(expired, { replica: 0, stamp: 3, name: `${DELETED}value` });
+    const value = write(undefined, { replica: 1, timestamp: 1, name: "value" });
+    const expired = write(value, { replica: 2, timestamp: 2, name: `${EXPIRED}value` });
+    const { bytes } = write(expired, { replica: 0, timestamp: 3, name: `${DELETED}value` });
     expect(decodeRecord(KEY, bytes).kind).toBe("record");
     const bits = Array.from({ length: 8 * bytes.length }, (_, bit) => bit);
     const undetected = bits.filter(
@@ -291,17 +291,17 @@ describe("siblings, compared with a model of full causal histories", () => {
 
 describe("siblings", () => {
   test("two blind writes by one actor remain siblings in either merge order", () => {
-    const first = write(undefined, { replica: 1, stamp: 1, name: "first" });
-    const both = write(first, { replica: 1, stamp: 2, name: "second" });
+    const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
+    const both = write(first, { replica: 1, timestamp: 2, name: "second" });
     expect(namesOf(merge(both, first))).toEqual(["first", "second"]);
     expect(namesOf(merge(first, both))).toEqual(["first", "second"]);
   });
 
   test("a write cannot reuse a dot that is in the record or its context", () => {
-    const record = write(undefined, { replica: 1, stamp: 5, name: "a" });
-    expect(() => write(record, { replica: 1, stamp: 5, name: "b" })).toThrow("a new dot");
+    const record = write(undefined, { replica: 1, timestamp: 5, name: "a" });
+    expect(() => write(record, { replica: 1, timestamp: 5, name: "b" })).toThrow("a new dot");
     const context = new Map([[actorOf(1), 9 as HlcTimestamp]]);
-    expect(() => write(undefined, { replica: 1, stamp: 9, name: "b", context })).toThrow(
+    expect(() => write(undefined, { replica: 1, timestamp: 9, name: "b", context })).toThrow(
       "a new dot",
     );
   });
@@ -314,7 +314,7 @@ describe("siblings", () => {
       const client = i % 2;
       record = write(record, {
         replica: client,
-        stamp: i + 1,
+        timestamp: i + 1,
         name: `w${i}`,
         context: seen[client] ?? NOTHING_SEEN,
       });
@@ -325,23 +325,28 @@ describe("siblings", () => {
   });
 
   test("the context returned for a blind write does not cover versions that others superseded", () => {
-    const first = write(undefined, { replica: 1, stamp: 1, name: "first" });
-    const second = write(first, { replica: 2, stamp: 2, name: "second", context: first.context });
+    const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
+    const second = write(first, {
+      replica: 2,
+      timestamp: 2,
+      name: "second",
+      context: first.context,
+    });
     const atFirst = merge(first, second);
-    const version = versionOf({ actor: actorOf(1), stamp: 3, name: "blind" });
-    const record = write(atFirst, { replica: 1, stamp: 3, name: "blind" });
+    const version = versionOf({ actor: actorOf(1), timestamp: 3, name: "blind" });
+    const record = write(atFirst, { replica: 1, timestamp: 3, name: "blind" });
     const returnedContext = seenBy(version, { context: NOTHING_SEEN, before: atFirst, record });
     expect(returnedContext).toEqual(NOTHING_SEEN);
     // Otherwise a replica with only the first version would drop it without having its successor.
     expect(
-      namesOf(write(first, { replica: 3, stamp: 4, name: "next", context: returnedContext })),
+      namesOf(write(first, { replica: 3, timestamp: 4, name: "next", context: returnedContext })),
     ).toEqual(["first", "next"]);
   });
 
   test("the returned context covers a write only if the writer had seen its actor's earlier versions", () => {
-    const first = write(undefined, { replica: 1, stamp: 1, name: "first" });
-    const version = versionOf({ actor: actorOf(1), stamp: 2, name: "next" });
-    const of = { replica: 1, stamp: 2, name: "next", context: first.context };
+    const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
+    const version = versionOf({ actor: actorOf(1), timestamp: 2, name: "next" });
+    const of = { replica: 1, timestamp: 2, name: "next", context: first.context };
     const record = write(first, of);
     expect(seenBy(version, { context: first.context, before: first, record })).toEqual(
       record.context,
@@ -353,8 +358,8 @@ describe("siblings", () => {
   });
 
   test("the siblings that survive a write are those that its context does not cover", () => {
-    const first = write(undefined, { replica: 1, stamp: 1, name: "first" });
-    const both = write(first, { replica: 2, stamp: 1, name: "second" });
+    const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
+    const both = write(first, { replica: 2, timestamp: 1, name: "second" });
     const clock = NO_TIMESTAMP;
     expect(survivors(both, { context: first.context, clock }).map(({ actor }) => actor)).toEqual([
       actorOf(2),
@@ -364,13 +369,13 @@ describe("siblings", () => {
   });
 
   test("two different values with the same dot converge in either merge order", () => {
-    const a = write(undefined, { replica: 1, stamp: 1, name: "a" });
-    const b = write(undefined, { replica: 1, stamp: 1, name: "b" });
+    const a = write(undefined, { replica: 1, timestamp: 1, name: "a" });
+    const b = write(undefined, { replica: 1, timestamp: 1, name: "b" });
     expect(equalBytes(merge(a, b).bytes, merge(b, a).bytes)).toBe(true);
   });
 
   test("a record is malformed if a sibling's timestamp is not above its actor's discarded timestamp", () => {
-    const record = write(undefined, { replica: 1, stamp: 1, name: "a" });
+    const record = write(undefined, { replica: 1, timestamp: 1, name: "a" });
     const body = Uint8Array.from(record.bytes.subarray(0, record.bytes.byteLength - 4));
     const discardedEnd = 3 + record.recent.byteLength + 2 + 12 + 8;
     body[discardedEnd - 1] = 1;

@@ -20,31 +20,32 @@ import { accept, mergeStrong, promise } from "../../../../src/core/version/stron
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
 import type { StrongRecord } from "../../../../src/core/version/strong/strong-record.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { newLwwRecord, stamp, version } from "../support/arbitraries.ts";
+import { newLwwRecord, timestamp, version } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
 const ACTORS = [1, 2, 3].map((digit) => parseActorId(String(digit).repeat(24)));
 
-const dot = fc.record({ stamp, actor: fc.constantFrom(...ACTORS) });
+const dot = fc.record({ timestamp, actor: fc.constantFrom(...ACTORS) });
 const ballot = dot.map(ballotOf);
 const collidingBallot = fc
-  .record({ stamp: fc.nat(3).map((n) => n as HlcTimestamp), actor: fc.constantFrom(...ACTORS) })
+  .record({ timestamp: fc.nat(3).map((n) => n as HlcTimestamp), actor: fc.constantFrom(...ACTORS) })
   .map(ballotOf);
 /** Each ballot maps to exactly one value. */
 const register = fc.tuple(collidingBallot, collidingBallot).map(([a, b]) => {
   const [accepted, promised] = a < b ? [a, b] : [b, a];
-  const { stamp: at, actor } = dotOfBallot(accepted);
+  const { timestamp: at, actor } = dotOfBallot(accepted);
   const content = { value: utf8(accepted), contentType: undefined, contentEncoding: undefined };
   const writeId = parseWriteId("w");
-  const held = newLwwRecord(KEY, { stamp: at, actor, writeId, content, expiresAt: undefined });
+  const held = newLwwRecord(KEY, { timestamp: at, actor, writeId, content, expiresAt: undefined });
   return encodeStrong(KEY, { promised, accepted, held });
 });
 
 describe("ballots", () => {
   test("are ordered by (timestamp, actor), and ballotAfter returns a higher one", () => {
     forAll([dot, dot], (a, b) => {
-      const order = a.stamp - b.stamp || (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0);
+      const order =
+        a.timestamp - b.timestamp || (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0);
       const [x, y] = [ballotOf(a), ballotOf(b)];
       expect(x < y ? -1 : x > y ? 1 : 0).toBe(Math.sign(order));
       expect(dotOfBallot(x)).toEqual(a);
@@ -69,7 +70,7 @@ describe("a strong register", () => {
   });
 
   test("has the digest of an absent key until a value is written", () => {
-    const ones = ACTORS.map((actor) => ballotOf({ stamp: 1 as HlcTimestamp, actor }));
+    const ones = ACTORS.map((actor) => ballotOf({ timestamp: 1 as HlcTimestamp, actor }));
     const [one = NO_BALLOT] = ones;
     expect(digestOf(promise(KEY, undefined, one))).toBe(NO_RECORD);
     const state = { promised: one, accepted: one, held: undefined };
@@ -124,7 +125,7 @@ function decidedIn(seed: number): readonly (readonly string[])[] {
     const open = phases[proposer.i];
     if (open === undefined) {
       proposer.clock += 1 + rng.below(4);
-      const next = ballotOf({ stamp: proposer.clock as HlcTimestamp, actor: proposer.actor });
+      const next = ballotOf({ timestamp: proposer.clock as HlcTimestamp, actor: proposer.actor });
       const granted = reached().flatMap((at) => {
         const record = promise(KEY, acceptors[at], next);
         if (record !== undefined) acceptors[at] = record;
@@ -143,7 +144,7 @@ function decidedIn(seed: number): readonly (readonly string[])[] {
       contentEncoding: undefined,
     };
     const writeId = parseWriteId("w");
-    const dotted = { stamp: proposer.clock as HlcTimestamp, actor: proposer.actor };
+    const dotted = { timestamp: proposer.clock as HlcTimestamp, actor: proposer.actor };
     const of = { ...dotted, writeId, content, expiresAt: undefined };
     const held = encodeRecord(KEY, of, new Uint8Array(0));
     const promised = ballotAfter(accepted);

@@ -70,7 +70,7 @@ const NO_MIRRORS: Mirrors = {
 };
 
 /** Opens the HTTP API of n1, one of three members, on a free port with stubbed operations. */
-export function openApi(given: {
+export function openApi(overrides: {
   readonly options?: Partial<HttpApiOptions>;
   readonly operations?: Partial<Operations>;
   readonly mirrors?: Partial<Mirrors>;
@@ -87,12 +87,12 @@ export function openApi(given: {
   /** Overrides `view.clusterConfig`. */
   readonly clusterConfig?: () => ClusterConfig;
 }): Promise<HttpApi> {
-  const { log, metrics } = given.telemetry ?? new RecordingTelemetry();
-  const write = given.operations?.write ?? (() => Promise.reject(new Error("nobody writes")));
-  const bucketOf = given.view?.bucket ?? (() => defaultBucketProperties(3));
+  const { log, metrics } = overrides.telemetry ?? new RecordingTelemetry();
+  const write = overrides.operations?.write ?? (() => Promise.reject(new Error("nobody writes")));
+  const bucketOf = overrides.view?.bucket ?? (() => defaultBucketProperties(3));
   const requests = new RequestCounts();
   const nothing = () => Promise.resolve({ body: "", contentType: "text/plain" });
-  const scrape = given.scrape ?? nothing;
+  const scrape = overrides.scrape ?? nothing;
   return HttpApi.open(
     {
       address: { host: "127.0.0.1", port: 0 },
@@ -106,7 +106,7 @@ export function openApi(given: {
       publicNames: [],
       tlsClients: "any",
       tlsOptional: "none",
-      ...given.options,
+      ...overrides.options,
     },
     {
       operations: {
@@ -130,10 +130,10 @@ export function openApi(given: {
           throw new Error("nobody locates");
         },
         explain: () => Promise.reject(new Error("nobody explains")),
-        ...given.operations,
+        ...overrides.operations,
       },
       change:
-        given.change ?? (() => Promise.reject(new Error("nobody changes buckets or members"))),
+        overrides.change ?? (() => Promise.reject(new Error("nobody changes buckets or members"))),
       view: {
         id: "n1",
         role: "member",
@@ -163,18 +163,18 @@ export function openApi(given: {
         reports: () => Promise.resolve([]),
         convergence: () => Promise.resolve({ members: [] }),
         usage: () => Promise.resolve([]),
-        ...given.view,
+        ...overrides.view,
         get clusterConfig() {
-          return given.clusterConfig?.() ?? given.view?.clusterConfig ?? FIRST;
+          return overrides.clusterConfig?.() ?? overrides.view?.clusterConfig ?? FIRST;
         },
       },
-      mirrors: { ...NO_MIRRORS, ...given.mirrors },
-      dev: given.dev ?? stubDevNodes(),
-      diagnostics: given.diagnostics ?? new Diagnostics({}),
+      mirrors: { ...NO_MIRRORS, ...overrides.mirrors },
+      dev: overrides.dev ?? stubDevNodes(),
+      diagnostics: overrides.diagnostics ?? new Diagnostics({}),
       process: () => processView({ host: "127.0.0.1", port: 7080 }, undefined),
-      users: given.users,
-      certificates: given.certificates,
-      console: given.console,
+      users: overrides.users,
+      certificates: overrides.certificates,
+      console: overrides.console,
       telemetry: { log, metrics, requests, onScrape: () => {}, replaceSeries: () => {}, scrape },
       traffic: new TrafficLog({ clock: systemClock, requests }),
     },

@@ -18,7 +18,7 @@ import { openApi } from "./api.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 const WRITTEN = {
-  version: { stamp: timestampOfMs(5), writeId: parseWriteId("w") },
+  version: { timestamp: timestampOfMs(5), writeId: parseWriteId("w") },
   context: undefined,
   quorum: { needed: 2, acked: 2, epoch: 1 },
 };

@@ -11,7 +11,7 @@ afterEach(() => api?.drain());
 /** Reads a value that was written at this time. */
 async function read(atMs: number, since?: string): Promise<Response> {
   const version = {
-    stamp: timestampOfMs(atMs),
+    timestamp: timestampOfMs(atMs),
     writeId: parseWriteId("w-1"),
     actor: parseActorId("a".repeat(24)),
     content: { value: utf8("v"), contentType: undefined, contentEncoding: undefined },

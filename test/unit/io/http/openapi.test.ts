@@ -57,8 +57,8 @@ function callOperation(
     ...others
   } = about;
   const brief = operation.parameters.some(({ name }) => name === "seconds") ? "?seconds=0.01" : "";
-  const { query: given = brief, release = FORMAT_RELEASE, ...rest } = others;
-  const query = withRequired(operation, given);
+  const { query: input = brief, release = FORMAT_RELEASE, ...rest } = others;
+  const query = withRequired(operation, input);
   const { method, path } = operation;
   const written = path.startsWith("/v1/kv64/")
     ? base64url(utf8(key))
@@ -414,7 +414,7 @@ describe("a real node", () => {
     const version = (text?: string) => {
       const content = text === undefined ? undefined : { value: utf8(text) };
       const actor = "a".repeat(24);
-      return { stamp: timestampOfMs(1_800_000_000_000), writeId: "w", actor, content } as never;
+      return { timestamp: timestampOfMs(1_800_000_000_000), writeId: "w", actor, content } as never;
     };
     const of = (key: string, about: object) => ({
       key: Buffer.from(key, "latin1") as Uint8Array as Key,
@@ -644,9 +644,9 @@ describe("a real node", () => {
       const response = await callOperation(operation, node.port, { headers: unknown });
       expect(response.headers["kv-request-id"]).toMatch(/^n1-/);
       const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
-      const given = { "kv-request-id": "mine", traceparent };
-      const known = await callOperation(operation, node.port, { headers: given });
-      expect(known.headers).toMatchObject(given);
+      const input = { "kv-request-id": "mine", traceparent };
+      const known = await callOperation(operation, node.port, { headers: input });
+      expect(known.headers).toMatchObject(input);
       expect(known.headers["server-timing"]).toMatch(/total;dur=/);
     },
   );

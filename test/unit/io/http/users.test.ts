@@ -59,8 +59,8 @@ afterEach(async () => {
 
 /** With the buckets default and carts, and one that was removed. */
 const CHANGES: readonly ConfigChange[] = [
-  { kind: "put", name: parseBucketName("carts"), given: {}, expect: "any" },
-  { kind: "put", name: parseBucketName("gone"), given: {}, expect: "any" },
+  { kind: "put", name: parseBucketName("carts"), properties: {}, expect: "any" },
+  { kind: "put", name: parseBucketName("gone"), properties: {}, expect: "any" },
   { kind: "remove", name: parseBucketName("gone") },
 ];
 const CLUSTER_CONFIG = CHANGES.reduce(

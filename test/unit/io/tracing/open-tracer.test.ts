@@ -69,10 +69,13 @@ test.each([
   ["partly invalid", "A=1,b=é,c=3", "c=3"],
   ["invalid", "nonsense", undefined],
   ["too long", `a=${"x".repeat(256)},b=${"x".repeat(256)}`, `a=${"x".repeat(256)}`],
-])("a tracestate that is %s is exported with its usable entries", async (_, given, exported) => {
-  const { collector } = await traceWith({}, given);
-  expect(collector.spans().map(({ traceState }) => traceState)).toEqual([exported]);
-});
+])(
+  "a tracestate that is %s is exported with its usable entries",
+  async (_, tracestate, exported) => {
+    const { collector } = await traceWith({}, tracestate);
+    expect(collector.spans().map(({ traceState }) => traceState)).toEqual([exported]);
+  },
+);
 
 test.each([HEADERS, "OTEL_EXPORTER_OTLP_TRACES_HEADERS"])(
   "a malformed header in %s is dropped, and the others are sent",

@@ -33,8 +33,8 @@ const FACTS: RunFacts = {
 };
 /** A history without violations. */
 export const OPERATIONS = [
-  put("a", 0, 1, { stamp: 1 }),
-  get("a", 61 * SECOND, 62 * SECOND, { stamp: 1 }),
+  put("a", 0, 1, { timestamp: 1 }),
+  get("a", 61 * SECOND, 62 * SECOND, { timestamp: 1 }),
 ];
 
 export interface RunFiles {

@@ -26,7 +26,7 @@ test("a member grants no vote while its data directory may have lost earlier pro
   const storedPromises: unknown[] = [];
   const store = {
     directory,
-    pledge: async (write: unknown) => void storedPromises.push(write),
+    putTracked: async (write: unknown) => void storedPromises.push(write),
     space: { admits: () => true },
   };
   const ballots = await Ballots.open(storage, {

@@ -28,12 +28,12 @@ const CARTS = parseBucketName("carts");
 const CREATE = {
   kind: "put",
   name: CARTS,
-  given: { mode: "siblings" },
+  properties: { mode: "siblings" },
   expect: "absent",
 } as const satisfies BucketChange;
 
 function setW(w: number): BucketChange {
-  return { kind: "put", name: CARTS, given: { w }, expect: "present" };
+  return { kind: "put", name: CARTS, properties: { w }, expect: "present" };
 }
 
 async function open(): Promise<VirtualCluster> {
@@ -53,11 +53,11 @@ function isolateAfterChange(
   cluster: VirtualCluster,
   node: VirtualNode,
 ): VirtualCluster["deliveryPolicy"] {
-  const { deliveryPolicy: fate } = cluster;
+  const { deliveryPolicy } = cluster;
   const first = cluster.node(1);
   cluster.deliveryPolicy = (message) =>
-    message.to === node.id && first.clusterConfig.buckets.has(CARTS) ? [] : fate(message);
-  return fate;
+    message.to === node.id && first.clusterConfig.buckets.has(CARTS) ? [] : deliveryPolicy(message);
+  return deliveryPolicy;
 }
 
 /** Advances time until every change has reached every node. */
@@ -244,8 +244,8 @@ describe("a bucket change (3 nodes)", () => {
     const { version } = await cluster.run(cluster.node(1).change(CREATE));
     await cluster.run(
       Promise.all([
-        cluster.node(2).change({ kind: "put", name: CARTS, given: { w: 3 }, expect: "any" }),
-        cluster.node(3).change({ kind: "put", name: CARTS, given: { r: 3 }, expect: "any" }),
+        cluster.node(2).change({ kind: "put", name: CARTS, properties: { w: 3 }, expect: "any" }),
+        cluster.node(3).change({ kind: "put", name: CARTS, properties: { r: 3 }, expect: "any" }),
       ]),
     );
     for (const { clusterConfig } of cluster.nodes) {
@@ -406,7 +406,7 @@ test("under random crashes, wipes and network partitions, each version has one c
       for (const { via, victimIndex, w, how, afterMs } of steps) {
         const victim = cluster.node(victimIndex + 1);
         const others = cluster.nodes.filter((node) => node !== victim);
-        const change: BucketChange = { kind: "put", name: CARTS, given: { w }, expect: "any" };
+        const change: BucketChange = { kind: "put", name: CARTS, properties: { w }, expect: "any" };
         // Only wipe a disk after its contents have reached the other nodes.
         if (how === "wipe") await converge(cluster);
         let hasEnded = false;

@@ -14,10 +14,10 @@ test("when a member crashes before distributing its change, the others complete 
     const decoded = request.length === 0 ? undefined : decodeRequest(request).request;
     const isLost =
       decoded?.kind === "document" &&
-      (decoded.question.ask === "take" || decoded.question.ask === "tell");
+      (decoded.question.ask === "take" || decoded.question.ask === "get");
     return isLost ? [] : [LATENCY_MS];
   };
-  void n1.change({ kind: "put", name: CARTS, given: {}, expect: "any" }).catch(() => {});
+  void n1.change({ kind: "put", name: CARTS, properties: {}, expect: "any" }).catch(() => {});
   await cluster.time.runUntil(() => n1.clusterConfig.buckets.has(CARTS));
   await cluster.time.advance(500);
   n1.kill();

@@ -17,7 +17,7 @@ import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 
 function create(name: string): ConfigChange {
-  return { kind: "put", name: parseBucketName(name), given: {}, expect: "any" };
+  return { kind: "put", name: parseBucketName(name), properties: {}, expect: "any" };
 }
 
 /** Makes a change through n1 while the members hold these unacknowledged configurations. */

@@ -37,7 +37,7 @@ function fetchDuringJoin(peerConfig: ClusterConfig): Promise<ReplicaResponse<Clu
       },
     },
   });
-  return client.send(parseNodeId("n2"), { ask: "tell" }, 1_000);
+  return client.send(parseNodeId("n2"), { ask: "get" }, 1_000);
 }
 
 test("a response with the initial layout keeps its epoch when the members change during the request", async () => {

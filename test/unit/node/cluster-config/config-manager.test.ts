@@ -31,7 +31,7 @@ function configManagerOf(
     telemetry: new RecordingTelemetry(),
     client: { send: () => Promise.reject(new Error("nobody is asked")) },
     current: new CurrentConfig(clusterConfig),
-    membership: { follow: () => [], introductionOf: () => undefined, isRemoved: false },
+    membership: { follow: () => [], nodeInfoOf: () => undefined, isRemoved: false },
     store: { hadConfig: isStored, putClusterConfig: put },
   });
 }

@@ -18,7 +18,7 @@ const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 const create = (name: string): ConfigChange => ({
   kind: "put",
   name: parseBucketName(name),
-  given: {},
+  properties: {},
   expect: "any",
 });
 

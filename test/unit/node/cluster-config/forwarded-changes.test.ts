@@ -14,6 +14,6 @@ test("a coordinator-only node acknowledges a forwarded change only once it has a
     configManager: { current, adopt: () => drain().then(() => void events.push("adopted")) },
     membership: { isAtLeast: () => true },
   });
-  await changes.change({ kind: "put", name: parseBucketName("b"), given: {}, expect: "any" });
+  await changes.change({ kind: "put", name: parseBucketName("b"), properties: {}, expect: "any" });
   expect(events).toEqual(["adopted"]);
 });

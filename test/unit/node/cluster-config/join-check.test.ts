@@ -89,7 +89,7 @@ test.each([
       changes: { change: async (change) => changedConfig(planned, change) },
       clock: n1.clock,
       membership: {
-        introductionOf: () => undefined,
+        nodeInfoOf: () => undefined,
         view: () => ({ state, release: undefined, clockOffset: undefined }),
       },
     });
@@ -107,7 +107,7 @@ test("a rejection keeps its reason when a retry has already withdrawn the node",
     changes: { change: async (change) => changedConfig(withdrawn, change) },
     clock,
     membership: {
-      introductionOf: () => undefined,
+      nodeInfoOf: () => undefined,
       view: () => ({ state, release: undefined, clockOffset: undefined }),
     },
   });

@@ -41,7 +41,7 @@ test("a member that cannot store its own change waits for its lease to expire be
       typeof MajorityChanges
     >[0]["store"],
   });
-  const put = { kind: "put", name: parseBucketName("b"), given: {}, expect: "any" } as const;
+  const put = { kind: "put", name: parseBucketName("b"), properties: {}, expect: "any" } as const;
   const changed = await time.settled(changes.change(put, 20_000));
   expect(changed.version).toBe(current.version + 1);
   // Until then, this member may still coordinate with the previous configuration.
@@ -52,7 +52,7 @@ test("a change succeeds when each vote takes a 200 ms round trip", async () => {
   const cluster = await VirtualCluster.open();
   await cluster.time.advance(1_000);
   cluster.deliveryPolicy = () => [100];
-  const put = { kind: "put", name: parseBucketName("b"), given: {}, expect: "any" } as const;
+  const put = { kind: "put", name: parseBucketName("b"), properties: {}, expect: "any" } as const;
   const { buckets } = await cluster.run(cluster.node(1).change(put));
   expect(buckets.has(put.name)).toBe(true);
 });

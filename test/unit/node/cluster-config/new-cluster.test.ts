@@ -19,7 +19,7 @@ async function newCluster(
   }
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   const create = (): Promise<boolean> =>
-    n1.change({ kind: "put", name: CARTS, given: {}, expect: "any" }).then(
+    n1.change({ kind: "put", name: CARTS, properties: {}, expect: "any" }).then(
       () => true,
       () => false,
     );
@@ -47,7 +47,7 @@ test("a wiped node fetches the newest configuration when all nodes restart toget
   const cluster = await VirtualCluster.open();
   const [n1] = cluster.nodes;
   if (n1 === undefined) throw new Error("three nodes");
-  await cluster.run(n1.change({ kind: "put", name: CARTS, given: {}, expect: "any" }));
+  await cluster.run(n1.change({ kind: "put", name: CARTS, properties: {}, expect: "any" }));
   await cluster.run(n1.put("k", "v", { bucket: CARTS }));
   for (const node of cluster.nodes) node.kill();
   n1.disk = new MemoryDisk();
@@ -90,7 +90,7 @@ describe("a new cluster (N=3 R=W=2)", () => {
     const withChangeFeed = {
       kind: "put",
       name: CARTS,
-      given: { changes: "on" },
+      properties: { changes: "on" },
       expect: "any",
     } as const;
     const { buckets } = await cluster.run(n1.change(withChangeFeed));

@@ -12,7 +12,7 @@ import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const CONFIG = clusterConfigOf([parseNodeId("n1")]);
-const HEARTBEAT = { from: parseNodeId("c1"), documentVersion: CONFIG.version, isLeaving: false };
+const HEARTBEAT = { from: parseNodeId("c1"), configVersion: CONFIG.version, isLeaving: false };
 
 /** A member that has received its first heartbeat from a coordinator-only node. */
 async function afterFirstHeartbeat(put: () => Promise<void>) {
@@ -45,7 +45,7 @@ test("a member forgets a vanished coordinator-only node, and then keeps no timer
   const { time, coordinators } = await afterFirstHeartbeat(() => Promise.resolve());
   coordinators.recordRequest(HEARTBEAT);
   await time.advance(1_000);
-  coordinators.recordRequest({ ...HEARTBEAT, documentVersion: 0, from: parseNodeId("c2") });
+  coordinators.recordRequest({ ...HEARTBEAT, configVersion: 0, from: parseNodeId("c2") });
   coordinators.onConfig();
   expect(coordinators.quietMs).toBe(0);
   await time.advance(2 * LEASE_EXPIRY_MS);

@@ -26,15 +26,15 @@ async function heartbeatsDuring(
   ms: number,
 ): Promise<readonly SentHeartbeat[]> {
   const beats: SentHeartbeat[] = [];
-  const { deliveryPolicy: fate } = cluster;
+  const { deliveryPolicy } = cluster;
   cluster.deliveryPolicy = (message) => {
     const { from, leg, payload, to } = message;
     const isBeat = leg === "request" && decodeRequest(payload).request.kind === "heartbeat";
     if (isBeat) beats.push({ from, to });
-    return fate(message);
+    return deliveryPolicy(message);
   };
   await cluster.time.advance(ms);
-  cluster.deliveryPolicy = fate;
+  cluster.deliveryPolicy = deliveryPolicy;
   return beats;
 }
 

@@ -28,17 +28,17 @@ const REMEMBERED = { directoryId: "fedcba9876543210", startEpoch: 4, position: 7
 const WATERMARKS = {
   fence: timestampOfMs(3),
   compared: timestampOfMs(2),
-  floor: timestampOfMs(1),
+  local: timestampOfMs(1),
   highestFence: timestampOfMs(4),
 };
 const RESPONSE: HeartbeatResponse = {
   directory: DIRECTORY,
-  documentVersion: 1,
+  configVersion: 1,
   wallMs: 0,
   resynchronising: false,
   readOnly: false,
   transferring: false,
-  floor: WATERMARKS,
+  watermark: WATERMARKS,
 };
 
 /** n1's membership, over a transport on which the test controls the peers' responses. */
@@ -72,7 +72,7 @@ function setUp() {
     },
     peerState: (peer) =>
       connected.has(peer) ? { kind: "connected" } : { kind: "unreachable", reason: "cut" },
-    introductionOf: () => undefined,
+    nodeInfoOf: () => undefined,
     reach: () => undefined,
     close: () => Promise.resolve(),
   };
@@ -103,14 +103,14 @@ function setUp() {
     membership,
     report: () => ({
       directory: DIRECTORY,
-      documentVersion: 7,
+      configVersion: 7,
       resynchronising: true,
       readOnly: false,
       transferring: false,
-      floor: WATERMARKS,
+      watermark: WATERMARKS,
     }),
     remembered: (peer) => (peer === N2 ? REMEMBERED : undefined),
-    onTold: () => undefined,
+    onRecorded: () => undefined,
     onHeartbeatResponse: (peer, response) => {
       responses.push([peer, response, membership.isAtLeast(peer, "met")]);
     },
@@ -185,12 +185,12 @@ describe("heartbeats", () => {
     const heartbeat = { from: N3, directory: REMEMBERED, remembered: DIRECTORY };
     expect(heartbeats.respond(heartbeat)).toEqual({
       directory: DIRECTORY,
-      documentVersion: 7,
+      configVersion: 7,
       wallMs: 4_711,
       resynchronising: true,
       readOnly: false,
       transferring: false,
-      floor: WATERMARKS,
+      watermark: WATERMARKS,
     });
     expect(received).toEqual([heartbeat]);
   });
@@ -345,11 +345,11 @@ describe("replica selection", () => {
     respond(N3, { resynchronising: true });
     respond(N2);
     expect(isFirst(N2, N3)).toBe(true);
-    expect(isFirst(N2, N3, "mint")).toBe(true);
+    expect(isFirst(N2, N3, "forward")).toBe(true);
     await time.advance(260);
     respond(N3, { readOnly: true });
     respond(N2);
-    expect(isFirst(N2, N3, "mint")).toBe(true);
+    expect(isFirst(N2, N3, "forward")).toBe(true);
     expect(membership.cost(N2, "read")).toBe(membership.cost(N3, "read"));
   });
 
@@ -393,9 +393,9 @@ describe("in a cluster", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n1], [n2, n3]);
-    const { deliveryPolicy: fate } = cluster;
+    const { deliveryPolicy } = cluster;
     cluster.deliveryPolicy = ({ leg, to, request }) => {
-      if (leg !== "answer" || to !== n1.id) return [1];
+      if (leg !== "response" || to !== n1.id) return [1];
       return decodeRequest(request).request.kind === "heartbeat" ? [] : [1];
     };
     cluster.heal([n1], [n2, n3]);
@@ -406,7 +406,7 @@ describe("in a cluster", () => {
     await cluster.run(n1.put("k", "v", { w: 1 }));
     await cluster.time.advance(100);
     expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
-    cluster.deliveryPolicy = fate;
+    cluster.deliveryPolicy = deliveryPolicy;
     await cluster.untilConnected();
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
   });

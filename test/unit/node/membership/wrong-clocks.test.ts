@@ -44,7 +44,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     n1.clock.wallOffsetMs = 0;
     for (const life of ["same", "next"]) {
       const { version } = await cluster.run(n1.put(key, life));
-      expect(msOfTimestamp(version.stamp) - n1.clock.wallMs()).toBeLessThan(LIMIT_MS);
+      expect(msOfTimestamp(version.timestamp) - n1.clock.wallMs()).toBeLessThan(LIMIT_MS);
       await cluster.run(n1.stop());
       await cluster.run(n1.start());
       await cluster.untilConnected();
@@ -212,7 +212,7 @@ describe("clock skew (N=3 R=W=2)", () => {
   test("a replica counts the future timestamps that it receives from a skewed node", async () => {
     const cluster = await openWithClockGuard({ nodes: 2, wallOffsetsMs: [60_000, 0] });
     await cluster.run(cluster.node(1).put("k", "v"));
-    expect(cluster.node(2).telemetry.count("stampsAhead")).toBe(1);
-    expect(cluster.node(1).telemetry.count("stampsAhead")).toBe(0);
+    expect(cluster.node(2).telemetry.count("timestampsAhead")).toBe(1);
+    expect(cluster.node(1).telemetry.count("timestampsAhead")).toBe(0);
   });
 });

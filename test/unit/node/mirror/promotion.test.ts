@@ -124,7 +124,7 @@ test("one member's wrong clock does not raise the new source's timestamps", asyn
   await sites.until("b", ({ writable }) => writable);
 
   const { version } = await b.run(b.node(1).put("k", "1"));
-  expect(msOfTimestamp(version.stamp)).toBeLessThanOrEqual(b.node(1).clock.wallMs());
+  expect(msOfTimestamp(version.timestamp)).toBeLessThanOrEqual(b.node(1).clock.wallMs());
 });
 
 test("the members of a siblings bucket write as new actors after a reseed", async () => {

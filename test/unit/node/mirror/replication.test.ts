@@ -44,7 +44,7 @@ describe("a one-way mirror", () => {
         a.node(1).change({
           kind: "put",
           name: bucket,
-          given: { mode, partitionSegments: 1 },
+          properties: { mode, partitionSegments: 1 },
           expect: "absent",
         }),
       );
@@ -108,12 +108,12 @@ describe("a one-way mirror", () => {
     const sites = await TwoSites.open({ nodes: 1 });
     const { a, b } = sites;
     const bucket = parseBucketName("orders");
-    const given = { mode: "strong", ttlSeconds: 60, partitionSegments: 1 } as const;
-    await a.run(a.node(1).change({ kind: "put", name: bucket, given, expect: "absent" }));
+    const properties = { mode: "strong", ttlSeconds: 60, partitionSegments: 1 } as const;
+    await a.run(a.node(1).change({ kind: "put", name: bucket, properties, expect: "absent" }));
     await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") }, bucket);
     await sites.apply("b", { action: "add", direction: "from", peerUrls: sites.urls("a") }, bucket);
 
-    expect(b.node(1).clusterConfig.buckets.get(bucket)).toMatchObject(given);
+    expect(b.node(1).clusterConfig.buckets.get(bucket)).toMatchObject(properties);
     expect((await b.errorOf(b.node(1).get("k/1", { bucket }))).code).toBe("bucket-not-ready");
   });
 
@@ -233,10 +233,10 @@ describe("adding a mirror", () => {
   test("protects the bucket's change feed and durability", async () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
-    for (const given of [{ changes: "off" }, { durability: "async" }] as const) {
+    for (const properties of [{ changes: "off" }, { durability: "async" }] as const) {
       const change = sites.a
         .node(1)
-        .change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "present" });
+        .change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" });
       expect((await sites.a.errorOf(change)).code).toBe("bucket-property-invalid");
     }
   });

@@ -94,7 +94,7 @@ export class SiblingsModel {
       this.#omitted === "the sites have distinct actors" ? 0 : this.#sites.indexOf(site);
     const kind = (["delete", "put", "put with a TTL"] as const)[this.#rng.below(3)];
     const version: Version = {
-      stamp: timestampAfter({
+      timestamp: timestampAfter({
         own: clock,
         newest: newestKnown(NO_TIMESTAMP, before.record, context),
       }),
@@ -119,7 +119,7 @@ export class SiblingsModel {
     const offsets = this.#sites.map(({ clockOffset }) => clockOffset);
     const watermark = timestampOfMs(this.#now + Math.min(0, ...offsets));
     this.#expire(
-      [...history].filter(({ stamp }) => stamp <= watermark),
+      [...history].filter(({ timestamp }) => timestamp <= watermark),
       watermark,
     );
     store(site, replica, { record: withoutExpired(KEY, record, watermark), history });

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
-import type { Introduction } from "../../../../src/core/releases/features.ts";
+import type { NodeInfo } from "../../../../src/core/releases/features.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseBucketName, parseKey, parseNodeId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { ActorId } from "../../../../src/core/ids.ts";
@@ -41,19 +41,19 @@ const WRITE = writeOf("k", "value");
 const READ = { record: WRITE.record, clock: timestampOfMs(7) };
 const TIMESTAMP_RESPONSE = {
   newest: timestampOfMs(9),
-  known: { stamp: timestampOfMs(8), contentHash: 5 },
+  known: { timestamp: timestampOfMs(8), contentHash: 5 },
 };
 const HEARTBEAT_RESPONSE = {
   directory: { directoryId: "0123456789abcdef", startEpoch: 7, position: 3 },
-  documentVersion: 4,
+  configVersion: 4,
   wallMs: 1_700_000_000_000,
   resynchronising: false,
   readOnly: true,
   transferring: false,
-  floor: {
+  watermark: {
     fence: timestampOfMs(3),
     compared: timestampOfMs(2),
-    floor: timestampOfMs(1),
+    local: timestampOfMs(1),
     highestFence: timestampOfMs(4),
   },
 };
@@ -73,7 +73,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
       replica.digest?.(key, deadline, onResponse);
     },
     queryTimestamp(question, deadline, onResponse) {
-      calls.push(["learn", question.key, deadline, question.idHash]);
+      calls.push(["timestamp", question.key, deadline, question.idHash]);
       replica.queryTimestamp?.(question, deadline, onResponse);
     },
     promise(request, deadline, onResponse) {
@@ -103,7 +103,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
       gather(keys, (key, onKey) => replica.digest?.(key, deadline, onKey), onResponse);
     },
     queryTimestamps(queries, deadline, onResponse) {
-      calls.push(["learn-many", queries[0]?.key, deadline, queries[0]?.idHash]);
+      calls.push(["timestamp-many", queries[0]?.key, deadline, queries[0]?.idHash]);
       gather(
         queries,
         (query, onKey) => replica.queryTimestamp?.(query, deadline, onKey),
@@ -140,7 +140,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
     sequencer: {
       turn: (request, deadline) => calls.push(["turn", request.key, deadline, request.writeId]),
       sequenceMany(requests, deadline, onResponse) {
-        calls.push(["mint-many", requests[0]?.key, deadline, requests[0]?.identity.writeId]);
+        calls.push(["forward-many", requests[0]?.key, deadline, requests[0]?.identity.writeId]);
         gather(
           requests,
           (request, onKey) => replica.sequence?.(request, deadline, onKey),
@@ -148,7 +148,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
         );
       },
       sequence(request, deadline, onResponse) {
-        calls.push(["mint", request.key, deadline, request.identity.writeId]);
+        calls.push(["forward", request.key, deadline, request.identity.writeId]);
         replica.sequence?.(request, deadline, onResponse);
       },
     },
@@ -168,7 +168,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
       return HEARTBEAT_RESPONSE;
     },
     onCoordinatorHeartbeat: (heartbeat) => {
-      calls.push(["attend", heartbeat]);
+      calls.push(["coordinator-heartbeat", heartbeat]);
       return HEARTBEAT_RESPONSE;
     },
     onMissed: (missed) => void calls.push(["missed", missed]),
@@ -177,7 +177,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
     onSizes: () => ({ kind: "ok", value: utf8("[]") }),
     onMirror: async () => ({ kind: "ok", value: utf8("{}") }),
     onUsage: () => ({ kind: "ok", value: utf8("{}") }),
-    onTold: (report) => void calls.push(["tell", report]),
+    onPeerReport: (report) => void calls.push(["peer-report", report]),
     isVouchedFor: () => false,
     highestWatermark: () => 7 as HlcTimestamp,
     futureTimestamps: new FutureTimestamps(
@@ -193,7 +193,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
     calls,
     responses,
     /** Omit `sender` to simulate a peer on release 0.1.0. */
-    handle: (payload: Uint8Array, sender?: Introduction) =>
+    handle: (payload: Uint8Array, sender?: NodeInfo) =>
       server.handle(
         payload,
         (encode) => {
@@ -215,7 +215,7 @@ function encoded(
   return Uint8Array.from(writer.written());
 }
 
-const NEWER_PEER: Introduction = {
+const NEWER_PEER: NodeInfo = {
   release: "0.3.0",
   features: ["newer-formats"],
   since: 0,
@@ -235,7 +235,10 @@ const SEQUENCER_REQUEST: SequencerRequest = {
   context: undefined,
   condition: undefined,
 };
-const BALLOT = ballotOf({ stamp: timestampOfMs(5), actor: "0123456789abcdef01234567" as ActorId });
+const BALLOT = ballotOf({
+  timestamp: timestampOfMs(5),
+  actor: "0123456789abcdef01234567" as ActorId,
+});
 const LIST = {
   range: { bucket: parseBucketName("b"), prefix: new Uint8Array(0), after: parseKey(KEY) },
   partitions: [0, 255],
@@ -244,17 +247,17 @@ const LIST = {
 };
 const REQUESTS: readonly PeerRequest[] = [
   { kind: "read", key: KEY },
-  { kind: "learn", key: KEY, idHash: "0123456789abcdef" as WriteIdHash },
+  { kind: "timestamp", key: KEY, idHash: "0123456789abcdef" as WriteIdHash },
   { kind: "write", key: KEY, record: WRITE.record, durability: "sync" },
   { kind: "write", key: KEY, record: WRITE.record, durability: "async" },
   { kind: "digest", key: KEY },
   { kind: "repair", key: KEY, record: WRITE.record },
-  { kind: "mint", mint: SEQUENCER_REQUEST },
-  { kind: "mint-many", requests: [SEQUENCER_REQUEST, SEQUENCER_REQUEST] },
+  { kind: "forward", forward: SEQUENCER_REQUEST },
+  { kind: "forward-many", requests: [SEQUENCER_REQUEST, SEQUENCER_REQUEST] },
   { kind: "list", list: LIST },
   { kind: "read-many", keys: [KEY, KEY] },
   { kind: "digest-many", keys: [KEY] },
-  { kind: "learn-many", queries: [{ key: KEY, idHash: "0123456789abcdef" as WriteIdHash }] },
+  { kind: "timestamp-many", queries: [{ key: KEY, idHash: "0123456789abcdef" as WriteIdHash }] },
   { kind: "write-many", writes: [{ key: KEY, record: WRITE.record }], durability: "async" },
 ];
 
@@ -268,27 +271,27 @@ describe("a valid request", () => {
     const expected = {
       read: undefined,
       digest: undefined,
-      learn: "0123456789abcdef",
+      timestamp: "0123456789abcdef",
       write: request.kind === "write" ? request.durability : undefined,
       repair: "sync",
       "read-many": undefined,
       "digest-many": undefined,
-      "learn-many": "0123456789abcdef",
+      "timestamp-many": "0123456789abcdef",
       "write-many": "async",
       heartbeat: undefined,
       scan: undefined,
       tree: undefined,
-      attend: undefined,
+      "coordinator-heartbeat": undefined,
       missed: undefined,
       report: undefined,
       usage: undefined,
       sizes: undefined,
       mirror: undefined,
       convergence: undefined,
-      tell: undefined,
+      "peer-report": undefined,
       document: undefined,
-      mint: "write-1",
-      "mint-many": "write-1",
+      forward: "write-1",
+      "forward-many": "write-1",
       "vote-many": undefined,
       turn: "write-1",
       list: 7,
@@ -328,7 +331,7 @@ describe("a valid request", () => {
     const [read, write] = responses;
     expect(decodeReadResponse(read ?? utf8(""), KEY)).toMatchObject({
       kind: "ok",
-      value: { record: { stamp: WRITE.record.stamp }, clock: READ.clock },
+      value: { record: { timestamp: WRITE.record.timestamp }, clock: READ.clock },
     });
     expect(decodeWriteResponse(write ?? utf8(""))).toEqual({ kind: "ok", value: "applied" });
     for (const act of later) act();
@@ -408,7 +411,7 @@ describe("a write with a timestamp ahead of the local clock", () => {
     const { handle, calls, telemetry } = setUp();
     for (const aheadMs of [500, 501, 60_000]) handle(write(aheadMs));
     expect(calls.map(([kind]) => kind)).toEqual(["write", "write", "write"]);
-    expect(telemetry.count("stampsAhead")).toBe(2);
+    expect(telemetry.count("timestampsAhead")).toBe(2);
   });
 
   test("is logged at most once every 10 s", async () => {
@@ -422,7 +425,7 @@ describe("a write with a timestamp ahead of the local clock", () => {
     await time.advance(1);
     handle(write(80_000));
     expect(telemetry.lines).toHaveLength(2);
-    expect(telemetry.count("stampsAhead")).toBe(102);
+    expect(telemetry.count("timestampsAhead")).toBe(102);
   });
 });
 

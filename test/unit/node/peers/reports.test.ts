@@ -75,7 +75,7 @@ test("coordinator-only nodes send status reports only on demand", async () => {
   const [c1, c2] = [await cluster.coordinator("c1"), await cluster.coordinator("c2")];
   enableReports(...cluster.nodes, c1, c2);
   await cluster.time.advance(1_000);
-  expect(cluster.requests.filter(({ kind }) => kind === "tell")).toEqual([]);
+  expect(cluster.requests.filter(({ kind }) => kind === "peer-report")).toEqual([]);
   const members = { n2: "n2 itself", n3: "n3 itself" };
   expect(await collectReports(cluster, cluster.node(1))).toEqual({
     ...members,

@@ -57,11 +57,11 @@ describe("anti-entropy, without client reads,", () => {
     const keys = makeKeys(20);
     for (const key of keys) await cluster.run(n1.put(key, key));
     await cluster.run(n3.start());
-    const { deliveryPolicy: fate } = cluster;
+    const { deliveryPolicy } = cluster;
     cluster.deliveryPolicy = (message) =>
-      [message.from, message.to].includes(n3.id) ? [1_500] : fate(message);
+      [message.from, message.to].includes(n3.id) ? [1_500] : deliveryPolicy(message);
     await cluster.time.advance(6_000);
-    cluster.deliveryPolicy = fate;
+    cluster.deliveryPolicy = deliveryPolicy;
     await cluster.time.advance(EVERY_MS);
     expect(cluster.divergentKeys(keys)).toEqual([]);
   });
@@ -81,10 +81,10 @@ describe("anti-entropy, without client reads,", () => {
   test("repairs a dropped write in the next pass, although no connection was lost", async () => {
     const cluster = await open();
     const [n1, , n3] = cluster.nodes;
-    const { deliveryPolicy: fate } = cluster;
-    cluster.deliveryPolicy = (message) => (message.to === n3?.id ? [] : fate(message));
+    const { deliveryPolicy } = cluster;
+    cluster.deliveryPolicy = (message) => (message.to === n3?.id ? [] : deliveryPolicy(message));
     await cluster.run(n1?.put("k", "v") ?? Promise.reject(new Error("n1")));
-    cluster.deliveryPolicy = fate;
+    cluster.deliveryPolicy = deliveryPolicy;
     await cluster.time.advance(10);
     expect(cluster.stored("k")).toEqual(["v", "v", undefined]);
     await cluster.time.advance(EVERY_MS + PASS_MS);
@@ -200,7 +200,7 @@ describe("the cost of anti-entropy", () => {
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     for (let i = 0; i < 20; i++) {
       const name = parseBucketName(`empty-${i}`);
-      await cluster.run(n1.change({ kind: "put", name, given: {}, expect: "absent" }));
+      await cluster.run(n1.change({ kind: "put", name, properties: {}, expect: "absent" }));
     }
     n2.disk.pause = () => sleep(n2.clock, 5);
     cluster.requests.length = 0;

@@ -173,7 +173,7 @@ test("a corrupt record of a removed bucket is dropped, and does not block a wipe
   const cluster = await VirtualCluster.open({ options: NO_CACHE });
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
   const name = parseBucketName("former");
-  await cluster.run(n1.change({ kind: "put", name, given: {}, expect: "absent" }));
+  await cluster.run(n1.change({ kind: "put", name, properties: {}, expect: "absent" }));
   await cluster.run(n1.put("k", "v", { bucket: name, w: 3 }));
   await cluster.run(n1.change({ kind: "remove", name }));
   const address = recordKey(name, parseKey(utf8("k")));

@@ -33,8 +33,8 @@ test("a wiped node does not count towards read quorums of a bucket that it does 
   const cluster = await VirtualCluster.open({ nodes: 5 });
   const [n1, n2, n3, n4, n5] = cluster.nodes;
   if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("five nodes");
-  const given = { n: 5, r: 3, w: 3 };
-  await cluster.run(n1.change({ kind: "put", name: WIDE, given, expect: "absent" }));
+  const properties = { n: 5, r: 3, w: 3 };
+  await cluster.run(n1.change({ kind: "put", name: WIDE, properties, expect: "absent" }));
   // Pick a key in a partition that n1 does not replicate for the `default` bucket (N=3).
   const defaultPartitions = new Set(partitionsOf(cluster.clusterConfig, n1.id));
   const isWanted = (key: string): boolean =>

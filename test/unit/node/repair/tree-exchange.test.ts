@@ -80,7 +80,7 @@ test("equal replicas of buckets with N=1, 2 and 3 need one request per peer", as
   for (const n of [1, 2, 3]) {
     const bucket = parseBucketName(`n-${n}`);
     await cluster.run(
-      cluster.node(1).change({ kind: "put", name: bucket, given: { n }, expect: "absent" }),
+      cluster.node(1).change({ kind: "put", name: bucket, properties: { n }, expect: "absent" }),
     );
     for (let i = 0; i < 10; i++)
       await cluster.run(cluster.node(1).put(`${i}`, "v", { bucket, w: n }));

@@ -175,7 +175,7 @@ describe("the disk reads of a listing", () => {
   test("skip large records that the previous listing read, unless they have changed", async () => {
     const bench = await benchWith(KEYS, large, { apartBytesMin: Infinity });
     const versionsOf = ({ entries }: ListResponse): (number | undefined)[] =>
-      entries.map(({ value }) => value.versions[0]?.stamp);
+      entries.map(({ value }) => value.versions[0]?.timestamp);
     const first = await listPage(bench);
     const before = bench.disk.read.values;
     expect(versionsOf(await listPage(bench))).toEqual(versionsOf(first));
@@ -184,8 +184,8 @@ describe("the disk reads of a listing", () => {
     bench.write(writeOf("key-008", undefined, 2));
     await bench.settle();
     const { entries } = await listPage(bench);
-    expect(entries[7]?.value.versions[0]?.stamp).not.toBe(
-      first.entries[7]?.value.versions[0]?.stamp,
+    expect(entries[7]?.value.versions[0]?.timestamp).not.toBe(
+      first.entries[7]?.value.versions[0]?.timestamp,
     );
     expect(entries[8]?.value.versions[0]?.content).toBeUndefined();
   });
@@ -274,7 +274,7 @@ describe("a list request fails", () => {
     const release = bench.hold("handOver");
     const responses = [requestPage(bench), requestPage(bench, { aliveAt: timestampOfMs(0) })];
     await bench.settle();
-    bench.store.quarantine.lift(addressOf("b"));
+    bench.store.quarantine.release(addressOf("b"));
     release();
     await bench.settle();
     expect(responses).toEqual([refused("damaged-record"), refused("damaged-record")]);

@@ -92,7 +92,7 @@ async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyO
     commits: { copy } as CopierModules["commits"],
     clusterConfig: () => state.config,
     isResponding: () => true,
-    floorOf: () => NO_TIMESTAMP,
+    watermarkOf: () => NO_TIMESTAMP,
     beforeInSync: () => Promise.resolve(),
     highestFence: () => NO_TIMESTAMP,
     scan: async (peer, scan, deadline) => {

@@ -55,7 +55,7 @@ test("when a resync starts over, the copier again waits one request timeout for 
       clock,
       clusterConfig: () => clusterConfig,
       isResponding: () => true,
-      floorOf: () => NO_TIMESTAMP,
+      watermarkOf: () => NO_TIMESTAMP,
       beforeInSync: () => Promise.resolve(),
       highestFence: () => NO_TIMESTAMP,
       scan: () => Promise.resolve({ kind: "ok", value: EMPTY_PAGE }),
@@ -78,7 +78,7 @@ const [N1, N2, N4] = ["n1", "n2", "n4"].map(parseNodeId) as [NodeId, NodeId, Nod
 /** Starts a copier for one partition on a node that cannot reach n2. */
 async function startCopier(
   time: VirtualTime,
-  given: {
+  options: {
     readonly id: NodeId;
     readonly clusterConfig: ClusterConfig;
     readonly partition: number;
@@ -87,11 +87,11 @@ async function startCopier(
 ) {
   const scanned = new Set<string>();
   const missingPartitions = {
-    toCopy: [given.partition] as readonly number[],
+    toCopy: [options.partition] as readonly number[],
     checkToCopy: (): readonly number[] => missingPartitions.toCopy,
     generation: 1,
     isFullyInSync: false,
-    areInbound: given.areInbound,
+    areInbound: options.areInbound,
     copied: () => {
       missingPartitions.toCopy = [];
       return Promise.resolve();
@@ -99,7 +99,7 @@ async function startCopier(
   };
   const copier = new Copier(
     {
-      id: given.id,
+      id: options.id,
       commitQueueMax: 100,
       resyncBytesPerSecond: 1_000_000,
       requestTimeoutMaxMs: REQUEST_MS_MAX,
@@ -107,9 +107,9 @@ async function startCopier(
     {
       clientLoad: { checkBusy: () => false },
       clock: time.clock(),
-      clusterConfig: () => given.clusterConfig,
+      clusterConfig: () => options.clusterConfig,
       isResponding: (peer) => peer !== N2,
-      floorOf: () => NO_TIMESTAMP,
+      watermarkOf: () => NO_TIMESTAMP,
       beforeInSync: () => Promise.resolve(),
       highestFence: () => NO_TIMESTAMP,
       scan: (peer) => {

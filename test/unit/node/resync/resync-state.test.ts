@@ -245,11 +245,11 @@ test("a configuration change restarts a resync only if it affects partition owne
   const vote = { kind: "introduce", id: N4, directory: DIRECTORY, address: undefined } as const;
   // 200 of the 256 partitions have been copied, so 56 are missing.
   expect(await change(vote)).toBe(56);
-  expect(await change({ kind: "put", name, given: { ttlSeconds: 60 }, expect: "present" })).toBe(
-    56,
-  );
+  expect(
+    await change({ kind: "put", name, properties: { ttlSeconds: 60 }, expect: "present" }),
+  ).toBe(56);
   expect(resyncState.generation).toBe(generation);
   const other = parseBucketName("other");
-  expect(await change({ kind: "put", name: other, given: {}, expect: "absent" })).toBe(256);
+  expect(await change({ kind: "put", name: other, properties: {}, expect: "absent" })).toBe(256);
   expect(resyncState.generation).toBeGreaterThan(generation);
 });

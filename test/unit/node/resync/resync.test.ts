@@ -510,8 +510,8 @@ test("a single-node cluster keeps its buckets after a salvage", async () => {
   const cluster = await VirtualCluster.open({ nodes: 1 });
   const n1 = cluster.node(1);
   const bucket = parseBucketName("carts");
-  const given = { mode: "siblings" } as const;
-  await cluster.run(n1.change({ kind: "put", name: bucket, given, expect: "absent" }));
+  const properties = { mode: "siblings" } as const;
+  await cluster.run(n1.change({ kind: "put", name: bucket, properties, expect: "absent" }));
   await cluster.run(n1.put("k", "v", { bucket }));
   await restartOn(cluster, n1, new MemoryDisk(), {}, salvage);
   expect(valueOf(await cluster.run(n1.get("k", { bucket })))).toBe("v");

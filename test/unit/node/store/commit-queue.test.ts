@@ -301,8 +301,8 @@ describe("merge", () => {
         fc.array(write, { minLength: 1, maxLength: 12 }),
         fc.infiniteStream(fc.nat(3)),
         fc.constantFrom(0, 1_000_000),
-        async (given, choices, recordCacheBytes) => {
-          const writes = given.map(({ key, value, at, id }) => writeOf(key, value, at, id));
+        async (input, choices, recordCacheBytes) => {
+          const writes = input.map(({ key, value, at, id }) => writeOf(key, value, at, id));
           const store = async (
             order: readonly Write[],
             apartBytesMin: number,

@@ -393,12 +393,15 @@ describe("opening a data directory fails without writing", () => {
     },
   );
 
-  test.each([-1, 0.5, 2 ** 53, "1", null, { stamp: 1 }])("if its lease is %j", async (lease) => {
-    const disk = await usedDisk();
-    const { key } = entryOf(disk, "lease");
-    disk.overwrite(key, encodeMeta(key, lease));
-    expect(await openError(disk)).toMatchObject({ code: "directory-damaged" });
-  });
+  test.each([-1, 0.5, 2 ** 53, "1", null, { timestamp: 1 }])(
+    "if its lease is %j",
+    async (lease) => {
+      const disk = await usedDisk();
+      const { key } = entryOf(disk, "lease");
+      disk.overwrite(key, encodeMeta(key, lease));
+      expect(await openError(disk)).toMatchObject({ code: "directory-damaged" });
+    },
+  );
 
   test.each([null, 7, [], {}, { format: 1 }])("if its identity is %j", async (identity) => {
     const disk = await usedDisk();

@@ -46,7 +46,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     await cluster.run(n1.put("k", "v"));
     fill(n3, 100);
     await cluster.time.advance(3_000);
-    const created = { kind: "put", name: CARTS, given: {}, expect: "any" } as const;
+    const created = { kind: "put", name: CARTS, properties: {}, expect: "any" } as const;
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("v");
     await cluster.run(n1.change(created));
     expect(n3.clusterConfig.buckets.has(CARTS)).toBe(false);
@@ -67,7 +67,9 @@ describe("full disks (N=3 R=2 W=2)", () => {
     fill(n1, 100);
     await cluster.time.advance(5_000);
     await cluster.run(n4.put(key, "value"));
-    const sequencers = cluster.requests.filter(({ kind }) => kind === "mint").map(({ to }) => to);
+    const sequencers = cluster.requests
+      .filter(({ kind }) => kind === "forward")
+      .map(({ to }) => to);
     expect(sequencers).toEqual(["n2"]);
   });
 

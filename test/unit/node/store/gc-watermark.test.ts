@@ -10,7 +10,7 @@ import { addressOf, APPLIED, refused, ReplicaBench, writeOf } from "../support.t
 async function benchWithFence(): Promise<ReplicaBench> {
   const bench = await ReplicaBench.open();
   await bench.time.settled(
-    bench.put(bench.store.floor.raise({ floor: timestampOfMs(10), fence: timestampOfMs(20) })),
+    bench.put(bench.store.watermark.raise({ local: timestampOfMs(10), fence: timestampOfMs(20) })),
   );
   return bench;
 }
@@ -45,7 +45,7 @@ describe("the write fence", () => {
     const { disk } = await benchWithFence();
     disk.losePower();
     const bench = await ReplicaBench.open({}, disk);
-    expect([bench.store.floor.fence, bench.store.floor.floor]).toEqual([
+    expect([bench.store.watermark.fence, bench.store.watermark.local]).toEqual([
       timestampOfMs(20),
       timestampOfMs(10),
     ]);

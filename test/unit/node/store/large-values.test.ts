@@ -37,7 +37,7 @@ test.each([{}, CACHED])(
       await bench.settle();
       const { record } = writeOf("k", LARGE, 5, "first");
       expect(digests).toEqual([{ kind: "ok", value: record.digest }]);
-      expect(timestamps).toEqual([{ kind: "ok", value: record.stamp }]);
+      expect(timestamps).toEqual([{ kind: "ok", value: record.timestamp }]);
     }
   },
 );
@@ -130,7 +130,7 @@ test("an unreadable large value stays quarantined after a write, until a repair 
 
 test("a write below the fence is acknowledged if a quarantined large value supersedes it", async () => {
   const bench = await benchWithLargeValue();
-  bench.store.floor.raise({ fence: writeOf("k", "", 10).record.stamp });
+  bench.store.watermark.raise({ fence: writeOf("k", "", 10).record.timestamp });
   bench.store.quarantine.add(addressOf("k"), "block");
   const responses = bench.write(writeOf("k", "older", 4, "other"));
   await bench.settle();

@@ -20,7 +20,7 @@ const KEY = addressOf("k");
 
 /** A register with a lease of 5 s. All have the same timestamp. */
 function leased(writeId: string, { key = KEY, kind = "requested" as LeaseKind } = {}) {
-  const dot = { stamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
+  const dot = { timestamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
   const identity = { ...dot, writeId: parseWriteId(writeId) };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
   const version = {

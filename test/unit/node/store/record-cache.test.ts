@@ -19,9 +19,9 @@ const keyOf = (name: string): RecordKey => recordKey(DEFAULT_BUCKET, parseKey(ut
 function received(key: RecordKey, value: string): KvRecord {
   const content = { value: utf8(value), contentType: undefined, contentEncoding: undefined };
   const identity = writeIdentity({ writeId: parseWriteId("w"), content, ttlSeconds: undefined });
-  const [stamp, actor] = [timestampOfMs(1), parseActorId("0".repeat(24))];
-  const version = { stamp, actor, writeId: identity.writeId, content, expiresAt: undefined };
-  const { bytes } = encodeRecord(key, version, recentOf(stamp, identity));
+  const [timestamp, actor] = [timestampOfMs(1), parseActorId("0".repeat(24))];
+  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt: undefined };
+  const { bytes } = encodeRecord(key, version, recentOf(timestamp, identity));
   return recordOf(key, copyBytes(bytes));
 }
 

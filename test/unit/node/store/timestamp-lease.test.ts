@@ -306,7 +306,7 @@ describe("at startup", () => {
 
 describe("across runs", () => {
   const step = fc.oneof(
-    { weight: 6, arbitrary: fc.record({ kind: fc.constant("mint" as const), count: fc.nat(5) }) },
+    { weight: 6, arbitrary: fc.record({ kind: fc.constant("assign" as const), count: fc.nat(5) }) },
     { weight: 3, arbitrary: fc.record({ kind: fc.constant("wait" as const), ms: fc.nat(400) }) },
     {
       weight: 2,
@@ -339,7 +339,7 @@ describe("across runs", () => {
           bench.persistMs = persistMs;
           for (const each of steps) {
             switch (each.kind) {
-              case "mint":
+              case "assign":
                 for (let i = 0; i < each.count; i++) await bench.assign();
                 break;
               case "wait":

@@ -71,7 +71,9 @@ test("a value written over an old one while all clocks are set back does not cou
   for (const node of cluster.nodes) node.wallOffsetMs = -3_600_000;
   await cluster.run(cluster.node(1).stop());
   const { version } = await cluster.run(cluster.node(2).put(key, "new", { ttlSeconds: 30 }));
-  expect(msOfTimestamp(version.stamp) - msOfTimestamp(old.version.stamp)).toBeGreaterThan(10_000);
+  expect(msOfTimestamp(version.timestamp) - msOfTimestamp(old.version.timestamp)).toBeGreaterThan(
+    10_000,
+  );
   await cluster.run(cluster.node(1).start());
   await cluster.untilConnected();
   await cluster.untilInSync();
@@ -133,7 +135,7 @@ test("a wiped node persists its peers' write fence before it votes again", async
   const cluster = await openCluster();
   const node = cluster.node(3);
   await cluster.time.advance(10_000);
-  const watermarkMs = 1_000 * (node.telemetry.gauge("floor") ?? Infinity);
+  const watermarkMs = 1_000 * (node.telemetry.gauge("gcWatermark") ?? Infinity);
   node.kill();
   node.disk = new MemoryDisk();
   // An anti-entropy pass would also store it, but only after the resync.
@@ -182,11 +184,11 @@ describe.skipIf(!needsFormer())("after an upgrade from release 0.5.0", () => {
     const key = cluster.keyOf(...cluster.nodes);
     await cluster.run(n1.put(key, "old"));
     await cluster.time.advance(20_000);
-    const watermarkMs = 1_000 * (n1.telemetry.gauge("floor") ?? 0);
+    const watermarkMs = 1_000 * (n1.telemetry.gauge("gcWatermark") ?? 0);
     for (const node of cluster.nodes) node.wallOffsetMs = -3_600_000;
     await cluster.run(n1.stop());
     const { version } = await cluster.run(old.put(key, "new", { ttlSeconds: 10 }));
-    expect(msOfTimestamp(version.stamp)).toBeLessThan(watermarkMs);
+    expect(msOfTimestamp(version.timestamp)).toBeLessThan(watermarkMs);
     expect(old.register(key)?.version?.expiresAt).toBeLessThan(watermarkMs);
     await cluster.run(n1.start());
     await cluster.untilConnected();

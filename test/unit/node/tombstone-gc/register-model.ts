@@ -16,7 +16,7 @@ export type Rule = (typeof RULES)[number];
 
 /** A tombstone has an `expiresAt` of minus infinity. */
 interface Version {
-  readonly stamp: number;
+  readonly timestamp: number;
   readonly expiresAt: number;
 }
 
@@ -134,9 +134,9 @@ export class RegisterModel {
     const least = this.#applies("a first version's timestamp is at least its ballot's")
       ? ballot
       : 0;
-    const stamp = Math.max(clock, found === undefined ? least : found.stamp + 0.0001);
+    const timestamp = Math.max(clock, found === undefined ? least : found.timestamp + 0.0001);
     const unchanged = found && !foundLive ? { ...found, expiresAt: -Infinity } : found;
-    const written = [-Infinity, clock + 2, Infinity].map((expiresAt) => ({ stamp, expiresAt }));
+    const written = [-Infinity, clock + 2, Infinity].map((expiresAt) => ({ timestamp, expiresAt }));
     const version = isRepair ? unchanged : this.#pick([unchanged, ...written]);
     return { ballot, version, parent, foundLive, votes: new Set() };
   }
@@ -212,7 +212,7 @@ export class RegisterModel {
   #checkDecided(): string | undefined {
     const proposals = this.#operations.flatMap(({ proposal }) => proposal ?? []);
     const decided = proposals.filter(({ votes }) => votes.size >= MAJORITY);
-    let stamp = 0;
+    let timestamp = 0;
     for (const [at, proposal] of decided.entries()) {
       const before = decided[at - 1];
       const ancestry = ancestryOf(proposal);
@@ -224,8 +224,8 @@ export class RegisterModel {
         ancestryOf(it).some((one) => one === before);
       if (before !== undefined && !ancestry.includes(before) && !proposals.some(hasEnded))
         return "the register forked";
-      if ((proposal.version?.stamp ?? stamp) < stamp) return "a timestamp decreased";
-      stamp = proposal.version?.stamp ?? stamp;
+      if ((proposal.version?.timestamp ?? timestamp) < timestamp) return "a timestamp decreased";
+      timestamp = proposal.version?.timestamp ?? timestamp;
     }
     return undefined;
   }
@@ -262,7 +262,7 @@ export class RegisterModel {
 }
 
 function isDead(version: Version | undefined, watermark: number): boolean {
-  return version === undefined || Math.max(version.stamp, version.expiresAt) <= watermark;
+  return version === undefined || Math.max(version.timestamp, version.expiresAt) <= watermark;
 }
 
 function newest(proposals: readonly (Proposal | undefined)[]): Proposal | undefined {

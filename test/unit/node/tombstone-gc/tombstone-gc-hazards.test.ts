@@ -154,8 +154,8 @@ describe("tombstone GC does not resurrect a deleted key", () => {
   test("through the resync of a node that is not one of its replicas", async () => {
     const cluster = await openCluster();
     const [a, b, c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const given = { n: 2, r: 2, w: 2 };
-    await cluster.run(b.change({ kind: "put", name: BUCKET, given, expect: "absent" }));
+    const properties = { n: 2, r: 2, w: 2 };
+    await cluster.run(b.change({ kind: "put", name: BUCKET, properties, expect: "absent" }));
     const list = (key: string): string =>
       cluster.clusterConfig.layout
         .preferenceList(partitionOfRecordKey(recordKey(BUCKET, parseKey(utf8(key)))), 3)
@@ -194,8 +194,8 @@ describe("tombstone GC keeps a live value", () => {
   ] as const)("in a bucket of N = %i, when a disk is %s", async (n, how) => {
     const cluster = await openCluster();
     const node = cluster.node(1);
-    const given = { n, r: 1, w: n };
-    await cluster.run(node.change({ kind: "put", name: BUCKET, given, expect: "absent" }));
+    const properties = { n, r: 1, w: n };
+    await cluster.run(node.change({ kind: "put", name: BUCKET, properties, expect: "absent" }));
     const keys = Array.from({ length: 30 }, (_, i) => `k${i}`);
     for (const key of keys) await cluster.run(node.put(key, "v", { bucket: BUCKET }));
     await cluster.time.advance(10_000);
@@ -292,7 +292,7 @@ describe("availability under tombstone GC", () => {
     const options = { antiEntropyKeysPerSecond: 0, commitQueueMax: 20 };
     const cluster = await openCluster({ options });
     const node = cluster.node(1);
-    await cluster.run(node.change({ kind: "put", name: BUCKET, given: {}, expect: "absent" }));
+    await cluster.run(node.change({ kind: "put", name: BUCKET, properties: {}, expect: "absent" }));
     const keys = Array.from({ length: 50 }, (_, i) => `k${i}`);
     for (const key of keys) await cluster.run(node.put(key, "v", { bucket: BUCKET }));
     await cluster.run(node.change({ kind: "remove", name: BUCKET }));

@@ -43,11 +43,11 @@ describe.each([1, 3, 5])("%i nodes", (nodes) => {
     await cluster.run(node.put("deleted", "recreated"));
     await cluster.time.advance(10_000);
     expect(valueOf(await cluster.run(node.get("deleted")))).toBe("recreated");
-    const floor = node.telemetry.gauge("floor") ?? 0;
+    const watermark = node.telemetry.gauge("gcWatermark") ?? 0;
     await cluster.run(node.stop());
     await cluster.run(node.start());
-    expect(node.telemetry.gauge("floor")).toBeGreaterThanOrEqual(floor);
-    expect(floor).toBeGreaterThan(0);
+    expect(node.telemetry.gauge("gcWatermark")).toBeGreaterThanOrEqual(watermark);
+    expect(watermark).toBeGreaterThan(0);
   });
 });
 
@@ -85,7 +85,7 @@ test("a removed bucket's records are purged from all disks", async () => {
   const cluster = await openCluster();
   const node = cluster.node(1);
   const bucket = parseBucketName("b");
-  await cluster.run(node.change({ kind: "put", name: bucket, given: {}, expect: "absent" }));
+  await cluster.run(node.change({ kind: "put", name: bucket, properties: {}, expect: "absent" }));
   await cluster.run(node.put("k", "v", { bucket }));
   await cluster.run(node.put("k", "v"));
   const address = recordKey(bucket, parseKey(utf8("k")));
@@ -98,12 +98,14 @@ test("a removed bucket's records are purged from all disks", async () => {
 
 describe("the name of a removed bucket", () => {
   const name = parseBucketName("b");
-  const create = { kind: "put", name, given: {}, expect: "absent" } as const;
+  const create = { kind: "put", name, properties: {}, expect: "absent" } as const;
 
-  async function withRemovedBucket(given: Partial<BucketProperties> = {}): Promise<VirtualCluster> {
+  async function withRemovedBucket(
+    properties: Partial<BucketProperties> = {},
+  ): Promise<VirtualCluster> {
     const cluster = await openCluster();
     const node = cluster.node(2);
-    await cluster.run(node.change({ ...create, given }));
+    await cluster.run(node.change({ ...create, properties }));
     await cluster.run(node.put("k", "old", { bucket: name }));
     await cluster.run(node.change({ kind: "remove", name }));
     return cluster;
@@ -115,7 +117,7 @@ describe("the name of a removed bucket", () => {
     const early = await cluster.errorOf(node.change(create));
     expect(early.code).toBe("bucket-removed");
     await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);
-    await cluster.run(node.change({ ...create, given: { mode: "strong" } }));
+    await cluster.run(node.change({ ...create, properties: { mode: "strong" } }));
     expect((await cluster.run(node.get("k", { bucket: name }))).version).toBeUndefined();
     await cluster.run(node.put("k", "new", { bucket: name }));
     expect(valueOf(await cluster.run(cluster.node(3).get("k", { bucket: name })))).toBe("new");
@@ -131,7 +133,7 @@ describe("the name of a removed bucket", () => {
     disk.fail("batch", { times: 0 });
     await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);
     expect(node.clusterConfig.removedSegments).toBeUndefined();
-    await cluster.run(node.change({ ...create, given: { partitionSegments: 1 } }));
+    await cluster.run(node.change({ ...create, properties: { partitionSegments: 1 } }));
     expect((await cluster.run(node.list({ bucket: name }))).keys).toEqual([]);
   });
 
@@ -139,7 +141,7 @@ describe("the name of a removed bucket", () => {
     const [old, cluster] = [await withRemovedBucket({ partitionSegments: 2 }), await openCluster()];
     const node = cluster.node(1);
     const key = recordKey(name, parseKey(utf8("k")), 2);
-    await cluster.run(node.change({ ...create, given: { partitionSegments: 1 } }));
+    await cluster.run(node.change({ ...create, properties: { partitionSegments: 1 } }));
     node.disk.overwrite(key, old.node(1).disk.get(key) ?? new Uint8Array());
     expect((await cluster.run(node.list({ bucket: name, r: "all" }))).keys).toEqual([]);
     await cluster.time.runUntil(() => node.disk.get(key) === undefined, { withinMs: 20_000 });
@@ -149,7 +151,7 @@ describe("the name of a removed bucket", () => {
     const cluster = await withRemovedBucket({ mode: "strong" });
     const node = cluster.node(2);
     await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);
-    await cluster.run(node.change({ ...create, given: { mode: "strong" } }));
+    await cluster.run(node.change({ ...create, properties: { mode: "strong" } }));
     const absent = { bucket: name, condition: { ifNoneMatch: ["*"] } };
     await cluster.run(node.put("k", "new", absent));
     expect(valueOf(await cluster.run(node.get("k", { bucket: name })))).toBe("new");

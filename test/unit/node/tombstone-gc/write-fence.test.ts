@@ -22,7 +22,7 @@ async function started() {
     {
       clock,
       commits: { flush: () => Promise.resolve() },
-      floor: await GcWatermark.open(await new MemoryDisk().open()),
+      watermark: await GcWatermark.open(await new MemoryDisk().open()),
       peers: () => [],
       isSteady: () => cluster.isSteady,
       isInSync: () => true,
@@ -98,7 +98,7 @@ test("the write fence and the GC watermark do not advance during a rebalance", a
   gc.compared(fence);
   cluster.isSteady = false;
   await time.advance(60_000);
-  expect(gc.state).toMatchObject({ fence, floor: NO_TIMESTAMP });
+  expect(gc.state).toMatchObject({ fence, local: NO_TIMESTAMP });
   expect(await gc.begin()).toBe(NO_TIMESTAMP);
 });
 

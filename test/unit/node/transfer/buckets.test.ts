@@ -16,7 +16,7 @@ test("a rebalance moves buckets of every N, including W=1 writes and buckets cre
   const two = cluster.node(2);
   const buckets = SIZES.map((n) => ({ n, name: parseBucketName(`of-${n}`) }));
   for (const { n, name } of buckets) {
-    await cluster.run(two.change({ kind: "put", name, given: { n }, expect: "absent" }));
+    await cluster.run(two.change({ kind: "put", name, properties: { n }, expect: "absent" }));
     await cluster.run(Promise.all(KEYS.map((key) => two.put(key, "v", { bucket: name, w: 1 }))));
   }
   const five = cluster.machine();
@@ -29,7 +29,9 @@ test("a rebalance moves buckets of every N, including W=1 writes and buckets cre
     await cluster.run(two.change(change));
     await cluster.time.runUntil(() => two.clusterConfig.layout.transfer?.stage === "moving");
     const late = { n: 2, name: parseBucketName(`late-${buckets.length}`) };
-    await cluster.run(two.change({ kind: "put", name: late.name, given: { n: 2 }, expect: "any" }));
+    await cluster.run(
+      two.change({ kind: "put", name: late.name, properties: { n: 2 }, expect: "any" }),
+    );
     await cluster.run(Promise.all(KEYS.map((key) => two.put(key, "v", { bucket: late.name }))));
     buckets.push(late);
     await cluster.untilRebalanced();

@@ -27,8 +27,8 @@ const TIMEOUT_MS = 30_000;
 const QUICK_MS = 3_000;
 const LONG = { timeoutMs: TIMEOUT_MS };
 
-function open(given: VirtualClusterOptions = {}): Promise<VirtualCluster> {
-  return VirtualCluster.open({ ...given, options: { peerSilenceMs: 600_000 } });
+function open(overrides: VirtualClusterOptions = {}): Promise<VirtualCluster> {
+  return VirtualCluster.open({ ...overrides, options: { peerSilenceMs: 600_000 } });
 }
 
 /** The virtual time until the change is complete, including the handoff cleanup. */
@@ -55,7 +55,7 @@ async function awaitedByJoin(cluster: VirtualCluster): Promise<unknown> {
 /** Drops the responses of this kind that are sent to the node. */
 function stall(cluster: VirtualCluster, node: VirtualNode, kind: PeerRequest["kind"]): void {
   cluster.deliveryPolicy = ({ leg, to, request }) =>
-    leg === "answer" && to === node.id && decodeRequest(request).request.kind === kind
+    leg === "response" && to === node.id && decodeRequest(request).request.kind === kind
       ? []
       : [LATENCY_MS];
 }
@@ -136,7 +136,7 @@ describe("a transfer reports that it is waiting for", () => {
     const cluster = await open();
     const coordinator = await cluster.coordinator();
     await cluster.time.advance(1_000);
-    stall(cluster, coordinator, "learn");
+    stall(cluster, coordinator, "timestamp");
     void coordinator.put("key", "v", LONG).catch(() => {});
     expect(await awaitedByJoin(cluster)).toEqual([
       { node: expect.stringMatching(/^c1-/), why: "coordinator" },
@@ -163,17 +163,22 @@ test("a peer that does not support drain reports is sent none", async () => {
   await cluster.coordinator();
   const informed = new Set<string>();
   cluster.deliveryPolicy = (message) => {
-    if (message.leg !== "request" && message.leg !== "answer") return [LATENCY_MS];
+    if (message.leg !== "request" && message.leg !== "response") return [LATENCY_MS];
     const { request } = decodeRequest(message.request);
-    const isState = message.leg === "answer" && request.kind === "heartbeat";
-    const isAttend = message.leg === "request" && request.kind === "attend";
+    const isState = message.leg === "response" && request.kind === "heartbeat";
+    const isHeartbeat = message.leg === "request" && request.kind === "coordinator-heartbeat";
     if (isState && decodeHeartbeatResponse(message.payload).drain)
       informed.add(`${message.to} state`);
-    if (isAttend && request.attendance.oldestEpoch) informed.add(`${message.to} attend`);
+    if (isHeartbeat && request.heartbeat.oldestEpoch) informed.add(`${message.to} heartbeat`);
     return [LATENCY_MS];
   };
   await cluster.time.advance(1_000);
-  expect([...informed].toSorted()).toEqual(["n1 attend", "n1 state", "n2 attend", "n2 state"]);
+  expect([...informed].toSorted()).toEqual([
+    "n1 heartbeat",
+    "n1 state",
+    "n2 heartbeat",
+    "n2 state",
+  ]);
 });
 
 test("a member that was declared dead by mistake stays disconnected when its removal completes", async () => {
@@ -192,7 +197,7 @@ test("a node that has left deletes nothing while an operation of its own is runn
   await cluster.run(four.put(key, "v"));
   await cluster.run(one.change({ kind: "remove-member", id: four.id }));
   await cluster.time.runUntil(() => four.clusterConfig.layout.transfer?.stage === "moving");
-  stall(cluster, four, "learn");
+  stall(cluster, four, "timestamp");
   const put = four.put(key, "w", { timeoutMs: 10_000 });
   await cluster.time.advance(8_000);
   expect([four.isMember, four.record(key) !== undefined]).toEqual([false, true]);

@@ -23,8 +23,8 @@ const addressIn = (key: string) => recordKey(PAIRS, parseKey(utf8(key)));
 test("handoff cleanup covers a bucket with a lower N, so a later rebalance resurrects no deleted key", async () => {
   const cluster = await VirtualCluster.open({ nodes: 3, options: OPTIONS });
   const one = cluster.node(1);
-  const given = { n: 2, r: 2, w: 2 };
-  await cluster.run(one.change({ kind: "put", name: PAIRS, given, expect: "absent" }));
+  const properties = { n: 2, r: 2, w: 2 };
+  await cluster.run(one.change({ kind: "put", name: PAIRS, properties, expect: "absent" }));
   const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
   for (const key of keys) await cluster.run(one.put(key, "deleted", { bucket: PAIRS }));
 

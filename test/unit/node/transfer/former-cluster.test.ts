@@ -14,7 +14,12 @@ async function runStandalone(node: VirtualNode, cluster: VirtualCluster): Promis
   node.initialConfig = firstClusterConfig(parsePeers(`${node.id}=${node.id}:1`));
   await cluster.run(node.start());
   for (const name of ["a", "b", "c", "d"]) {
-    const created = { kind: "put", name: parseBucketName(name), given: {}, expect: "any" } as const;
+    const created = {
+      kind: "put",
+      name: parseBucketName(name),
+      properties: {},
+      expect: "any",
+    } as const;
     await cluster.run(node.change(created));
   }
   await cluster.run(node.stop());
@@ -25,7 +30,7 @@ describe("a node that previously ran standalone", () => {
   test("adopts the buckets of the cluster that it joins, and discards its own", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
-    await cluster.run(n1.change({ kind: "put", name: ORDERS, given: {}, expect: "any" }));
+    await cluster.run(n1.change({ kind: "put", name: ORDERS, properties: {}, expect: "any" }));
     await cluster.run(n1.put("o", "paid", { bucket: ORDERS }));
     for (const key of KEYS) await cluster.run(n1.put(key, "v"));
     const n4 = cluster.machine();

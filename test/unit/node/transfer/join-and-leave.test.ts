@@ -167,7 +167,7 @@ describe("during a rebalance", () => {
     for (const mode of ["siblings", "strong"] as const) {
       const bucket = parseBucketName(mode);
       await cluster.run(
-        one.change({ kind: "put", name: bucket, given: { mode }, expect: "absent" }),
+        one.change({ kind: "put", name: bucket, properties: { mode }, expect: "absent" }),
       );
       await cluster.run(Promise.all(KEYS.map((key) => one.put(key, `of ${key}`, { bucket }))));
     }

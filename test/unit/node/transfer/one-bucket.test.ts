@@ -12,11 +12,13 @@ test("changing N of one bucket does not copy the keys of other buckets", async (
   });
   const one = cluster.node(1);
   for (const key of KEYS) await cluster.run(one.put(key, "v"));
-  await cluster.run(one.change({ kind: "put", name: SMALL, given: {}, expect: "any" }));
+  await cluster.run(one.change({ kind: "put", name: SMALL, properties: {}, expect: "any" }));
   await cluster.run(one.put("k", "v", { bucket: SMALL }));
   const scans = (): number => cluster.requests.filter(({ kind }) => kind === "scan").length;
   for (const n of [5, 3]) {
-    await cluster.run(one.change({ kind: "put", name: SMALL, given: { n }, expect: "present" }));
+    await cluster.run(
+      one.change({ kind: "put", name: SMALL, properties: { n }, expect: "present" }),
+    );
     await cluster.untilRebalanced();
     expect(one.clusterConfig.buckets.get(SMALL)?.n).toBe(n);
   }

@@ -18,7 +18,9 @@ test.each([false, true])(
   async (isMoving) => {
     const cluster = await VirtualCluster.open({ nodes: 4, options: OPTIONS });
     const [one, four] = [cluster.node(1), cluster.node(4)];
-    await cluster.run(one.change({ kind: "put", name: SINGLE, given: { n: 1 }, expect: "absent" }));
+    await cluster.run(
+      one.change({ kind: "put", name: SINGLE, properties: { n: 1 }, expect: "absent" }),
+    );
     for (const key of KEYS) await cluster.run(one.put(key, "v", { bucket: SINGLE }));
     // Let the GC watermarks pass all of these writes.
     await cluster.time.advance(20_000);

@@ -25,7 +25,7 @@ test("a node that is no longer a replica does not sequence writes, so no unseen 
   await cluster.time.runUntil(() => five.clusterConfig.layout.transfer?.stage === "moving");
   // Delay the messages from which n5 learns that it has left.
   cluster.deliveryPolicy = ({ from, to, leg, request }) => {
-    if (leg !== "request" && leg !== "answer") return [LATENCY_MS];
+    if (leg !== "request" && leg !== "response") return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;
     const isLate = [from, to].includes(five.id) && (kind === "document" || kind === "heartbeat");
     return [isLate ? 100 : LATENCY_MS];

@@ -85,7 +85,7 @@ class ClusterView {
   #responseOf(peer: NodeId): HeartbeatResponse | undefined {
     if (!this.up.has(peer)) return undefined;
     const fields = {
-      documentVersion: this.clusterConfig.version,
+      configVersion: this.clusterConfig.version,
       resynchronising: false,
       transferring: this.busy.has(peer),
     };

@@ -23,7 +23,7 @@ async function open(options: VirtualClusterOptions): Promise<VirtualCluster> {
   const change = {
     kind: "put",
     name: DEFAULT_BUCKET,
-    given: { changes: "on" },
+    properties: { changes: "on" },
     expect: "any",
   } as const;
   await cluster.run(cluster.node(1).change(change));

@@ -115,7 +115,7 @@ test("the names of removed buckets are released only after finalisation", async 
   const options = { antiEntropyEveryMs: 300, forgetAfterMs: 1_000, finaliseAfterMs: 0 };
   const cluster = await mixed({ options });
   const [n1, name] = [cluster.node(1), parseBucketName("carts")];
-  await cluster.run(n1.change({ kind: "put", name, given: {}, expect: "any" }));
+  await cluster.run(n1.change({ kind: "put", name, properties: {}, expect: "any" }));
   await cluster.run(n1.change({ kind: "remove", name }));
   await cluster.time.advance(20_000);
   expect([...n1.clusterConfig.removed]).toEqual([name]);

@@ -7,7 +7,12 @@ import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
-const CREATE = { kind: "put", name: parseBucketName("carts"), given: {}, expect: "any" } as const;
+const CREATE = {
+  kind: "put",
+  name: parseBucketName("carts"),
+  properties: {},
+  expect: "any",
+} as const;
 
 test("configuration changes are rejected until every member has switched to majority voting", async () => {
   const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: 0 } });
@@ -17,9 +22,9 @@ test("configuration changes are rejected until every member has switched to majo
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
   await cluster.untilInSync();
-  const { deliveryPolicy: fate } = cluster;
+  const { deliveryPolicy } = cluster;
   cluster.deliveryPolicy = (message) =>
-    message.to === n3.id && n1.clusterConfig.voters ? [] : fate(message);
+    message.to === n3.id && n1.clusterConfig.voters ? [] : deliveryPolicy(message);
   await cluster.errorOf(n1.change(FINALISE));
   await cluster.time.runUntil(() => n2.clusterConfig.voters !== undefined);
   expect(n3.clusterConfig.voters).toBeUndefined();
@@ -28,7 +33,7 @@ test("configuration changes are rejected until every member has switched to majo
   const { code, message } = await cluster.errorOf(n1.change(CREATE));
   expect(code).toBe("members-missing");
   expect(message).toContain("n3 did not confirm it. It takes effect only when every member has it");
-  cluster.deliveryPolicy = fate;
+  cluster.deliveryPolicy = deliveryPolicy;
   await cluster.time.runUntil(() => n3.clusterConfig.voters !== undefined);
   await cluster.run(n1.change(CREATE));
 });

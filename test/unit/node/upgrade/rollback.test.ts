@@ -71,7 +71,7 @@ describe.skipIf(!needsFormer())("a member that is rolled back to the previous re
         await cluster.untilConnected();
         await cluster.untilInSync();
         await cluster.run(coordinator.change(FINALISE));
-        await cluster.run(victim.change({ kind: "put", name, given: {}, expect: "any" }));
+        await cluster.run(victim.change({ kind: "put", name, properties: {}, expect: "any" }));
         await cluster.run(victim.put("k", "v", { w: 3 }));
         const [first, ...others] = cluster.nodes.map(({ clusterConfig }) => clusterConfig);
         expect(first?.finality).toEqual({ release: FORMAT_RELEASE, identity });

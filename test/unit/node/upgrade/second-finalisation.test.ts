@@ -53,7 +53,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
       await restart(cluster, cluster.node(number), Node);
       for (const node of cluster.nodes) {
         const name = parseBucketName(`made-by-${node.id}`);
-        await cluster.run(node.change({ kind: "put", name, given: {}, expect: "absent" }));
+        await cluster.run(node.change({ kind: "put", name, properties: {}, expect: "absent" }));
         const texts = cluster.nodes.map((each) => textIn(each, "mdocument"));
         expect(new Set(texts).size).toBe(1);
         expect(texts[0]).toContain(name);
@@ -77,7 +77,9 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
       const n3 = cluster.node(3);
       n3.kill();
       const name = parseBucketName("carts");
-      await cluster.run(coordinator.change({ kind: "put", name, given: {}, expect: "absent" }));
+      await cluster.run(
+        coordinator.change({ kind: "put", name, properties: {}, expect: "absent" }),
+      );
 
       const n4 = cluster.machine();
       n4.program = number === 1 ? Node : former;
@@ -111,9 +113,9 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
 
   test("serves a complete change feed throughout a rolling upgrade and rollback", async () => {
     const cluster = await openOnPreviousRelease();
-    const given = { changes: "on" } as const;
+    const properties = { changes: "on" } as const;
     await cluster.run(
-      cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, given, expect: "any" }),
+      cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "any" }),
     );
     const copy = new FeedSubscriber(cluster);
     const expected = new Map<string, string>();
@@ -155,7 +157,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     // n3 might be only partitioned, so its configuration lease must expire first.
     expect(cluster.time.now() - startedAt).toBeGreaterThan(8_000);
     const name = parseBucketName("carts");
-    await cluster.run(n2.change({ kind: "put", name, given: {}, expect: "absent" }));
+    await cluster.run(n2.change({ kind: "put", name, properties: {}, expect: "absent" }));
     expect(n1.clusterConfig.buckets.has(name)).toBe(true);
   });
 

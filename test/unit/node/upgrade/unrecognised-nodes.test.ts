@@ -18,7 +18,7 @@ async function unfinalisedCluster({ buckets }: { buckets: number }): Promise<Vir
   await cluster.untilInSync();
   for (let i = 0; i < buckets; i++) {
     const name = parseBucketName(`of-another-${i}`);
-    await cluster.run(cluster.node(1).change({ kind: "put", name, given: {}, expect: "any" }));
+    await cluster.run(cluster.node(1).change({ kind: "put", name, properties: {}, expect: "any" }));
   }
   await cluster.run(cluster.node(1).put("customer", "of another"));
   for (const node of cluster.nodes) node.kill();

@@ -15,7 +15,12 @@ const VALUE = "v".repeat(97);
 const FULL = { code: "quota-exceeded", status: 507, outcome: "not-applied" };
 
 function setQuota(node: VirtualNode, quotaBytes: number | undefined): Promise<unknown> {
-  return node.change({ kind: "put", name: DEFAULT_BUCKET, given: { quotaBytes }, expect: "any" });
+  return node.change({
+    kind: "put",
+    name: DEFAULT_BUCKET,
+    properties: { quotaBytes },
+    expect: "any",
+  });
 }
 
 async function open(quotaBytes: number | undefined, options?: VirtualClusterOptions) {
@@ -155,7 +160,7 @@ test("without a quota, nothing is sent or stored that 0.6.0 cannot read", async 
   const change = {
     kind: "put",
     name: DEFAULT_BUCKET,
-    given: { quotaBytes: 1 },
+    properties: { quotaBytes: 1 },
     expect: "any",
   } as const;
   expect(() => changedBuckets({ ...n1.clusterConfig, finality: undefined }, change)).toThrow(

@@ -67,16 +67,16 @@ test("garbage-collected tombstones no longer count", async () => {
 });
 
 test.each([
-  { given: { mode: "lww" }, valueBytes: 30_000, versions: 1 },
-  { given: { mode: "strong" }, valueBytes: 30_000, versions: 1 },
-  { given: { mode: "siblings", blindWrites: "sibling" }, valueBytes: 50_000, versions: 2 },
+  { properties: { mode: "lww" }, valueBytes: 30_000, versions: 1 },
+  { properties: { mode: "strong" }, valueBytes: 30_000, versions: 1 },
+  { properties: { mode: "siblings", blindWrites: "sibling" }, valueBytes: 50_000, versions: 2 },
 ] as const)(
-  "separately stored values are counted and listed with their size ($given.mode)",
-  async ({ given, valueBytes, versions }) => {
+  "separately stored values are counted and listed with their size ($properties.mode)",
+  async ({ properties, valueBytes, versions }) => {
     const cluster = await VirtualCluster.open();
     await cluster.untilFinalised();
     const [n1, bucket] = [cluster.node(1), parseBucketName("large")];
-    await cluster.run(n1.change({ kind: "put", name: bucket, given, expect: "absent" }));
+    await cluster.run(n1.change({ kind: "put", name: bucket, properties, expect: "absent" }));
     for (const size of [20_000, 30_000])
       await cluster.run(n1.put("k", "x".repeat(size), { bucket }));
     await cluster.time.advance(100);

@@ -5,7 +5,7 @@ import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
 import { found } from "../../../../src/pages/console/cluster/buckets/found.ts";
 import { lostGuarantees } from "../../../../src/health/plans/lost-guarantees.ts";
 import {
-  givenBy,
+  propertiesFrom,
   outcomeOf,
   typedOf,
 } from "../../../../src/pages/console/cluster/buckets/typed.ts";
@@ -18,22 +18,29 @@ function bucket(name: string, overrides: Parameters<typeof newBucket>[0] = {}): 
 describe("the bucket form", () => {
   test("converts the entered fields to JSON types, and omits those that the mode does not support", () => {
     const typed = { mode: "strong", n: " 5 ", r: "2", ttlSeconds: "none", changes: "on" };
-    expect(givenBy(typed)).toEqual({ mode: "strong", n: 5, ttlSeconds: null, changes: "on" });
-    expect(givenBy({ ...typed, mode: "lww" })).toMatchObject({ mode: "lww", r: 2 });
+    expect(propertiesFrom(typed)).toEqual({
+      mode: "strong",
+      n: 5,
+      ttlSeconds: null,
+      changes: "on",
+    });
+    expect(propertiesFrom({ ...typed, mode: "lww" })).toMatchObject({ mode: "lww", r: 2 });
   });
 
   test("omits unchanged fields", () => {
     const carts = bucket("carts", { mode: "siblings", ttlSeconds: 60 });
-    expect(givenBy(typedOf(carts), carts)).toEqual({});
-    expect(givenBy({ ...typedOf(carts), ttlSeconds: "none" }, carts)).toEqual({ ttlSeconds: null });
+    expect(propertiesFrom(typedOf(carts), carts)).toEqual({});
+    expect(propertiesFrom({ ...typedOf(carts), ttlSeconds: "none" }, carts)).toEqual({
+      ttlSeconds: null,
+    });
   });
 
   test.each(["2h", "7,200", "1e3", "0x10", "-1"])(
     "rejects ttlSeconds %s and quotes it in the error",
     (text) => {
-      expect(givenBy({ ttlSeconds: text }, bucket("visits", { ttlSeconds: 3_600 }))).toContain(
-        `ttlSeconds: '${text}' is not an integer`,
-      );
+      expect(
+        propertiesFrom({ ttlSeconds: text }, bucket("visits", { ttlSeconds: 3_600 })),
+      ).toContain(`ttlSeconds: '${text}' is not an integer`);
     },
   );
 

@@ -6,7 +6,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { copiedShare } from "../../../../src/pages/console/cluster/plan/copied.ts";
 import { copyingText } from "../../../../src/pages/console/cluster/plan/shares.ts";
-import { givenBy } from "../../../../src/pages/console/cluster/plan/steps.ts";
+import { planFrom } from "../../../../src/pages/console/cluster/plan/steps.ts";
 import type { Step } from "../../../../src/pages/console/cluster/plan/steps.ts";
 
 const MEMBERS = [
@@ -25,7 +25,7 @@ describe("the rebalance plan form", () => {
       { kind: "place", id: "n3", zone: "", weight: "3" },
       { kind: "copies", bucket: "carts", n: "5" },
     ];
-    expect(givenBy(steps, MEMBERS)).toEqual({
+    expect(planFrom(steps, MEMBERS)).toEqual({
       join: [{ id: "n4", address: "h:1", zone: null }],
       leave: ["n1"],
       dead: ["n2"],
@@ -39,7 +39,7 @@ describe("the rebalance plan form", () => {
       { kind: "place", id: "n3", zone: "b", weight: "3" },
       { kind: "place", id: "n2", zone: " ", weight: "" },
     ];
-    expect([givenBy([], MEMBERS), givenBy(same, MEMBERS)]).toEqual([undefined, undefined]);
+    expect([planFrom([], MEMBERS), planFrom(same, MEMBERS)]).toEqual([undefined, undefined]);
   });
 
   test.each<[Step, string]>([
@@ -51,12 +51,12 @@ describe("the rebalance plan form", () => {
     [{ ...JOIN, weight: "1000" }, "weight of n4 must be an integer"],
     [{ ...JOIN, weight: "much" }, "weight of n4 must be an integer"],
   ])("explains what is missing or invalid in the step %j", (step, text) => {
-    expect(givenBy([JOIN, step], MEMBERS)).toContain(text);
+    expect(planFrom([JOIN, step], MEMBERS)).toContain(text);
   });
 
   test("rejects two steps for one bucket, because one would be ignored", () => {
     const steps = ["1", "2"].map((n): Step => ({ kind: "copies", bucket: "carts", n }));
-    expect(givenBy(steps, MEMBERS)).toContain("Two steps change bucket 'carts'");
+    expect(planFrom(steps, MEMBERS)).toContain("Two steps change bucket 'carts'");
   });
 });
 

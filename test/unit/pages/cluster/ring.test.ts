@@ -57,7 +57,7 @@ describe("the ring diagram", () => {
       const next = new Set([...now.filter((id) => !losing.includes(id)), ...gaining]);
       expect(next).toEqual(new Set(layout.coming(partition, { n: 2 })));
     }
-    expect(owners.map(({ fate, id, next }) => [id, fate, next > 0])).toEqual([
+    expect(owners.map(({ transition, id, next }) => [id, transition, next > 0])).toEqual([
       [first?.id, "leaves", false],
       ["n2", "stays", true],
       ["n3", "stays", true],
@@ -122,7 +122,7 @@ test("existing members keep their colours when others join", () => {
   const before = tintsOf(membersOf(9, 3));
   const after = tintsOf(membersOf(12, 3));
   expect([...before].map(([id]) => after.get(id))).toEqual([...before.values()]);
-  const colours = [...after.values()].map(({ hue, lift }) => `${hue} ${lift}`);
+  const colours = [...after.values()].map(({ hue, shade }) => `${hue} ${shade}`);
   expect(new Set(colours).size).toBe(12);
 });
 

@@ -76,13 +76,13 @@ export function namesVersion({ headers }: RequestHead): boolean {
  * @param modifiedMs undefined if the response has no `Last-Modified`
  */
 export function readerHas({ headers }: RequestHead, etag: string, modifiedMs?: number): boolean {
-  const given = headers["if-none-match"];
-  if (given === undefined) {
+  const header = headers["if-none-match"];
+  if (header === undefined) {
     const since = modifiedMs === undefined ? undefined : sinceOf(headers);
     // Last-Modified has a resolution of one second.
     return since !== undefined && Math.floor(Number(modifiedMs) / 1_000) * 1_000 <= since;
   }
-  return given.split(",").some((candidate) => {
+  return header.split(",").some((candidate) => {
     const tag = candidate.trim();
     return tag === "*" || tag === etag || tag === `W/${etag}`;
   });

@@ -27,9 +27,9 @@ export function checkDigests({ headers }: RequestHead, body: Uint8Array): void {
   if (md5 !== undefined)
     compare("Content-MD5", { algorithm: "md5", digest: String(md5).trim(), body });
   for (const field of FIELDS) {
-    const given = headers[field];
-    if (given === undefined) continue;
-    for (const [name, digest] of membersOf(field, String(given))) {
+    const input = headers[field];
+    if (input === undefined) continue;
+    for (const [name, digest] of membersOf(field, String(input))) {
       const algorithm = ALGORITHMS.get(name);
       if (algorithm !== undefined) compare(`${field}, ${name}`, { algorithm, digest, body });
     }
@@ -38,16 +38,16 @@ export function checkDigests({ headers }: RequestHead, body: Uint8Array): void {
 
 function compare(
   what: string,
-  given: { readonly algorithm: string; readonly digest: string; readonly body: Uint8Array },
+  input: { readonly algorithm: string; readonly digest: string; readonly body: Uint8Array },
 ): void {
-  const bytes = createHash(given.algorithm).update(given.body).digest();
+  const bytes = createHash(input.algorithm).update(input.body).digest();
   const digest = base64(bytes);
   // Also accept hexadecimal, which many programs send in the style of `md5sum`.
-  if (digest === given.digest || hex(bytes) === given.digest.toLowerCase()) return;
-  const expected = given.digest.slice(0, 100);
+  if (digest === input.digest || hex(bytes) === input.digest.toLowerCase()) return;
+  const expected = input.digest.slice(0, 100);
   throw new KvError(
     "digest-unmet",
-    `${what}: the received body (${given.body.length} bytes) has the digest ${digest}, not '${expected}'`,
+    `${what}: the received body (${input.body.length} bytes) has the digest ${digest}, not '${expected}'`,
   );
 }
 

@@ -367,30 +367,30 @@ export function rejectPartialWrite({ headers }: RequestHead): void {
 
 /** The client's request id, if it is valid. It appears in the response and in log lines. */
 export function requestIdOf(request: RequestHead): string | undefined {
-  const given = request.headers["kv-request-id"];
-  return typeof given === "string" && REQUEST_ID.test(given) ? given : undefined;
+  const header = request.headers["kv-request-id"];
+  return typeof header === "string" && REQUEST_ID.test(header) ? header : undefined;
 }
 
 export function writeIdOf(request: RequestHead): WriteId | undefined {
-  const given = request.headers["kv-write-id"];
-  return given === undefined ? undefined : parseWriteId(String(given));
+  const header = request.headers["kv-write-id"];
+  return header === undefined ? undefined : parseWriteId(String(header));
 }
 
 /** The causal context: what the client has seen of the key. The coordinator checks whether the token is valid. */
 export function contextOf(request: RequestHead): string | undefined {
-  const given = request.headers["kv-context"];
-  return given === undefined ? undefined : String(given);
+  const header = request.headers["kv-context"];
+  return header === undefined ? undefined : String(header);
 }
 
 /** The session token: what the client has seen so far, of any key. */
 export function sessionOf(request: RequestHead): string | undefined {
-  const given = request.headers["kv-session"];
-  return given === undefined ? undefined : String(given);
+  const header = request.headers["kv-session"];
+  return header === undefined ? undefined : String(header);
 }
 
 export function attemptOf(request: RequestHead): number {
-  const given = request.headers["kv-attempt"];
-  return given === undefined ? 1 : parseAttempt("KV-Attempt", String(given));
+  const header = request.headers["kv-attempt"];
+  return header === undefined ? 1 : parseAttempt("KV-Attempt", String(header));
 }
 
 /** @throws KvError `header-invalid` */
@@ -405,9 +405,9 @@ export function contentHeaderOf(
   request: RequestHead,
   name: "content-type" | "content-encoding",
 ): string | undefined {
-  const given = request.headers[name];
-  if (given !== undefined) checkContentHeader(name, given);
-  return given;
+  const header = request.headers[name];
+  if (header !== undefined) checkContentHeader(name, header);
+  return header;
 }
 
 /** @throws KvError `header-invalid` */

@@ -32,24 +32,24 @@ const FIELDS = [...Object.keys(LISTS), "sizes", "acceptDataLoss", "dryRun"];
  * @throws KvError `request-invalid`
  */
 export function parsePlanRequest(body: unknown): PlanRequest {
-  const given = knownFields(body, FIELDS, "the plan");
+  const json = knownFields(body, FIELDS, "the plan");
   for (const [name, { fields, looks }] of Object.entries(LISTS)) {
-    for (const item of listIn(given, name)) {
+    for (const item of listIn(json, name)) {
       if (fields !== undefined) knownFields(item, fields, `each item of ${name}`);
       if (asRequestError(() => parsePlan({ [name]: [item] })) === undefined) {
         throw invalid(`each item of ${name} must be ${looks}, not ${shown(item)}`);
       }
     }
   }
-  for (const [bucket, sizes] of knownFields(given.get("sizes") ?? {}, undefined, "sizes")) {
+  for (const [bucket, sizes] of knownFields(json.get("sizes") ?? {}, undefined, "sizes")) {
     knownFields(sizes, ["n", "r", "w"], `sizes of ${bucket}`);
     if (asRequestError(() => parsePlan({ sizes: { [bucket]: sizes } })) === undefined) {
       throw invalid(`the sizes of bucket '${bucket}' must be ${SIZES}, not ${shown(sizes)}`);
     }
   }
-  const isDry = flagIn(given, "dryRun");
-  const acceptsLoss = flagIn(given, "acceptDataLoss");
-  const plan = asRequestError(() => parsePlan({ ...Object.fromEntries(given), acceptsLoss }));
+  const isDry = flagIn(json, "dryRun");
+  const acceptsLoss = flagIn(json, "acceptDataLoss");
+  const plan = asRequestError(() => parsePlan({ ...Object.fromEntries(json), acceptsLoss }));
   if (plan === undefined) throw invalid(`the plan is invalid; its fields are ${FIELDS.join(", ")}`);
   checkSense(plan);
   return { change: plan, isDry };

@@ -8,17 +8,17 @@ const TRACEPARENT =
 
 /** The `traceparent` to echo in the response. Undefined if it is missing or invalid; the node never generates one. */
 export function traceparentOf({ headers }: RequestHead): string | undefined {
-  const given = headers["traceparent"];
-  if (typeof given !== "string") return undefined;
-  if (!given.includes(",")) return validTraceparent(given);
+  const header = headers["traceparent"];
+  if (typeof header !== "string") return undefined;
+  if (!header.includes(",")) return validTraceparent(header);
   // The client and an instrumentation of its HTTP library may each add the header. The last one is the innermost span.
-  const all = given.split(",").map((one) => validTraceparent(one.trim()));
+  const all = header.split(",").map((one) => validTraceparent(one.trim()));
   const traceIds = new Set(all.map((one) => one && parseTraceparent(one).traceId));
   return traceIds.size === 1 ? all.at(-1) : undefined;
 }
 
-function validTraceparent(given: string): string | undefined {
-  const [, version, known, more] = TRACEPARENT.exec(given) ?? [];
+function validTraceparent(header: string): string | undefined {
+  const [, version, known, more] = TRACEPARENT.exec(header) ?? [];
   if (known === undefined || (version === "00" && more !== undefined)) return undefined;
   return `00-${known}`;
 }

@@ -54,8 +54,8 @@ function attemptKindOf({ writeId, attempt }: Attempts): Increment["attempt"] {
 
 function afterOf(etag: string | undefined): Increment["after"] {
   if (etag === undefined) return undefined;
-  const stamp = timestampOfEtag(etag);
-  if (stamp !== undefined) return stamp;
+  const timestamp = timestampOfEtag(etag);
+  if (timestamp !== undefined) return timestamp;
   throw new KvError(
     "header-invalid",
     `KV-After must be an ETag of this key, with its quotes, not ${excerpt(etag)}`,

@@ -18,11 +18,11 @@ function stateJson(change: Change): object {
   const { version, expired } = change;
   // The tombstone has been garbage-collected.
   if (version === undefined) return { deleted: true };
-  const { stamp, writeId, content } = version;
+  const { timestamp, writeId, content } = version;
   return {
     etag: etagOf(version),
     writeId,
-    lastModified: isoTime(msOfTimestamp(stamp)),
+    lastModified: isoTime(msOfTimestamp(timestamp)),
     ...(content === undefined ? { deleted: true } : expired && { expired: true }),
   };
 }

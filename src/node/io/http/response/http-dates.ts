@@ -60,6 +60,6 @@ export function parseHttpDate(text: string): number | undefined {
   return Number.isNaN(ms) ? undefined : ms;
 }
 
-function twoDigits(whole: number): string {
-  return whole < 10 ? `0${whole}` : `${whole}`;
+function twoDigits(integer: number): string {
+  return integer < 10 ? `0${integer}` : `${integer}`;
 }

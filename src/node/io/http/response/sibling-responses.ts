@@ -26,14 +26,14 @@ export function siblingsBody(result: ReadResult): string {
 
 export function siblingsJson({ siblings }: Pick<ReadResult, "siblings">): readonly object[] {
   return siblings.map((version) => {
-    const { content, writeId, stamp, expiresAt } = version;
+    const { content, writeId, timestamp, expiresAt } = version;
     return {
       version: dotText(version),
       value: content === undefined ? null : base64(content.value),
       contentType: content?.contentType,
       contentEncoding: content?.contentEncoding,
       writeId,
-      lastModified: new Date(msOfTimestamp(stamp)).toISOString(),
+      lastModified: new Date(msOfTimestamp(timestamp)).toISOString(),
       expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt).toISOString(),
     };
   });

@@ -37,7 +37,7 @@ export function addValue(
   }
   const { version, expired } = found;
   if (version?.content === undefined || expired) return false;
-  const { content, stamp, expiresAt, writeId } = version;
+  const { content, timestamp, expiresAt, writeId } = version;
   const { value, contentType, contentEncoding } = content;
   const text = textOf(value);
   if (text === undefined) json.value64 = base64(value);
@@ -46,7 +46,7 @@ export function addValue(
   if (contentEncoding !== undefined) json.contentEncoding = contentEncoding;
   json.etag = etagOf(version);
   json.writeId = writeId;
-  json.lastModified = isoTime(msOfTimestamp(stamp));
+  json.lastModified = isoTime(msOfTimestamp(timestamp));
   if (expiresAt !== undefined) json.expiresAt = isoTime(expiresAt);
   return true;
 }
@@ -55,12 +55,12 @@ export function addValue(
 export function metadataJson({ versions, valueBytes: size }: ListedMetadata): object {
   const [version] = versions;
   if (version === undefined || versions.length > 1) return { size, siblingCount: versions.length };
-  const { content, expiresAt, stamp } = version;
+  const { content, expiresAt, timestamp } = version;
   return {
     size,
     contentType: content?.contentType,
     contentEncoding: content?.contentEncoding,
-    lastModified: isoTime(msOfTimestamp(stamp)),
+    lastModified: isoTime(msOfTimestamp(timestamp)),
     expiresAt: expiresAt === undefined ? undefined : isoTime(expiresAt),
   };
 }

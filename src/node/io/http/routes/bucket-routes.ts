@@ -39,8 +39,8 @@ export async function handleBucket(exchange: Exchange, modules: ConfigRouteModul
   }
   if (method === "PUT") {
     const expect = expectOf(exchange);
-    const given = parseProperties(await readJson(exchange, "bucket-property-invalid"));
-    const requested = { kind: "put", name, given, expect } as const;
+    const properties = parseProperties(await readJson(exchange, "bucket-property-invalid"));
+    const requested = { kind: "put", name, properties, expect } as const;
     const changed = await changeConfig(exchange, modules, { requested, timeoutMs });
     return respondJson(exchange, oneJson(changed, name));
   }

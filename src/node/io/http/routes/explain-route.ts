@@ -117,13 +117,13 @@ function recordJson({ versions, ...facts }: RecordFacts) {
 }
 
 function versionJson(version: VersionFacts) {
-  const { actor, stamp, writeId, content, expiresAt, expiredBy } = version;
+  const { actor, timestamp, writeId, content, expiresAt, expiredBy } = version;
   return {
     dot: dotText(version),
     actor,
-    stamp,
-    time: timeOf(stamp),
-    counter: stamp % TIMESTAMPS_PER_MS,
+    stamp: timestamp,
+    time: timeOf(timestamp),
+    counter: timestamp % TIMESTAMPS_PER_MS,
     writeId,
     tombstone: content === undefined,
     valueBytes: content?.bytes ?? null,
@@ -144,6 +144,6 @@ function readJson({ r, results }: ReadForecast) {
   };
 }
 
-function timeOf(stamp: HlcTimestamp): string {
-  return new Date(msOfTimestamp(stamp)).toISOString();
+function timeOf(timestamp: HlcTimestamp): string {
+  return new Date(msOfTimestamp(timestamp)).toISOString();
 }

@@ -132,7 +132,7 @@ function hasChanged(request: RequestHead, found: ReadResult): boolean {
   const { version, expired } = found;
   if (isConflict(found)) return hasNone || !readerHas(request, siblingsEtag(found));
   if (version?.content === undefined || expired) return !hasNone;
-  return hasNone || !readerHas(request, etagOf(version), msOfTimestamp(version.stamp));
+  return hasNone || !readerHas(request, etagOf(version), msOfTimestamp(version.timestamp));
 }
 
 /** Responds with all siblings. The client merges them and writes the result with their context. */
@@ -159,8 +159,8 @@ function respondWithVersion(
   const etag = etagOf(version);
   const headers = ["ETag", etag, "KV-Write-Id", version.writeId, "KV-Quorum", quorumText(quorum)];
   headers.push(...REVALIDATED, ...tokenHeaders(result));
-  const { content, stamp, expiresAt } = version;
-  const modifiedMs = msOfTimestamp(stamp);
+  const { content, timestamp, expiresAt } = version;
+  const modifiedMs = msOfTimestamp(timestamp);
   if (readerHas(request, etag, modifiedMs)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
   headers.push("Last-Modified", dates.modified(modifiedMs));

@@ -130,9 +130,9 @@ function differenceJson({ key, local, peer }: MirrorDifference): object {
 }
 
 function versionsJson(record: KvRecord | undefined): readonly object[] {
-  return (record?.versions ?? []).map(({ stamp, writeId, content, expiresAt }) => ({
-    timestamp: stamp,
-    writtenAtMs: msOfTimestamp(stamp),
+  return (record?.versions ?? []).map(({ timestamp, writeId, content, expiresAt }) => ({
+    timestamp,
+    writtenAtMs: msOfTimestamp(timestamp),
     writeId,
     deleted: content === undefined,
     valueBase64: content && base64(content.value),

@@ -26,13 +26,13 @@ export async function refreshBuckets(signal?: AbortSignal): Promise<void> {
  */
 export async function putBucket(
   name: string,
-  given: BucketSettings,
+  properties: BucketSettings,
   isNew: boolean,
 ): Promise<void> {
   await requestJson<Bucket>(pathOf(name), {
     method: "PUT",
     headers: { "Content-Type": "application/json", [isNew ? "If-None-Match" : "If-Match"]: "*" },
-    body: JSON.stringify(given),
+    body: JSON.stringify(properties),
   });
   await refreshAll();
 }

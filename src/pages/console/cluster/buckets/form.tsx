@@ -11,7 +11,7 @@ import { newest } from "../known.ts";
 import { drafted } from "../plan/drafted.ts";
 import { putBucket } from "./bucket-list.ts";
 import { guaranteesOf } from "./guarantees.ts";
-import { givenBy, NAMES, outcomeOf } from "./typed.ts";
+import { propertiesFrom, NAMES, outcomeOf } from "./typed.ts";
 import type { Typed } from "./typed.ts";
 
 /** The properties that are shown outside of "Advanced properties". */
@@ -29,10 +29,10 @@ export function BucketForm({
   const [name, setName] = useState(bucket?.name ?? "");
   const [typed, setTyped] = useState<Typed>({ mode: bucket?.mode ?? "lww" });
   const members = newest.value?.members.length ?? 1;
-  const parsed = givenBy(typed, bucket);
+  const parsed = propertiesFrom(typed, bucket);
   const isValid = typeof parsed !== "string";
-  const given = isValid ? parsed : {};
-  const outcome = isValid ? outcomeOf(given, members, bucket) : parsed;
+  const properties = isValid ? parsed : {};
+  const outcome = isValid ? outcomeOf(properties, members, bucket) : parsed;
   const { mode = "lww" } = typed;
   const defaults =
     typeof outcome === "string" ? outcomeOf({ mode } as BucketSettings, members, bucket) : outcome;
@@ -58,7 +58,7 @@ export function BucketForm({
       action={bucket === undefined ? "Create" : "Save"}
       isDangerous={lost.length > 0}
       isReady={isValid}
-      onAct={() => putBucket(name.trim(), given, bucket === undefined)}
+      onAct={() => putBucket(name.trim(), properties, bucket === undefined)}
       onClose={onClose}
     >
       <div class={`stack bucket-form ${lost.length > 0 ? "with-warning" : ""}`}>
@@ -80,11 +80,11 @@ export function BucketForm({
           <summary>Advanced properties</summary>
           <div class="stack">{fields.filter((each) => !FIRST.includes(each)).map(field)}</div>
         </details>
-        {bucket !== undefined && given.n !== undefined && (
+        {bucket !== undefined && properties.n !== undefined && (
           <p class="small soft">
             Changing n starts a rebalance. The new n takes effect when the rebalance completes;
             until then you can cancel it.{" "}
-            <button type="button" class="plain" onClick={() => planCopies(bucket.name, given)}>
+            <button type="button" class="plain" onClick={() => planCopies(bucket.name, properties)}>
               Preview rebalance
             </button>
           </p>

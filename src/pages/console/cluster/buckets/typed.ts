@@ -29,21 +29,21 @@ export function typedOf(bucket: Bucket): Typed {
  *
  * @returns a message that quotes the first invalid field, if there is one
  */
-export function givenBy(typed: Typed, bucket?: Bucket): BucketSettings | string {
+export function propertiesFrom(typed: Typed, bucket?: Bucket): BucketSettings | string {
   const mode = typed.mode ?? "lww";
   const before = bucket === undefined ? {} : typedOf(bucket);
-  const given = new Map<PropertyName, unknown>();
+  const properties = new Map<PropertyName, unknown>();
   for (const name of NAMES.filter((each) => hasProperty(mode, each))) {
     const text = typed[name]?.trim() ?? "";
     if (text === "" || text === before[name]) continue;
     try {
-      given.set(name, PROPERTIES[name].parse(text) ?? null);
+      properties.set(name, PROPERTIES[name].parse(text) ?? null);
     } catch (error) {
       if (error instanceof KvError) return `${name}: ${error.message}`;
       throw error;
     }
   }
-  return Object.fromEntries(given) as BucketSettings;
+  return Object.fromEntries(properties) as BucketSettings;
 }
 
 /**
@@ -53,17 +53,17 @@ export function givenBy(typed: Typed, bucket?: Bucket): BucketSettings | string 
  * @returns an error message if the change is invalid
  */
 export function outcomeOf(
-  given: BucketSettings,
+  properties: BucketSettings,
   members: number,
   bucket?: Bucket,
 ): BucketProperties | string {
   try {
-    const { n, r, w, ...others } = parseProperties(given);
-    if (bucket === undefined) return newBucket(parseProperties(given), members);
+    const { n, r, w, ...others } = parseProperties(properties);
+    if (bucket === undefined) return newBucket(parseProperties(properties), members);
     const { documentVersion: _, name, ...own } = bucket as Bucket & { documentVersion?: number };
     const set = Object.entries(own).filter(([, value]) => value !== undefined);
     const before = parseProperties(Object.fromEntries(set)) as BucketProperties;
-    if (n === undefined) return changedBucket(before, parseProperties(given), members);
+    if (n === undefined) return changedBucket(before, parseProperties(properties), members);
     const sizes = sizesAfter(parseBucketName(name), before, {
       n,
       ...(r !== undefined && { r }),

@@ -51,6 +51,6 @@ export function rowsOf(
  */
 function withRebalanceState(state: MemberState | undefined, owner: Owner | undefined): MemberState {
   if (state === undefined) return { tone: "quiet", word: "Planned" };
-  if (state.tone !== "good" || owner === undefined || owner.fate === "stays") return state;
-  return { tone: "quiet", word: owner.fate === "joins" ? "Joining" : "Leaving" };
+  if (state.tone !== "good" || owner === undefined || owner.transition === "stays") return state;
+  return { tone: "quiet", word: owner.transition === "joins" ? "Joining" : "Leaving" };
 }

@@ -12,7 +12,7 @@ import { RiskList } from "./risk-list.tsx";
 import { sentence } from "../format.ts";
 
 interface ConfirmProps {
-  readonly given: PlanRequest;
+  readonly spec: PlanRequest;
   readonly plan: Plan;
   /** A description of the data at risk; undefined if there is none. */
   readonly risk: string | undefined;
@@ -20,11 +20,11 @@ interface ConfirmProps {
 }
 
 /** Confirms a rebalance. Possible data loss from removing dead members is confirmed in a second dialog. */
-export function Confirm({ given, onClose, plan, risk }: ConfirmProps) {
+export function Confirm({ spec, onClose, plan, risk }: ConfirmProps) {
   const [isConfirmingLoss, setConfirmingLoss] = useState(false);
   const isContinuing = useRef(false);
   const begin = async (more: Partial<PlanRequest> = {}): Promise<void> => {
-    await makePlan({ ...given, ...more });
+    await makePlan({ ...spec, ...more });
     discard();
   };
   if (risk !== undefined && isConfirmingLoss) {
@@ -37,11 +37,11 @@ export function Confirm({ given, onClose, plan, risk }: ConfirmProps) {
         onAct={() => begin({ acceptDataLoss: true })}
         onClose={onClose}
       >
-        <RiskList dead={given.dead ?? []} description={sentence(risk)} />
+        <RiskList dead={spec.dead ?? []} description={sentence(risk)} />
       </Dialog>
     );
   }
-  const removal = toConfirm(given);
+  const removal = toConfirm(spec);
   const weakened = weakenedBuckets(plan, newest.value?.buckets ?? []);
   return (
     <Dialog
@@ -67,7 +67,7 @@ export function Confirm({ given, onClose, plan, risk }: ConfirmProps) {
           {sentence(removal.what)} {removal.advice}
         </p>
       )}
-      {(given.leave ?? []).length > 0 && (
+      {(spec.leave ?? []).length > 0 && (
         <p class="soft">
           A decommissioned member serves clients until it has left the cluster. You can then stop
           it. It cannot restart with its current data directory.

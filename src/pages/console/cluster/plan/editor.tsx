@@ -13,7 +13,7 @@ import { discard, drafted } from "./drafted.ts";
 import { Ownership } from "./ownership.tsx";
 import { copyingText } from "./shares.ts";
 import { StepFields } from "./step-fields.tsx";
-import { givenBy } from "./steps.ts";
+import { planFrom } from "./steps.ts";
 import type { Step } from "./steps.ts";
 import { usePreview } from "./use-preview.ts";
 
@@ -30,8 +30,8 @@ const STEPS: readonly (readonly [label: string, step: Step])[] = [
  */
 export function PlanEditor() {
   const steps = drafted.value ?? [];
-  const given = givenBy(steps, newest.value?.members ?? []);
-  const wanted = typeof given === "object" ? given : undefined;
+  const spec = planFrom(steps, newest.value?.members ?? []);
+  const wanted = typeof spec === "object" ? spec : undefined;
   const { error, preview } = usePreview(wanted);
   const [isConfirming, setConfirming] = useState(false);
   const replace = (index: number, ...by: readonly Step[]): void => {
@@ -68,7 +68,7 @@ export function PlanEditor() {
             </button>
           ))}
         </div>
-        {typeof given === "string" && <p class="soft">{given}</p>}
+        {typeof spec === "string" && <p class="soft">{spec}</p>}
         {error !== undefined && <ErrorNotice error={error} />}
         {wanted !== undefined && preview === undefined && error === undefined && (
           <p class="soft">Calculating preview…</p>
@@ -79,7 +79,7 @@ export function PlanEditor() {
       </div>
       {isConfirming && wanted !== undefined && preview !== undefined && preview.plan !== null && (
         <Confirm
-          given={wanted}
+          spec={wanted}
           plan={preview.plan}
           risk={preview.risk}
           onClose={() => setConfirming(false)}

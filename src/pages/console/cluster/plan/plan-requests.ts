@@ -14,21 +14,21 @@ export interface Preview {
 }
 
 /** Previews a plan with a dry run. Possible data loss is returned as part of the preview instead of being thrown. */
-export async function previewOf(given: PlanRequest, signal: AbortSignal): Promise<Preview> {
+export async function previewOf(spec: PlanRequest, signal: AbortSignal): Promise<Preview> {
   const post = (more: Partial<PlanRequest>): Promise<PlanStatus> =>
-    postPlan({ ...given, ...more, dryRun: true }, signal);
+    postPlan({ ...spec, ...more, dryRun: true }, signal);
   try {
     return { plan: (await post({})).plan, risk: undefined };
   } catch (error) {
     const risk = riskIn(error);
-    if (risk === undefined || given.dead === undefined) throw error;
+    if (risk === undefined || spec.dead === undefined) throw error;
     return { plan: (await post({ acceptDataLoss: true })).plan, risk };
   }
 }
 
 /** Starts the rebalance, which then continues in the background. */
-export async function makePlan(given: PlanRequest): Promise<void> {
-  await postPlan(given);
+export async function makePlan(spec: PlanRequest): Promise<void> {
+  await postPlan(spec);
   await Promise.all([refreshNodes(), refreshPlan()]);
 }
 
@@ -44,11 +44,11 @@ function riskIn(error: unknown): string | undefined {
   return typeof detail === "string" ? detail : error.message;
 }
 
-function postPlan(given: PlanRequest, signal?: AbortSignal): Promise<PlanStatus> {
+function postPlan(spec: PlanRequest, signal?: AbortSignal): Promise<PlanStatus> {
   return requestJson<PlanStatus>(`v1/plan?${CHANGE_PARAMETERS}`, {
     method: "POST",
     headers: { "Content-Type": "application/json" },
-    body: JSON.stringify(given),
+    body: JSON.stringify(spec),
     signal: signal ?? null,
   });
 }

@@ -27,7 +27,7 @@ interface Place {
  * @param members the current members, used to omit zones and weights that do not change
  * @returns a message if a field is missing or invalid, and undefined if nothing would change
  */
-export function givenBy(
+export function planFrom(
   steps: readonly Step[],
   members: readonly Place[],
 ): PlanRequest | string | undefined {
@@ -49,14 +49,14 @@ export function givenBy(
   const repeated = buckets.find((bucket, index) => buckets.indexOf(bucket) < index);
   if (repeated !== undefined) return `Two steps change bucket '${repeated}'. Remove one of them.`;
   const sizes = of("copies").map(({ bucket, n }) => [bucket, { n: Number(n) }] as const);
-  const given = {
+  const spec = {
     ...(join.length > 0 && { join }),
     ...(leave.length > 0 && { leave }),
     ...(dead.length > 0 && { dead }),
     ...(adjust.length > 0 && { adjust }),
     ...(sizes.length > 0 && { sizes: Object.fromEntries(sizes) }),
   };
-  return Object.keys(given).length === 0 ? undefined : given;
+  return Object.keys(spec).length === 0 ? undefined : spec;
 }
 
 function missingIn(step: Step): string | undefined {

@@ -20,9 +20,9 @@ interface Found {
  *
  * @returns an empty object while the latest request is in flight
  */
-export function usePreview(given: PlanRequest | undefined): Pick<Found, "error" | "preview"> {
+export function usePreview(spec: PlanRequest | undefined): Pick<Found, "error" | "preview"> {
   const [found, setFound] = useState<Found>({});
-  const request = JSON.stringify(given);
+  const request = JSON.stringify(spec);
   useEffect(() => {
     const abort = new AbortController();
     const show = (next: Found): void => {
@@ -31,8 +31,8 @@ export function usePreview(given: PlanRequest | undefined): Pick<Found, "error" 
       previewed.value = next.preview?.plan ?? undefined;
     };
     const timer = setTimeout(() => {
-      if (given === undefined) return show({});
-      previewOf(given, abort.signal).then(
+      if (spec === undefined) return show({});
+      previewOf(spec, abort.signal).then(
         (preview) => show({ preview }),
         (error: unknown) => show({ error }),
       );

@@ -17,7 +17,7 @@ const PADDING = 14;
 /** A member's arc on the inner circle, with its name. */
 export function Arc({ owner, isUnreachable, isLit }: ArcProps) {
   const [inner, outer] = RADIUS.arcs;
-  const { fate, from, label: name, to } = owner;
+  const { transition, from, label: name, to } = owner;
   const radius = (inner + outer) / 2;
   const middle = (from + to) / 2;
   const { x, y } = pointAt(radius, middle);
@@ -29,7 +29,7 @@ export function Arc({ owner, isUnreachable, isLit }: ArcProps) {
   const turned = label.isAlong ? middle * 360 - (middle < 0.5 ? 90 : 270) : 0;
   // An SVG arc cannot end where it starts.
   const path = sectorPath({ inner, outer, from, to: Math.min(to, from + 0.9999) });
-  const classes = ["arc", fate, isUnreachable ? "away" : "", isLit ? "" : "dim"];
+  const classes = ["arc", transition, isUnreachable ? "away" : "", isLit ? "" : "dim"];
   return (
     <g class={classes.join(" ")} style={tintStyle(owner)}>
       <path d={path} />

@@ -34,7 +34,7 @@ export function Middle({
 function textOf(focus: Focus | undefined, { owners, slots }: Ring): readonly string[] {
   if (focus === undefined) {
     const copies = slots[0]?.now.length ?? 0;
-    const members = owners.filter(({ fate }) => fate !== "joins").length;
+    const members = owners.filter(({ transition }) => transition !== "joins").length;
     return [
       members === 1 ? "1 member" : `${members} members`,
       copies === 1 ? "1 replica per key" : `${copies} replicas per key`,

@@ -3,5 +3,5 @@ import type { Tint } from "./model/tints.ts";
 
 /** For elements whose colour is `var(--tint)`. */
 export function tintStyle({ tint }: { readonly tint: Tint }): CSSProperties {
-  return { "--hue": `${tint.hue}`, "--lift": `${tint.lift}` };
+  return { "--hue": `${tint.hue}`, "--shade": `${tint.shade}` };
 }

@@ -36,7 +36,7 @@ export function get({ cluster, client, machine, sizes }: Caller): Promise<ReadRe
     machine,
     summary: { kind: "asks" },
     perform: (operations) => operations.read({ ...TARGET, r }),
-    response: (result) => ({ kind: "tells", values: shown(result) }),
+    response: (result) => ({ kind: "returns", values: shown(result) }),
   });
 }
 

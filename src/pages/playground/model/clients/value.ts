@@ -20,7 +20,7 @@ export async function readValue(work: Work): Promise<ClientOp> {
     ...usual(work, facts),
     kind: "get",
     version: textOf(result?.version?.content?.value),
-    stamp: result?.version?.stamp,
+    timestamp: result?.version?.timestamp,
     causality: causalityOf(work, { context: result?.context, siblings: result?.siblings ?? [] }),
   };
   return { ...common, kind: "read", values, operation, acked: result?.quorum.acked, seen: [] };
@@ -39,14 +39,14 @@ export async function writeValue(work: Work, value: string): Promise<ClientOp> {
     ...usual(work, facts),
     kind: "put",
     version: value,
-    stamp: result?.version.stamp ?? error?.data.stamp,
+    timestamp: result?.version.timestamp ?? error?.data.stamp,
     causality: causalityOf(work, { sent, context: result?.context, siblings: [] }),
   };
   const acked = result?.quorum.acked;
   return { ...common, kind: "write", values: [value], operation, acked, seen };
 }
 
-function usual({ caller }: Work, facts: Facts): Omit<Operation, "kind" | "version" | "stamp"> {
+function usual({ caller }: Work, facts: Facts): Omit<Operation, "kind" | "version" | "timestamp"> {
   const { mode, n } = caller.cluster.settings;
   return {
     ...facts,
@@ -71,7 +71,7 @@ function causalityOf(
   const siblings = fields.siblings.map((version) => ({
     version: textOf(version.content?.value) ?? "",
     dot: dotText(version),
-    stamp: version.stamp,
+    timestamp: version.timestamp,
     expiresAt: undefined,
     expired: false,
   }));

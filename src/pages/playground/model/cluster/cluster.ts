@@ -45,7 +45,7 @@ export class Cluster {
     this.time = new VirtualTime({ drain });
     this.rng = new SeededRng(settings.seed);
     this.#latencyRng = this.rng.fork("latency");
-    this.#network.fate = (message) => this.#carry(message);
+    this.#network.deliveryPolicy = (message) => this.#carry(message);
     const ids = Array.from({ length: settings.nodes }, (_, i) => parseNodeId(`n${i + 1}`));
     const { mode, n, r, w } = settings;
     const clusterConfig = clusterConfigOf(ids, { mode, n, r, w, blindWrites: "sibling" });

@@ -20,7 +20,7 @@ export type MessageSummary =
   /** A request to store these values. */
   | { readonly kind: "brings"; readonly values: readonly string[] }
   /** A response from a node that stores these values. */
-  | { readonly kind: "tells"; readonly values: readonly string[] }
+  | { readonly kind: "returns"; readonly values: readonly string[] }
   | { readonly kind: "agrees" }
   | { readonly kind: "refuses" };
 
@@ -36,19 +36,19 @@ export function summaryOf(
   { leg, payload, request: encoded }: Pick<Message, "leg" | "payload" | "request">,
   storedBy: () => readonly string[],
 ): MessageSummary | undefined {
-  if (leg !== "request" && leg !== "answer") return undefined;
+  if (leg !== "request" && leg !== "response") return undefined;
   const { request } = decodeRequest(encoded);
   const summary = requestSummaryOf(request);
   if (summary === undefined || leg === "request") return summary;
   if (!isGranted(request, payload)) return { kind: "refuses" };
-  return summary.kind === "asks" ? { kind: "tells", values: storedBy() } : { kind: "agrees" };
+  return summary.kind === "asks" ? { kind: "returns", values: storedBy() } : { kind: "agrees" };
 }
 
 function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
   switch (request.kind) {
     case "read":
     case "digest":
-    case "learn":
+    case "timestamp":
     case "promise":
       return equalBytes(request.key, ADDRESS) ? { kind: "asks" } : undefined;
     case "write":
@@ -58,8 +58,8 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
       if (!equalBytes(key, ADDRESS)) return undefined;
       return { kind: "brings", values: valuesOf(record.versions) };
     }
-    case "mint": {
-      const { content, intent } = request.mint;
+    case "forward": {
+      const { content, intent } = request.forward;
       return intent === "write"
         ? { kind: "brings", values: valuesOf([{ content }]) }
         : { kind: "asks" };
@@ -68,11 +68,11 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
       return request.scan.partition === PARTITION ? { kind: "asks" } : undefined;
     case "read-many":
     case "digest-many":
-    case "learn-many":
+    case "timestamp-many":
     case "write-many":
-    case "mint-many":
+    case "forward-many":
     case "vote-many":
-    case "attend":
+    case "coordinator-heartbeat":
     case "document":
     case "heartbeat":
     case "list":
@@ -83,7 +83,7 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
     case "mirror":
     case "sizes":
     case "convergence":
-    case "tell":
+    case "peer-report":
     case "tree":
     case "turn":
       return undefined;
@@ -108,7 +108,7 @@ function responseOf(
       return decodeReadResponse(payload, ADDRESS);
     case "digest":
       return decodeDigestResponse(payload);
-    case "learn":
+    case "timestamp":
       return decodeTimestampQueryResponse(payload);
     case "write":
     case "repair":
@@ -116,15 +116,15 @@ function responseOf(
     case "promise":
     case "accept":
       return decodeVoteResponse(payload, ADDRESS);
-    case "mint":
+    case "forward":
       return decodeSequencerResponse(payload, ADDRESS);
     case "read-many":
     case "digest-many":
-    case "learn-many":
+    case "timestamp-many":
     case "write-many":
-    case "mint-many":
+    case "forward-many":
     case "vote-many":
-    case "attend":
+    case "coordinator-heartbeat":
     case "document":
     case "heartbeat":
     case "list":
@@ -136,7 +136,7 @@ function responseOf(
     case "sizes":
     case "convergence":
     case "scan":
-    case "tell":
+    case "peer-report":
     case "tree":
     case "turn":
       return undefined;

@@ -37,7 +37,7 @@ function historyOf(ops: readonly ClientOp[]): History {
     // Drop the timestamps, so that writes are ordered by real time, as users expect, and not by skewed clocks.
     operations: operations
       .filter((it) => !isOfCollection(it))
-      .map((it) => ({ ...it, stamp: undefined })),
+      .map((it) => ({ ...it, timestamp: undefined })),
     collections: operations.filter(isOfCollection),
     replicas: [],
   };

@@ -15,7 +15,7 @@ export function Client({ node, picture, session }: ClientProps) {
   const isBusy = client.doing !== undefined || picture.isFull;
   return (
     <div class={`client ${client.last?.tone ?? "quiet"}`}>
-      <p class="told">
+      <p class="result">
         {(client.doing ?? client.last) !== undefined && <span class="of soft">{id} </span>}
         <LastResult client={client} id={id} />
       </p>

@@ -58,7 +58,7 @@ function Message({ flight, geometry, nowMs }: MessageProps) {
   );
 }
 
-const SIGNS = { asks: "?", brings: "", tells: "–", agrees: "✓", refuses: "✕" } as const;
+const SIGNS = { asks: "?", brings: "", returns: "–", agrees: "✓", refuses: "✕" } as const;
 
 function placeOf(name: string, { clients, nodes }: Geometry): Point {
   const places = name.startsWith("c") ? clients : nodes;

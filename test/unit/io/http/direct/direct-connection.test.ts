@@ -15,7 +15,7 @@ import { openApi } from "../api.ts";
 
 const HOST = "Host: n1\r\n";
 const WRITTEN: WriteResult = {
-  version: { stamp: timestampOfMs(5), writeId: parseWriteId("w") },
+  version: { timestamp: timestampOfMs(5), writeId: parseWriteId("w") },
   context: undefined,
   quorum: { needed: 2, acked: 2, epoch: 1 },
 };

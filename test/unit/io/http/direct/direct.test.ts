@@ -25,12 +25,12 @@ function openStore(): Promise<HttpApi> {
       write: async ({ key, content, writeId = parseWriteId("w") }) => {
         if (content === undefined) stored.delete(latin1Text(key));
         else stored.set(latin1Text(key), content);
-        return { version: { stamp: timestampOfMs(5), writeId }, context: undefined, quorum };
+        return { version: { timestamp: timestampOfMs(5), writeId }, context: undefined, quorum };
       },
       read: async ({ key, session }) => {
         const content = stored.get(latin1Text(key));
         const version = {
-          stamp: timestampOfMs(5),
+          timestamp: timestampOfMs(5),
           writeId: parseWriteId("w"),
           actor: parseActorId("a".repeat(24)),
           content,

@@ -18,7 +18,7 @@ function sibling(name: string, value: string | undefined): Version {
   const content = value === undefined ? undefined : { value: utf8(value), contentType: "text/x" };
   return {
     actor: parseActorId("a".repeat(24)),
-    stamp: timestampOfMs(1_700_000_000_000 + name.length),
+    timestamp: timestampOfMs(1_700_000_000_000 + name.length),
     writeId: parseWriteId(name),
     content: content && { ...content, contentEncoding: undefined },
     expiresAt: undefined,
@@ -51,7 +51,7 @@ async function sendRequest(
       read: () => Promise.resolve(result),
       write: (request) => {
         written.push(request);
-        const version = { stamp: timestampOfMs(5), writeId: parseWriteId("w") };
+        const version = { timestamp: timestampOfMs(5), writeId: parseWriteId("w") };
         return Promise.resolve({ version, context: "the-next", quorum });
       },
     },

@@ -11,7 +11,7 @@ import type { BatchRequest, BatchResult } from "../../../../../src/ports/operati
 import { fetchFrom, openApi } from "../api.ts";
 
 const quorum = { needed: 2, acked: 3, epoch: 1 };
-const identity = { stamp: timestampOfMs(1_700_000_000_000), writeId: parseWriteId("w-1") };
+const identity = { timestamp: timestampOfMs(1_700_000_000_000), writeId: parseWriteId("w-1") };
 const actor = parseActorId("a".repeat(24));
 
 function found(value: Uint8Array): BatchResult {
@@ -342,14 +342,17 @@ describe("POST /v1/batch with KV-Write-Id", () => {
     ["b", "b"],
     ["x".repeat(60), "x".repeat(60)],
     ["x".repeat(61), createHash("sha256").update("x".repeat(61)).digest("hex").slice(0, 16)],
-  ])("derives missing write ids from the batch id %s and each operation's index", async (id, prefix) => {
-    const operations = [null, put, { ...put, writeId: "own" }, put];
-    const results = [WRITTEN, WRITTEN, WRITTEN];
-    await post({ operations }, { headers: { "KV-Write-Id": id }, results });
-    expect(requests[0]?.items).toMatchObject(
-      [`${prefix}:1`, "own", `${prefix}:3`].map((writeId) => ({ writeId })),
-    );
-  });
+  ])(
+    "derives missing write ids from the batch id %s and each operation's index",
+    async (id, prefix) => {
+      const operations = [null, put, { ...put, writeId: "own" }, put];
+      const results = [WRITTEN, WRITTEN, WRITTEN];
+      await post({ operations }, { headers: { "KV-Write-Id": id }, results });
+      expect(requests[0]?.items).toMatchObject(
+        [`${prefix}:1`, "own", `${prefix}:3`].map((writeId) => ({ writeId })),
+      );
+    },
+  );
 
   // "unmarked": the client chose the write id, but did not say whether this is a retry.
   test.each([

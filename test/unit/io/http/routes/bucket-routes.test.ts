@@ -128,7 +128,7 @@ test("GET /v1/buckets lists existing and removed buckets; HEAD has no body", asy
     changedConfig(FIRST, {
       kind: "put",
       name: parseBucketName("gone"),
-      given: {},
+      properties: {},
       expect: "any",
     }),
     { kind: "remove", name: parseBucketName("gone") },

@@ -8,12 +8,12 @@ import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/p
 import { longestChangesRequest } from "../../../../support/longest-changes-request.ts";
 import { fetchFrom, openApi, statusOf } from "../api.ts";
 
-const STAMP = timestampOfMs(1_700_000_000_000);
+const TIMESTAMP = timestampOfMs(1_700_000_000_000);
 
 function version(text: string | Uint8Array | undefined, n = 0): Version {
   const value = typeof text === "string" ? Buffer.from(text) : text;
   const content = value && { value, contentType: "a/b", contentEncoding: undefined };
-  return { stamp: STAMP + n, actor: 1, writeId: `w${n}`, content } as unknown as Version;
+  return { timestamp: TIMESTAMP + n, actor: 1, writeId: `w${n}`, content } as unknown as Version;
 }
 
 function change(key: string | Uint8Array, about: Partial<Change> = {}): Change {

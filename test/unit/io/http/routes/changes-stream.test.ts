@@ -14,7 +14,7 @@ import { eventually } from "../../../../support/eventually.ts";
 
 function change(name: string, n = 1, about: Partial<Change> = {}): Change {
   const content = { value: Buffer.from(name), contentType: undefined, contentEncoding: undefined };
-  const version = { stamp: n, actor: 1, writeId: `w${n}`, content } as unknown as Version;
+  const version = { timestamp: n, actor: 1, writeId: `w${n}`, content } as unknown as Version;
   return { key: parseKey(Buffer.from(name)), version, expired: false, siblings: [], ...about };
 }
 

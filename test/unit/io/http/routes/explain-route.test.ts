@@ -17,13 +17,13 @@ const [N1, N2, N3] = [parseNodeId("n1"), parseNodeId("n2"), parseNodeId("n3")];
 const AT_MS = Date.UTC(2026, 10, 25);
 const VERSION = {
   actor: parseActorId("a".repeat(24)),
-  stamp: (timestampOfMs(AT_MS) + 3) as HlcTimestamp,
+  timestamp: (timestampOfMs(AT_MS) + 3) as HlcTimestamp,
   writeId: parseWriteId("w1"),
   content: { bytes: 5, contentType: "text/plain", contentEncoding: undefined },
   expiresAt: AT_MS + 1_000,
   expiredBy: ["replica"],
 } as const;
-const DOT = `${"a".repeat(24)}-${VERSION.stamp.toString(36)}`;
+const DOT = `${"a".repeat(24)}-${VERSION.timestamp.toString(36)}`;
 
 const PLACEMENT: Placement = {
   partition: 17,
@@ -131,7 +131,7 @@ describe("GET ?explain", () => {
               {
                 dot: DOT,
                 actor: "a".repeat(24),
-                stamp: VERSION.stamp,
+                stamp: VERSION.timestamp,
                 time: "2026-11-25T00:00:00.000Z",
                 counter: 3,
                 writeId: "w1",

@@ -67,7 +67,7 @@ describe("GET /v1/kv/{bucket}/", () => {
 
   test("?values returns values in the same format as a batch", async () => {
     const version = (value: Uint8Array | undefined, expiresAt?: number): Version => ({
-      stamp: timestampOfMs(1_700_000_000_000),
+      timestamp: timestampOfMs(1_700_000_000_000),
       actor: parseActorId("1".repeat(24)),
       writeId: parseWriteId("w"),
       expiresAt,

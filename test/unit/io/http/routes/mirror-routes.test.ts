@@ -117,8 +117,8 @@ test("a malformed action is rejected with the name of the field", async () => {
 test("differences list every version, and distinguish an empty value from a tombstone", async () => {
   const content = { value: utf8(""), contentType: "a/b", contentEncoding: "gzip" };
   const versions = [
-    { stamp: 2_049, writeId: "a", content, expiresAt: 9 },
-    { stamp: 4_096, writeId: "b" },
+    { timestamp: 2_049, writeId: "a", content, expiresAt: 9 },
+    { timestamp: 4_096, writeId: "b" },
   ];
   const difference = {
     key: parseKey(Uint8Array.of(255)),

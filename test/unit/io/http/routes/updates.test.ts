@@ -16,7 +16,7 @@ function parseBatchItem(item: unknown, attempt?: number): unknown {
   return new BatchItemParser({ writeId: undefined, attempt }, {}).parse(item, 0);
 }
 
-const version = { stamp: timestampOfMs(1_700_000_000_000), writeId: parseWriteId("w") };
+const version = { timestamp: timestampOfMs(1_700_000_000_000), writeId: parseWriteId("w") };
 const quorum = { needed: 2, acked: 2, epoch: 1 };
 
 let api: HttpApi | undefined;
@@ -25,7 +25,7 @@ afterEach(async () => {
   api = undefined;
 });
 
-async function request(query: string, given: Partial<RawRequest> = {}, error?: KvError) {
+async function request(query: string, overrides: Partial<RawRequest> = {}, error?: KvError) {
   let written: WriteRequest | undefined;
   const write = async (requested: WriteRequest) => {
     written = requested;
@@ -36,7 +36,7 @@ async function request(query: string, given: Partial<RawRequest> = {}, error?: K
     operations: { write, put: (head) => write({ ...head, content: undefined }) },
   });
   const target = `/v1/kv/b/k${query}`;
-  const response = await send({ port: api.address.port, method: "POST", target, ...given });
+  const response = await send({ port: api.address.port, method: "POST", target, ...overrides });
   return { ...response, written };
 }
 
@@ -56,7 +56,13 @@ describe("an increment", () => {
         ...(writeId !== undefined && { "KV-Write-Id": writeId }),
         ...(attempt !== undefined && { "KV-Attempt": String(attempt) }),
       };
-      const update = { kind: "increment", delta: -3, min: -9, attempt: kind, after: version.stamp };
+      const update = {
+        kind: "increment",
+        delta: -3,
+        min: -9,
+        attempt: kind,
+        after: version.timestamp,
+      };
       const response = await request("?increment=-3&min=-9", { headers });
       expect(response).toMatchObject({ status: 200, body: "-7", written: { update } });
       const item = {
@@ -104,8 +110,8 @@ test.each<[string, Partial<RawRequest>, string]>([
   ["", { method: "PATCH" }, "needs ttl"],
   ["?ttl=1", { method: "PATCH", body: "v" }, "must not have a body"],
   ["?ttl=none", { method: "PUT", body: "v" }, "ttl must be"],
-])("rejects the query %j with %j: %s", async (query, given, detail) => {
-  const { status, body, written } = await request(query, given);
+])("rejects the query %j with %j: %s", async (query, overrides, detail) => {
+  const { status, body, written } = await request(query, overrides);
   expect([status, written]).toEqual([400, undefined]);
   expect(body).toContain(detail);
 });

@@ -21,7 +21,7 @@ export interface Owner extends MemberArc {
   readonly label: string;
   readonly tint: Tint;
   readonly weight: number;
-  readonly fate: "stays" | "joins" | "leaves";
+  readonly transition: "stays" | "joins" | "leaves";
   /** The number of partitions that the member owns. */
   readonly now: number;
   /** The number of partitions that it owns after the rebalance. */
@@ -53,12 +53,12 @@ export function ringOf(layout: Layout, bucket: Pick<Bucket, "n" | "next">): Ring
     const now = slots.filter((slot) => slot.now.includes(id)).length;
     const gains = slots.filter(({ gaining }) => gaining.includes(id)).length;
     const losses = slots.filter(({ losing }) => losing.includes(id)).length;
-    const fate = after.has(id) ? (layout.isFullMember(id) ? "stays" : "joins") : "leaves";
+    const transition = after.has(id) ? (layout.isFullMember(id) ? "stays" : "joins") : "leaves";
     return {
       id,
       zone,
       weight,
-      fate,
+      transition,
       now,
       next: now + gains - losses,
       held: Math.max(now, now + gains - losses),
@@ -69,8 +69,8 @@ export function ringOf(layout: Layout, bucket: Pick<Bucket, "n" | "next">): Ring
   const owners = arcsOf(members).flatMap((arc): Owner[] => {
     const [member, tint] = [known.get(arc.id), tints.get(arc.id)];
     if (member === undefined || tint === undefined) return [];
-    const { fate, next, now, weight } = member;
-    return [{ ...arc, label: labels.get(arc.id) ?? arc.id, tint, weight, fate, now, next }];
+    const { transition, next, now, weight } = member;
+    return [{ ...arc, label: labels.get(arc.id) ?? arc.id, tint, weight, transition, now, next }];
   });
   return { owners, slots };
 }

@@ -5,7 +5,7 @@ export interface Tint {
   /** In degrees. */
   readonly hue: number;
   /** The lightness offset. */
-  readonly lift: number;
+  readonly shade: number;
 }
 
 interface Placed {
@@ -19,7 +19,7 @@ const FIRST_HUE = 262;
 const USED = 0.68;
 /** The golden ratio: its multiples modulo 1 are well spread for any count. */
 const GOLDEN = 0.618_034;
-const LIFTS = [0, 0.075, -0.07] as const;
+const SHADES = [0, 0.075, -0.07] as const;
 
 /**
  * Gives the members of a zone similar colours, which shows whether the replicas of a key are in different zones. Adding
@@ -39,7 +39,7 @@ export function tintsOf(members: readonly Placed[]): ReadonlyMap<string, Tint> {
             id,
             {
               hue: Math.round((FIRST_HUE + part * (at + within)) % 360),
-              lift: LIFTS[index % LIFTS.length] ?? 0,
+              shade: SHADES[index % SHADES.length] ?? 0,
             },
           ];
         }),

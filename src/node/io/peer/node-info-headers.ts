@@ -1,4 +1,4 @@
-import type { Introduction } from "../../../core/releases/features.ts";
+import type { NodeInfo } from "../../../core/releases/features.ts";
 import { isRelease } from "../../../core/releases/release.ts";
 
 /**
@@ -20,7 +20,7 @@ const FEATURES_LENGTH_MAX = 4 * 1024;
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
-export function introductionHeaders(sent: Introduction | undefined): Record<string, string> {
+export function nodeInfoHeaders(sent: NodeInfo | undefined): Record<string, string> {
   if (sent === undefined) return {};
   const { release, features, since, identity, directoryId, established, remembered, role, zone } =
     sent;
@@ -37,8 +37,8 @@ export function introductionHeaders(sent: Introduction | undefined): Record<stri
   };
 }
 
-/** Parses the peer's introduction. Malformed fields are treated as absent. */
-export function introductionIn(headers: Headers): Introduction | undefined {
+/** Parses the peer's node info. Malformed fields are treated as absent. */
+export function nodeInfoIn(headers: Headers): NodeInfo | undefined {
   const release = headers[RELEASE];
   const since = matching(headers[SINCE], /^\d{1,15}$/);
   const established = matching(headers[ESTABLISHED], /^(true|false)$/);

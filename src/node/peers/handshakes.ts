@@ -1,6 +1,6 @@
 import { VERSION } from "../../core/releases/build.ts";
 import { FEATURES } from "../../core/releases/features.ts";
-import type { Introduction } from "../../core/releases/features.ts";
+import type { NodeInfo } from "../../core/releases/features.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
 import { SILENT_RELEASE } from "../../core/releases/release.ts";
@@ -13,29 +13,29 @@ import type { Resync } from "../resync/resync.ts";
 import type { Store } from "../store/store.ts";
 import type { Membership } from "../membership/membership.ts";
 
-interface IntroductionsModules {
+interface HandshakesModules {
   readonly self: NodeId;
   readonly clusterConfig: () => ClusterConfig;
   readonly configManager: Pick<
     ConfigManager,
     "current" | "hasClusterConfig" | "foreignDirectoryOf"
   >;
-  readonly membership: Pick<Membership, "has" | "introductionOf" | "isAtLeast">;
+  readonly membership: Pick<Membership, "has" | "nodeInfoOf" | "isAtLeast">;
   readonly resync: Pick<Resync, "remembered">;
   readonly store: Pick<Store, "directory">;
   /** The zone that this node was started with. */
   readonly zone: string | undefined;
 }
 
-/** Builds this node's handshake introduction, and decides from a peer's introduction whether to reject it. */
-export class Introductions {
-  readonly #modules: IntroductionsModules;
+/** Builds the node info for handshakes, and decides from a peer's node info whether to reject it. */
+export class Handshakes {
+  readonly #modules: HandshakesModules;
 
-  constructor(modules: IntroductionsModules) {
+  constructor(modules: HandshakesModules) {
     this.#modules = modules;
   }
 
-  to(peer: NodeId): Introduction {
+  nodeInfoFor(peer: NodeId): NodeInfo {
     const { configManager, store } = this.#modules;
     const { directory } = store;
     return {
@@ -50,10 +50,10 @@ export class Introductions {
     };
   }
 
-  refusalOf(peer: NodeId, introduction: Introduction | undefined): string | undefined {
+  refusalOf(peer: NodeId, nodeInfo: NodeInfo | undefined): string | undefined {
     const { configManager, self, store } = this.#modules;
     const { since } = FEATURES.coordinators;
-    if (introduction?.role === "coordinator" && !isFinal(configManager.current, since)) {
+    if (nodeInfo?.role === "coordinator" && !isFinal(configManager.current, since)) {
       return `'${peer}' is a coordinator-only node, which requires the cluster's upgrade to ${since} to be finalised`;
     }
     const host = {
@@ -63,24 +63,24 @@ export class Introductions {
       remembered: this.#remembered(peer),
       strangeId: configManager.foreignDirectoryOf(peer),
     };
-    return this.#removalOf(peer, introduction) ?? refusalOfPeer(host, { peer, introduction });
+    return this.#removalOf(peer, nodeInfo) ?? refusalOfPeer(host, { peer, nodeInfo });
   }
 
   /** A member that has just left stays connected for a while, so that it learns that it has left. */
-  #removalOf(peer: NodeId, introduction: Introduction | undefined): string | undefined {
+  #removalOf(peer: NodeId, nodeInfo: NodeInfo | undefined): string | undefined {
     const { configManager, membership } = this.#modules;
     const { layout } = configManager.current;
     const isLeaving = membership.has(peer) && !layout.members.some(({ id }) => id === peer);
-    return isLeaving ? undefined : removalOf(configManager.current, { peer, introduction });
+    return isLeaving ? undefined : removalOf(configManager.current, { peer, nodeInfo });
   }
 
   /** The release that each member runs, as far as this node is connected to it. */
   releases(): readonly MemberReleaseInfo[] {
     const { clusterConfig, membership, self } = this.#modules;
     return clusterConfig().layout.members.map(({ id }) => {
-      const introduction = id === self ? this.to(id) : membership.introductionOf(id);
-      if (introduction !== undefined) {
-        const { release, since, identity, directoryId } = introduction;
+      const nodeInfo = id === self ? this.nodeInfoFor(id) : membership.nodeInfoOf(id);
+      if (nodeInfo !== undefined) {
+        const { release, since, identity, directoryId } = nodeInfo;
         return { id, release, since, identity, directoryId };
       }
       const release = membership.isAtLeast(id, "connected") ? SILENT_RELEASE : undefined;

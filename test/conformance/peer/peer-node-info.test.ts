@@ -1,7 +1,7 @@
 // In the handshake each node announces its release, features and cluster identity. Once an upgrade is finalised, nodes
 // of earlier releases are rejected.
 import { expect, test } from "vitest";
-import type { Introduction } from "../../../src/core/releases/features.ts";
+import type { NodeInfo } from "../../../src/core/releases/features.ts";
 import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
 import {
@@ -18,7 +18,7 @@ import {
   until,
 } from "../support/peers.ts";
 
-const introductionFor = (release: string, identity?: string): Introduction => ({
+const nodeInfoFor = (release: string, identity?: string): NodeInfo => ({
   release,
   features: ["live-lists"],
   since: 5,
@@ -33,20 +33,20 @@ test("peers exchange release and features in the handshake, and handlers receive
     echo(payload, respond);
   };
   await using first = await openPeer(one, members, {
-    introduction: () => introductionFor("0.2.0"),
+    nodeInfo: () => nodeInfoFor("0.2.0"),
     handler,
   });
   await using second = await openPeer(two, members, {
-    introduction: () => introductionFor("0.3.1"),
+    nodeInfo: () => nodeInfoFor("0.3.1"),
     handler,
   });
   await connected(first.transport, TWO);
   await connected(second.transport, ONE);
-  expect(first.transport.introductionOf(TWO)).toEqual(introductionFor("0.3.1"));
-  expect(second.transport.introductionOf(ONE)).toEqual(introductionFor("0.2.0"));
+  expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.3.1"));
+  expect(second.transport.nodeInfoOf(ONE)).toEqual(nodeInfoFor("0.2.0"));
   expect(await echoOf(first.transport, TWO)).toBe(ECHOED);
   expect(await echoOf(second.transport, ONE)).toBe(ECHOED);
-  expect(senders).toEqual([introductionFor("0.2.0"), introductionFor("0.3.1")]);
+  expect(senders).toEqual([nodeInfoFor("0.2.0"), nodeInfoFor("0.3.1")]);
 });
 
 test("a 0.1.0 peer, which announces no release, connects in both directions", async () => {
@@ -58,12 +58,12 @@ test("a 0.1.0 peer, which announces no release, connects in both directions", as
   };
   await using old = await openPeer(one, members, { handler: echo });
   await using current = await openPeer(two, members, {
-    introduction: () => introductionFor("0.2.0"),
+    nodeInfo: () => nodeInfoFor("0.2.0"),
     handler,
   });
   await connected(old.transport, TWO);
   await connected(current.transport, ONE);
-  expect(current.transport.introductionOf(ONE)).toBeUndefined();
+  expect(current.transport.nodeInfoOf(ONE)).toBeUndefined();
   expect(await echoOf(old.transport, TWO)).toBe(ECHOED);
   expect(await echoOf(current.transport, ONE)).toBe(ECHOED);
   expect(senders).toEqual([undefined]);
@@ -74,13 +74,16 @@ test("a peer's announced release is discarded when it disconnects", async () => 
   await using first = await openPeer(one, members);
   {
     await using _second = await openPeer(two, members, {
-      introduction: () => introductionFor("0.2.0"),
+      nodeInfo: () => nodeInfoFor("0.2.0"),
     });
     await connected(first.transport, TWO);
-    expect(first.transport.introductionOf(TWO)).toEqual(introductionFor("0.2.0"));
+    expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.2.0"));
   }
-  await until("the peer is unreachable", () => first.transport.peerState(TWO).kind === "unreachable");
-  expect(first.transport.introductionOf(TWO)).toBeUndefined();
+  await until(
+    "the peer is unreachable",
+    () => first.transport.peerState(TWO).kind === "unreachable",
+  );
+  expect(first.transport.nodeInfoOf(TWO)).toBeUndefined();
   expect(sendRequest(first.transport, TWO, "still there?")).toEqual([{ kind: "not-sent" }]);
 });
 
@@ -88,7 +91,7 @@ const OWN = "aaaaaaaaaaaaaaaa";
 const FOREIGN = "bbbbbbbbbbbbbbbb";
 const finalised = (identity: string) => ({
   finality: () => ({ release: "0.2.0", identity }),
-  introduction: () => introductionFor("0.2.0", identity),
+  nodeInfo: () => nodeInfoFor("0.2.0", identity),
 });
 
 test("nodes of two clusters with the same name reject each other and log it once", async () => {
@@ -127,7 +130,7 @@ test("finalising an upgrade closes open connections to earlier releases", async 
   let finality: Finalisation | undefined;
   await using old = await openPeer(one, members);
   await using current = await openPeer(two, members, {
-    introduction: () => introductionFor("0.2.0"),
+    nodeInfo: () => nodeInfoFor("0.2.0"),
     finality: () => finality,
   });
   await connected(old.transport, TWO);

@@ -8,7 +8,7 @@ import { timestampOfBallot } from "../../core/version/strong/ballot.ts";
 import type { Ballot } from "../../core/version/strong/ballot.ts";
 
 /** The result of the prepare phase: a majority has promised this ballot and has accepted nothing newer than `held`. */
-export interface Ground {
+export interface Prepared {
   readonly ballot: Ballot;
   /** undefined: the key was never written, or its register was garbage-collected. */
   readonly held: LwwRecord | undefined;
@@ -22,18 +22,18 @@ export interface Ground {
  * at least the ballot's, which is above the write fence. So it exceeds the versions that were garbage-collected, and is
  * never mistaken for one that had expired by the GC watermark.
  */
-export function timestampOn({ ballot, held }: Ground, own: HlcTimestamp): HlcTimestamp {
-  const newest = Math.max(held?.stamp ?? 0, timestampOfBallot(ballot) - 1) as HlcTimestamp;
+export function timestampOn({ ballot, held }: Prepared, own: HlcTimestamp): HlcTimestamp {
+  const newest = Math.max(held?.timestamp ?? 0, timestampOfBallot(ballot) - 1) as HlcTimestamp;
   return timestampAfter({ own, newest });
 }
 
 /** The tombstone that replaces an expired value. */
 export function expiryOf(key: RecordKey, { version, recent }: LwwRecord): LwwRecord {
   const { actor, writeId } = version;
-  const stamp = (version.stamp + 1) as HlcTimestamp;
+  const timestamp = (version.timestamp + 1) as HlcTimestamp;
   return encodeRecord(
     key,
-    { stamp, actor, writeId, content: undefined, expiresAt: undefined },
+    { timestamp, actor, writeId, content: undefined, expiresAt: undefined },
     recent,
   );
 }

@@ -1,12 +1,9 @@
 // The headers that peers exchange when they connect.
 import { expect, test } from "vitest";
-import type { Introduction } from "../../../src/core/releases/features.ts";
-import {
-  introductionHeaders,
-  introductionIn,
-} from "../../../src/node/io/peer/introduction-headers.ts";
+import type { NodeInfo } from "../../../src/core/releases/features.ts";
+import { nodeInfoHeaders, nodeInfoIn } from "../../../src/node/io/peer/node-info-headers.ts";
 
-const HANDSHAKE: Introduction = {
+const HANDSHAKE: NodeInfo = {
   release: "0.2.0",
   features: ["live-lists", "values-apart"],
   since: 1_797_920_000_000,
@@ -14,22 +11,22 @@ const HANDSHAKE: Introduction = {
   directoryId: "1111111111111111",
   remembered: ["2222222222222222", "3333333333333333"],
 };
-const HEADERS = introductionHeaders(HANDSHAKE);
+const HEADERS = nodeInfoHeaders(HANDSHAKE);
 
 test("the peer handshake round-trips through headers, with or without a cluster identity", () => {
-  expect(introductionIn(HEADERS)).toEqual(HANDSHAKE);
+  expect(nodeInfoIn(HEADERS)).toEqual(HANDSHAKE);
   const young = { ...HANDSHAKE, since: 0, identity: undefined };
-  expect(introductionIn(introductionHeaders(young))).toEqual(young);
+  expect(nodeInfoIn(nodeInfoHeaders(young))).toEqual(young);
 });
 
 test("a peer of release 0.1.0 has no handshake fields", () => {
-  expect(introductionHeaders(undefined)).toEqual({});
-  expect(introductionIn({ "kv-peer-version": "9" })).toBeUndefined();
+  expect(nodeInfoHeaders(undefined)).toEqual({});
+  expect(nodeInfoIn({ "kv-peer-version": "9" })).toBeUndefined();
 });
 
 test("features that this release does not know are kept", () => {
   const later = { ...HANDSHAKE, release: "12.0.3-rc.1", features: ["live-lists", "of-2031"] };
-  expect(introductionIn(introductionHeaders(later))).toEqual(later);
+  expect(nodeInfoIn(nodeInfoHeaders(later))).toEqual(later);
 });
 
 test.each([
@@ -64,5 +61,5 @@ test.each([
     { ...HANDSHAKE, features: [] },
   ],
 ])("an invalid handshake header is treated as absent: %s", (_name, headers, expected) => {
-  expect(introductionIn({ ...HEADERS, ...headers })).toEqual(expected);
+  expect(nodeInfoIn({ ...HEADERS, ...headers })).toEqual(expected);
 });
