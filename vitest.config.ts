@@ -45,9 +45,9 @@ const E2E_CI = [
   "test/e2e/front/{departed-waiter,front-routes,front-streams}.test.ts",
   "test/e2e/install/{backup-scripts,entry-points,install,readme-examples,tutorial}.test.ts",
   "test/e2e/kv/{kv-dev,kv-lock,kv-pipes,kv-serve,kv-signals,status}.test.ts",
-  "test/e2e/locks/python-recipe.test.ts",
   "test/e2e/logs/*.test.ts",
   "test/e2e/pages/{health,keys,playground}.test.ts",
+  "test/e2e/python/client.test.ts",
   "test/e2e/tracing/{export,spans}.test.ts",
   "test/jepsen-like/quorum-reads.test.ts",
 ];

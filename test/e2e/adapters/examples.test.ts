@@ -198,5 +198,6 @@ test("every example has a test here", () => {
   const tested = [...source.matchAll(/Readme\.of\("([\w-]+)"\)/g)].map(([, name]) => name);
   const folders = readdirSync(join(PROJECT, "examples")).filter((name) => !name.includes("."));
   // The nemesis files are not an application; test/unit/harness/nemesis/examples.test.ts runs them.
-  expect(new Set([...tested, "nemesis"])).toEqual(new Set(folders));
+  // test/e2e/python tests the Python client.
+  expect(new Set([...tested, "nemesis", "python"])).toEqual(new Set(folders));
 });

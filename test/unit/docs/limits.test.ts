@@ -30,9 +30,9 @@ test(`no hand-written page has more than ${LINES_MAX} lines`, () => {
   expect(long).toEqual([]);
 });
 
-/** The example applications. examples/nemesis is configuration for three kinds of deployment. */
+/** The example applications. examples/nemesis is configuration, and examples/python is a client library. */
 const examples = readdirSync("examples").filter(
-  (name) => !name.includes(".") && name !== "nemesis",
+  (name) => !name.includes(".") && name !== "nemesis" && name !== "python",
 );
 
 test.each(examples)("the example %s has under 80 lines, and a README of at most 10", (name) => {

@@ -1,0 +1,631 @@
+"""A Quorate client for Python 3.10 or later, using only the standard library.
+
+    bucket = Client(["http://127.0.0.1:7080", "http://127.0.0.1:7081"]).bucket("default")
+    bucket.put("greeting", "hello")
+
+All durations are in seconds. Threads may share a Client and its buckets.
+"""
+
+from __future__ import annotations
+
+import base64
+import io
+import json
+import random
+import re
+import socket
+import ssl
+import threading
+import time
+import uuid
+from collections import deque
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from http.client import HTTPConnection, HTTPException, HTTPMessage, HTTPResponse, HTTPSConnection
+from typing import Any, cast
+from urllib.parse import SplitResult, quote, urlencode, urlsplit
+
+_TIMEOUT_MAX = 300  # Nodes remember a write id for 10 minutes.
+_WAIT_MAX = 10  # One long poll. A hung node goes unnoticed for this long.
+_FAILOVER_TIME = 3  # Enough for a lock's request to get past one hung node.
+_COUNTERS_MAX = 1024
+_RENEW_AT, _LOST_AT = 1 / 3, 0.8  # Fractions of a lock's TTL.
+
+
+class QuorateError(Exception):
+    """A failed call. A failed write had no effect, unless the error is an OutcomeUnknown."""
+
+    def __init__(self, problem: dict[str, Any]) -> None:
+        super().__init__(problem)
+        self.problem = problem
+        self.code: str = problem["code"]
+        self.write_id: str | None = problem.get("writeId")
+
+    def __str__(self) -> str:
+        return f"{self.problem.get('detail', '')} [{self.code}]"
+
+
+class OutcomeUnknown(QuorateError):
+    """The write may have been applied, or still may be. Retry only with its `write_id`."""
+
+
+class ConditionFailed(QuorateError):
+    """The key did not satisfy `if_match` or `if_absent`."""
+
+
+class CounterLimit(QuorateError):
+    """The increment would cross its bound. `problem["value"]` is the current count."""
+
+
+class LockHeld(QuorateError):
+    """The lock still had another holder at the timeout."""
+
+
+class LockLost(QuorateError):
+    """The holder must stop, because the lock may pass to another one."""
+
+
+@dataclass(frozen=True)
+class Entry:
+    value: bytes
+    etag: str
+    content_type: str
+
+
+@dataclass(frozen=True)
+class Change:
+    key: str | bytes  # bytes if it is not UTF-8
+    value: bytes | None  # None if it was deleted or has expired
+    etag: str | None
+
+
+class Client:
+    """Uses one endpoint until it fails, then the next. `timeout` includes a call's retries."""
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str],
+        *,
+        token: str | None = None,
+        tls: ssl.SSLContext | None = None,
+        timeout: float = 10,
+    ) -> None:
+        urls = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+        self._endpoints = [_parse_endpoint(url) for url in urls]
+        schemes = {endpoint.scheme for endpoint in self._endpoints}
+        if not schemes:
+            raise ValueError("endpoints must not be empty")
+        if tls and "http" in schemes:
+            raise ValueError("tls requires https:// endpoints")
+        if not 0 < timeout <= _TIMEOUT_MAX:
+            raise ValueError(f"timeout must be above 0 and at most {_TIMEOUT_MAX} seconds")
+        if token is not None and not re.fullmatch(r"[!-~]+", token.strip()):
+            raise ValueError("token must be one word of printable ASCII")
+        self._timeout = timeout
+        self._tls = tls or (ssl.create_default_context() if "https" in schemes else None)
+        self._headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
+        self._preferred = 0
+        self._counter_etags: dict[str, str] = {}
+
+    def bucket(self, name: str = "default") -> Bucket:
+        """Returns a handle for an existing bucket, without sending a request."""
+        return Bucket(self, name)
+
+    def _call(self, request: _Request, deadline: float | None = None) -> _Response:
+        """Retries until the request succeeds, the error is permanent, or the deadline passes."""
+        deadline = deadline or max(time.monotonic(), request.wait_until) + self._timeout
+        index, failures, backoff = self._preferred, 0, 0.05
+        reported: dict[str, Any] = {}
+        misconfigured = True  # Whether every failure so far is one that waiting cannot fix.
+        while True:
+            was_unknown = request.unknown
+            result = self._attempt(self._endpoints[index], request, deadline)
+            if isinstance(result, _Response):
+                return result
+            code = result["code"]
+            if result.get("outcome") == "not-applied":
+                # Only a failed condition accounts for the earlier attempts too.
+                request.unknown = was_unknown and code != "condition-unmet"
+            if code != "unreachable" or not reported:
+                reported = result
+            if result.get("retry", "no") == "no":
+                break
+            index = self._preferred = (index + 1) % len(self._endpoints)
+            failures += 1
+            tried_all = failures % len(self._endpoints) == 0
+            misconfigured &= code in ("certificate-untrusted", "answer-invalid")
+            if tried_all and misconfigured:
+                break
+            pause = 0.0
+            if tried_all or code in ("rate-limited", "overloaded"):
+                pause = result.get("retryAfterMs", 0) / 1000 + random.uniform(0, backoff)
+                backoff = min(2 * backoff, 0.5)
+            # An attempt with no time for its response would only make the outcome unknown.
+            if time.monotonic() + pause + min(0.1, self._timeout / 4) >= deadline:
+                break
+            time.sleep(pause)
+        if request.unknown:
+            raise OutcomeUnknown({**reported, "outcome": "unknown", "writeId": request.write_id})
+        errors = {"condition-unmet": ConditionFailed, "counter-limit": CounterLimit}
+        raise errors.get(reported["code"], QuorateError)(reported)
+
+    def _attempt(
+        self, endpoint: SplitResult, request: _Request, deadline: float
+    ) -> _Response | dict[str, Any]:
+        """Sends the request once. Returns the successful response, or a problem document."""
+        sent_at = _Instant()
+        wait = max(0, request.wait_until - sent_at.monotonic)
+        limit = request.attempt_timeout or self._timeout / min(len(self._endpoints) + 1, 4)
+        budget = min(wait + max(limit, 1) if wait else limit, deadline - sent_at.monotonic)
+        # The node should time out first, because its error reports the outcome.
+        node_timeout = min(budget - min(0.1, budget / 10), wait + 0.5 if wait else 30)
+        query = {name: value for name, value in request.query.items() if value is not None}
+        query["timeout"] = max(1, int(node_timeout * 1000))
+        target = f"{request.path}?{urlencode(query)}{'&wait' if wait else ''}"
+        headers = {**self._headers, **request.headers, "Connection": "close"}
+        if request.write_id is not None:
+            headers["KV-Write-Id"] = request.write_id
+            headers["KV-Attempt"] = "2" if request.unknown else "1"
+
+        # On a new connection, a failure to connect proves that nothing was sent.
+        connect_timeout = max(0.001, min(limit, budget))
+        connection = (
+            HTTPSConnection(endpoint.netloc, timeout=connect_timeout, context=self._tls)
+            if endpoint.scheme == "https"
+            else HTTPConnection(endpoint.netloc, timeout=connect_timeout)
+        )
+        with closing(connection):
+            try:
+                connection.connect()
+            except ssl.SSLCertVerificationError as error:
+                return _problem("certificate-untrusted", f"{endpoint.netloc}: {error}")
+            except OSError as error:
+                return _problem("unreachable", f"{endpoint.netloc}: {error}")
+            request.unknown = request.write_id is not None
+            try:
+                with connection.sock as raw:
+                    connection.sock = _DeadlineSocket(raw, sent_at.monotonic + budget)
+                    connection.request(request.method, target, request.body, headers)
+                    with HTTPResponse(cast("socket.socket", connection.sock)) as reply:
+                        reply.begin()
+                        response = _Response(reply.status, reply.headers, reply.read(), sent_at)
+            except (OSError, HTTPException) as error:
+                code = "write-unknown" if request.unknown else "unreachable"
+                return _problem(code, f"{endpoint.netloc}: {error}")
+        return _classify(request, response, endpoint)
+
+
+class Bucket:
+    """The keys of one bucket. Conditions, counters and locks need the mode `strong`.
+
+    A write with a `write_id` counts as a retry of an earlier call with the same arguments.
+    """
+
+    def __init__(self, client: Client, name: str) -> None:
+        self._client = client
+        self._name = quote(name, safe="")
+
+    def get(self, key: str | bytes) -> Entry | None:
+        """Returns None if the key has no value. A missing bucket is an error."""
+        try:
+            response = self._client._call(_Request("GET", self._path(key)))
+        except QuorateError as error:
+            if error.code == "key-not-found":
+                return None
+            raise
+        if response.status == 300:
+            raise _siblings_error(key)
+        return Entry(response.body, response.etag, response.headers.get("Content-Type", ""))
+
+    def put(
+        self,
+        key: str | bytes,
+        value: str | bytes,
+        *,
+        ttl: float | None = None,
+        content_type: str | None = None,
+        if_match: str | None = None,
+        if_absent: bool = False,
+        write_id: str | None = None,
+    ) -> str:
+        """Stores the value, and returns its ETag."""
+        request = _write("PUT", self._path(key), write_id, if_match, if_absent=if_absent)
+        request.body, request.query = _bytes(value), {"ttl": ttl}
+        request.headers["Content-Type"] = content_type or (
+            "text/plain; charset=utf-8" if isinstance(value, str) else "application/octet-stream"
+        )
+        return self._client._call(request).etag
+
+    def delete(
+        self, key: str | bytes, *, if_match: str | None = None, write_id: str | None = None
+    ) -> None:
+        """Deletes the key's value, if it has one."""
+        self._client._call(_write("DELETE", self._path(key), write_id, if_match))
+
+    def increment(
+        self,
+        key: str | bytes,
+        by: int = 1,
+        *,
+        minimum: int | None = None,
+        maximum: int | None = None,
+        ttl: float | None = None,
+        write_id: str | None = None,
+    ) -> int:
+        """Adds to a counter, and returns the result. `ttl` applies only to a new counter."""
+        request = _write("POST", self._path(key), write_id)
+        request.query = {"increment": by, "min": minimum, "max": maximum, "ttl": ttl}
+        etags = self._client._counter_etags
+        # KV-After lets a node resolve a retry on a busy counter. It must predate the first attempt.
+        if write_id is None and (after := etags.get(request.path)):
+            request.headers["KV-After"] = after
+        response = self._client._call(request)
+        if len(etags) >= _COUNTERS_MAX:
+            etags.clear()
+        etags[request.path] = response.etag
+        return int(response.body)
+
+    def lock(
+        self, key: str | bytes, *, ttl: float = 10, timeout: float = 60, value: str = ""
+    ) -> Lock:
+        """Acquires a lock, or raises LockHeld after `timeout`. `value` describes the holder."""
+        if not 1 <= ttl <= 60:  # A longer lease would depend on the nodes' wall clocks.
+            raise ValueError("ttl must be from 1 to 60 seconds")
+        if not timeout >= 0:
+            raise ValueError("timeout must be at least 0 seconds")
+        lock = Lock(self._client, self._path(key), ttl, _bytes(value))
+        try:
+            if not lock._acquire(time.monotonic() + timeout):
+                raise LockHeld(_problem("lock-held", f"{key!r} is still held after {timeout} s"))
+            threading.Thread(target=lock._keep_renewing, daemon=True).start()
+        except BaseException:
+            lock.release()
+            raise
+        return lock
+
+    def changes(self, *, since: str | None = None, prefix: str | bytes = "") -> Subscription:
+        """Subscribes from a cursor, from "now", or by default with a snapshot of all keys."""
+        subscription = Subscription(self._client, f"/v1/changes/{self._name}", since, prefix)
+        # This turns "now" into a cursor. Retrying a long poll from "now" would skip changes.
+        subscription._fetch(0)
+        return subscription
+
+    def _path(self, key: str | bytes) -> str:
+        # Base64url, because a proxy may normalise a key such as "a/../b".
+        encoded = base64.urlsafe_b64encode(_bytes(key)).decode().rstrip("=")
+        if not encoded:
+            raise ValueError("key must not be empty")
+        return f"/v1/kv64/{self._name}/{encoded}"
+
+
+class Lock:
+    """A held lock from Bucket.lock(), which a background thread renews. It is not reentrant.
+
+    `token` is the fencing token. The event `lost` is set if the lock is lost before its release.
+    """
+
+    def __init__(self, client: Client, path: str, ttl: float, value: bytes) -> None:
+        self.token = 0
+        self.lost = threading.Event()
+        self._client, self._path, self._ttl, self._value = client, path, ttl, value
+        self._released = threading.Event()
+        self._cause: QuorateError | None = None
+        self._start = _Instant()  # The current lease began no earlier than this.
+        self._etag: str | None = None
+        self._last_write = self._new_write()
+
+    def remaining(self) -> float:
+        """How long the holder may act without a renewal. Unlike `lost`, exact after a pause."""
+        if self._released.is_set():
+            return 0
+        remaining = self._ttl * _LOST_AT - self._start.age()
+        if remaining <= 0:
+            self.lost.set()
+        return 0 if self.lost.is_set() else remaining
+
+    def check(self) -> None:
+        """Raises LockLost if the holder must stop. Call it before each protected action."""
+        if self.remaining() == 0:
+            raise LockLost(_problem("lease-lost", "the lock is no longer held")) from self._cause
+
+    def release(self) -> bool:
+        """Returns whether the cluster confirmed the release. If not, the lock expires."""
+        if self._released.is_set():
+            return False
+        self.remaining()
+        self._released.set()
+        if self._etag is not None:
+            request = _write("DELETE", self._path, if_match=self._etag)
+        elif self._last_write.unknown:
+            # Revokes an acquisition in flight: a node applies only one write per id.
+            request = _write("DELETE", self._path, self._last_write.write_id, if_absent=True)
+        else:
+            return False
+        deadline = time.monotonic() + _FAILOVER_TIME
+        try:
+            self._call(request, deadline)
+            return True
+        except QuorateError as error:
+            if error.code not in ("condition-unmet", "write-id-reused"):
+                return False
+            was_replaced = isinstance(error, ConditionFailed)
+        # The key may hold this lock's own unconfirmed write.
+        try:
+            current = self._call(_Request("GET", self._path), deadline)
+            if current.headers["KV-Write-Id"] == self._last_write.write_id:
+                self._call(_write("DELETE", self._path, if_match=current.etag), deadline)
+                return True
+        except QuorateError as error:
+            was_replaced &= error.code == "key-not-found"
+        if was_replaced:
+            self.lost.set()
+        return False
+
+    def __enter__(self) -> Lock:
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        self.release()
+        if error_type is None and self.lost.is_set():
+            self.check()
+
+    def _acquire(self, deadline: float) -> bool:
+        can_queue = True
+        while True:
+            # Resending the same write id keeps the place in the node's wait queue.
+            request = self._last_write
+            wait_until = time.monotonic() + min(max(self._ttl, 2), _WAIT_MAX)
+            request.wait_until = min(wait_until, deadline) if can_queue else 0
+            try:
+                self._accept(self._call(request, deadline + _FAILOVER_TIME), deadline)
+                return True
+            except QuorateError as error:
+                if error.code == "upgrade-incomplete" and can_queue:
+                    can_queue = False
+                    continue
+                if error.code != "condition-unmet":
+                    raise
+                if self._etag is not None or error.problem.get("reason") == "superseded":
+                    self._etag = None
+                    self._last_write = self._new_write()
+            if time.monotonic() >= deadline:
+                return False
+            time.sleep(0.1)
+
+    def _accept(self, grant: _Response, deadline: float) -> None:
+        """Takes over a granted lease, and renews it unless most of its TTL is known to be left."""
+        self._etag, self.token = grant.etag, int(grant.headers["KV-Fencing-Token"])
+        # Without this header, the response may report an earlier attempt of unknown age.
+        if (waited_ms := grant.headers.get("KV-Waited-Ms")) is None:
+            self._start = self._renew(deadline + _FAILOVER_TIME)
+        else:
+            self._start = grant.sent_at.plus(int(waited_ms) / 1000)
+        while self._start.age() >= self._ttl * _RENEW_AT:
+            self._start = self._renew(deadline + _FAILOVER_TIME)
+
+    def _keep_renewing(self) -> None:
+        while not self._released.wait(max(0.05, self._ttl * _RENEW_AT - self._start.age())):
+            if (remaining := self.remaining()) == 0:
+                return
+            try:
+                start = self._renew(time.monotonic() + remaining)
+            except QuorateError as error:
+                if not self._released.is_set():
+                    self._cause = error
+                    self.lost.set()
+                return
+            if self.remaining() > 0:  # A late response must not revive the lock.
+                self._start = start
+
+    def _renew(self, deadline: float) -> _Instant:
+        """Returns the time of the first attempt, which may be the one that was applied."""
+        start = _Instant()
+        self._last_write = self._new_write()
+        self._etag = self._call(self._last_write, deadline).etag
+        return start
+
+    def _new_write(self) -> _Request:
+        request = _write("PUT", self._path, if_match=self._etag, if_absent=self._etag is None)
+        request.body, request.query = self._value, {"ttl": self._ttl}
+        # `lease` requests an exclusive lease. The console and other clients read `token`.
+        token = "" if self._etag is None else f"; token={self.token}"
+        request.headers["Content-Type"] = f"text/plain; charset=utf-8; lease={self._ttl}{token}"
+        return request
+
+    def _call(self, request: _Request, deadline: float) -> _Response:
+        # Several attempts fit into one renewal, so that a hung node does not cost the lock.
+        request.attempt_timeout = min(max(self._ttl / 6, 0.25), 2)
+        return self._client._call(request, deadline)
+
+
+class Subscription:
+    """An endless iterator over a change feed, for one thread. Delivery is at least once.
+
+    Store `cursor` after processing what you received, and pass it as `since` to resume.
+    After an error, the subscription can be used again and continues where it stopped.
+    """
+
+    def __init__(self, client: Client, path: str, since: str | None, prefix: str | bytes) -> None:
+        self._client, self._path, self._prefix = client, path, prefix
+        self._page_start = self._page_end = since
+        self._pending: deque[Change] = deque()
+        self._current = False
+
+    @property
+    def cursor(self) -> str | None:
+        """The position from which no undelivered change is missed."""
+        return self._page_start if self._pending else self._page_end
+
+    @property
+    def caught_up(self) -> bool:
+        """Whether all changes up to the last request have been delivered."""
+        return self._current and not self._pending
+
+    def poll(self, wait: float = 0) -> list[Change]:
+        """Returns the next page of changes, waiting for up to `wait` seconds if it is empty."""
+        deadline = time.monotonic() + wait
+        while not self._pending:
+            self._fetch(deadline - time.monotonic())
+            if not time.monotonic() < deadline:
+                break
+        changes, self._pending = list(self._pending), deque()
+        return changes
+
+    def __iter__(self) -> Subscription:
+        return self
+
+    def __next__(self) -> Change:
+        while not self._pending:
+            self._fetch(_WAIT_MAX)
+        return self._pending.popleft()
+
+    def _fetch(self, wait: float) -> None:
+        request = _Request("GET", self._path, wait_until=time.monotonic() + min(wait, _WAIT_MAX))
+        request.query = {"since": self._page_end, "prefix": self._prefix or None, "values": "true"}
+        page = json.loads(self._client._call(request).body)
+        self._pending = deque(_parse_change(item) for item in page["changes"])
+        self._page_start = page.get("startCursor", self._page_end)
+        self._page_end, self._current = page["cursor"], page["current"]
+
+
+@dataclass
+class _Request:
+    method: str
+    path: str
+    query: dict[str, object] = field(default_factory=dict)
+    headers: dict[str, str] = field(default_factory=dict)
+    body: bytes | None = None
+    write_id: str | None = None
+    unknown: bool = False  # Whether an attempt of this write may have been applied.
+    wait_until: float = 0  # The end of a long poll.
+    attempt_timeout: float | None = None
+
+
+@dataclass(frozen=True)
+class _Response:
+    status: int
+    headers: HTTPMessage
+    body: bytes
+    sent_at: _Instant
+
+    @property
+    def etag(self) -> str:
+        return self.headers.get("ETag", "")
+
+
+@dataclass(frozen=True)
+class _Instant:
+    """Both clocks: the monotonic one stops during a suspend, and the wall clock can be set back."""
+
+    monotonic: float = field(default_factory=time.monotonic)
+    wall: float = field(default_factory=time.time)
+
+    def age(self) -> float:
+        return max(time.monotonic() - self.monotonic, time.time() - self.wall)
+
+    def plus(self, seconds: float) -> _Instant:
+        return _Instant(self.monotonic + seconds, self.wall + seconds)
+
+
+class _DeadlineSocket(io.RawIOBase):
+    """Limits a whole exchange. A socket's own timeout restarts with every byte received."""
+
+    def __init__(self, raw: socket.socket, deadline: float) -> None:
+        self._raw, self._deadline = raw, deadline
+
+    def sendall(self, data: bytes) -> None:
+        view = memoryview(data)
+        while view:
+            view = view[self._socket().send(view) :]
+
+    def makefile(self, _mode: str) -> io.BufferedIOBase:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        if count := self._socket().recv_into(buffer):
+            return count
+        # http.client would accept truncated headers as a complete response with an empty body.
+        raise ConnectionError("connection closed before the end of the response")
+
+    def _socket(self) -> socket.socket:
+        if (remaining := self._deadline - time.monotonic()) <= 0:
+            raise TimeoutError("timed out")
+        self._raw.settimeout(remaining)
+        return self._raw
+
+
+def _write(
+    method: str,
+    path: str,
+    write_id: str | None = None,
+    if_match: str | None = None,
+    *,
+    if_absent: bool = False,
+) -> _Request:
+    if write_id is not None and not re.fullmatch(r"[A-Za-z0-9._:-]{1,64}", write_id):
+        raise ValueError("write_id must be 1 to 64 characters of A-Z a-z 0-9 . _ : -")
+    request = _Request(method, path, write_id=write_id or uuid.uuid4().hex, unknown=bool(write_id))
+    if if_match is not None:
+        request.headers["If-Match"] = if_match
+    if if_absent:
+        request.headers["If-None-Match"] = "*"
+    return request
+
+
+def _classify(
+    request: _Request, response: _Response, endpoint: SplitResult
+) -> _Response | dict[str, Any]:
+    # Some other server can return 200 too, but only a node reports a quorum or a cursor.
+    is_feed = request.path.startswith("/v1/changes/")
+    if response.status <= 300 and "KV-Quorum" in response.headers and not is_feed:
+        return response
+    with suppress(ValueError):
+        match json.loads(response.body):
+            case {"changes": list(), "cursor": str(), "current": bool()} if is_feed:
+                return response
+            case {"code": str(), "outcome": str()} as problem if response.status >= 400:
+                return dict(problem)
+    is_temporary = response.status == 429 or response.status >= 502
+    detail = f"{endpoint.netloc}: unexpected response {response.status} {response.body[:120]!r}"
+    return _problem("gateway-unavailable" if is_temporary else "answer-invalid", detail)
+
+
+def _parse_endpoint(url: str) -> SplitResult:
+    endpoint = urlsplit(url.strip())
+    if (
+        not re.fullmatch(r"https?://[\w.:\[\]-]+/?", url.strip())
+        or not endpoint.hostname
+        or endpoint.port == 0
+    ):
+        raise ValueError("an endpoint must be http://HOST:PORT or https://HOST:PORT")
+    return endpoint
+
+
+def _parse_change(item: dict[str, Any]) -> Change:
+    # Keys use unpadded base64url, and values use standard base64.
+    key = item["key"] if "key" in item else base64.urlsafe_b64decode(item["key64"] + "==")
+    if item.get("deleted") or item.get("expired"):
+        return Change(key, None, item.get("etag"))
+    if "siblings" in item:
+        raise _siblings_error(key)
+    value = item["value"].encode() if "value" in item else base64.b64decode(item["value64"])
+    return Change(key, value, item.get("etag"))
+
+
+def _siblings_error(key: str | bytes) -> QuorateError:
+    detail = f"{key!r} has siblings; this client supports only lww and strong buckets"
+    return QuorateError({"code": "bucket-mode-unfit", "detail": detail})
+
+
+def _problem(code: str, detail: str) -> dict[str, Any]:
+    return {"code": code, "detail": detail, "retry": "after"}
+
+
+def _bytes(data: str | bytes) -> bytes:
+    if not isinstance(data, str | bytes):
+        raise TypeError(f"keys and values must be str or bytes, not {type(data).__name__}")
+    return data.encode() if isinstance(data, str) else data

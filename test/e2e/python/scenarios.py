@@ -1,0 +1,308 @@
+"""client.test.ts runs each test_ function in its own process, with its docstring as the title."""
+
+import os
+import socket
+import ssl
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
+from unittest.mock import patch
+
+from harness import HANG, URLS, Exchange, Reply, bucket, equal, http, kill_first_node, proxy, raises
+
+from quorate import (
+    Client,
+    ConditionFailed,
+    CounterLimit,
+    Entry,
+    LockHeld,
+    LockLost,
+    OutcomeUnknown,
+    QuorateError,
+)
+
+app = bucket()
+
+
+def test_values() -> None:
+    """stores and deletes any key, and tells a missing key from a missing bucket"""
+    keys: list[str | bytes] = ["a/../b +?%é", b"\xfb\xff"]
+    for key, value in zip(keys, [b"", b"\xff" * 2**20], strict=True):
+        etag = app.put(key, value, if_absent=True)
+        assert app.get(key) == Entry(value, etag, "application/octet-stream")
+        with raises(ConditionFailed, "condition-unmet"):
+            app.put(key, "other", if_absent=True)
+        app.delete(key, if_match=etag)
+        equal(app.get(key), None)
+    with raises(QuorateError, "bucket-not-found"):
+        Client(URLS, timeout=HANG).bucket("missing").get("a")
+
+
+def test_lost_response() -> None:
+    """applies an increment and a conditional write once if their responses are lost"""
+    with proxy(Exchange.forward) as lossy:
+        equal(bucket(lossy, *URLS).increment("once"), 1)
+        bucket(lossy, *URLS).put("created", "a", if_absent=True)
+    equal(app.increment("once"), 2)
+    with raises(CounterLimit, "counter-limit"):
+        app.increment("once", maximum=2)
+
+
+def test_unknown_outcome() -> None:
+    """reports an unknown outcome if a retry is rejected, and resolves it by write id"""
+    rejection = http("GET", "/v1/kv/missing/a")
+    with (
+        proxy(Exchange.forward) as lossy,
+        proxy(lambda exchange: exchange.respond(rejection)) as rejecting,
+        raises(OutcomeUnknown, "bucket-not-found") as raised,
+    ):
+        bucket(lossy, rejecting).increment("unknown")
+    equal(app.increment("unknown", write_id=raised.exception.write_id), 1)
+    with proxy(Exchange.forward) as lossy, raises(OutcomeUnknown, "condition-unmet"):
+        bucket(lossy, *URLS).put("unknown", "a", if_absent=True)
+
+
+def test_refused() -> None:
+    """reports a definite failure if it cannot connect, unless the call is a retry"""
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        dead = bucket(f"http://127.0.0.1:{closed.getsockname()[1]}", timeout=0.1)
+        with raises(QuorateError, "unreachable") as raised:
+            dead.put("a", "b")
+        equal(type(raised.exception), QuorateError)
+        with raises(OutcomeUnknown, "unreachable"):
+            dead.put("a", "b", write_id="earlier")
+
+
+def test_bad_responses() -> None:
+    """rejects a response that is endless, truncated, or not from a node"""
+
+    def drip(exchange: Exchange) -> None:
+        while exchange.wfile.write(b"H"):
+            time.sleep(0.01)
+
+    with proxy(drip) as url, raises(QuorateError, "timed out"):
+        bucket(url, timeout=0.2).get("a")
+    head = b"HTTP/1.1 200 OK\r\n"
+    with proxy(lambda e: e.wfile.write(head + b"KV-Quorum: needed=2\r\n")) as url:
+        equal(bucket(url, *URLS).get("absent"), None)
+    with (
+        proxy(lambda e: e.wfile.write(head + b"Content-Length: 0\r\n\r\n")) as url,
+        raises(OutcomeUnknown, "answer-invalid"),
+    ):
+        bucket(url).delete("a")
+
+
+def test_renewal() -> None:
+    """renews a lock under the same token, and detects the deletion of its key"""
+    with patch("quorate._RENEW_AT", 1 / 60):
+        lock = app.lock("renewed", ttl=60)
+        feed = app.changes(since="now", prefix="renewed")
+        etags = {next(feed).etag}
+        while len(etags) < 2:
+            etags.add(next(feed).etag)
+        entry = app.get("renewed")
+        assert entry and entry.content_type.endswith(f"; lease=60; token={lock.token}")
+        with raises(LockHeld, "renewed"):
+            app.lock("renewed", timeout=0)
+        lock.check()
+        app.delete("renewed")
+        assert lock.lost.wait(HANG)
+    with raises(LockLost, "lease-lost") as raised:
+        lock.check()
+    assert "condition-unmet" in str(raised.exception.__cause__)
+
+
+def test_partitioned_holder() -> None:
+    """stops a partitioned holder before the next one gets the lock"""
+    partitioned = threading.Event()
+    with proxy(lambda e: None if partitioned.is_set() else e.respond(e.forward())) as url:
+        first = bucket(url).lock("partitioned", ttl=2)
+        partitioned.set()
+        with app.lock("partitioned", ttl=60) as second:
+            equal(first.remaining(), 0)
+            assert second.token > first.token
+
+
+def test_suspended_holder() -> None:
+    """raises LockLost at the end of a block during which the machine was suspended"""
+    with (
+        raises(LockLost, "lease-lost"),
+        app.lock("suspended", ttl=60) as lock,
+        patch("time.time", return_value=time.time() + 49),
+    ):
+        equal(lock.remaining(), 0)
+
+
+def test_replaced_holder() -> None:
+    """raises LockLost and keeps the key if another writer replaced it before the release"""
+    with raises(LockLost, "lease-lost"), app.lock("replaced", ttl=60):
+        app.put("replaced", "other")
+    assert app.get("replaced")
+
+
+def test_lost_grant() -> None:
+    """renews a lock whose grant was lost, or acquires it again if it is gone"""
+    tokens: list[int] = []
+
+    def drop(exchange: Exchange) -> None:
+        tokens.append(int(exchange.forward().headers["KV-Fencing-Token"]))
+
+    def drop_and_delete(exchange: Exchange) -> None:
+        drop(exchange)
+        app.delete("grant")
+
+    with proxy(drop) as url, bucket(url, *URLS).lock("grant", ttl=60) as lock:
+        entry = app.get("grant")
+        assert entry and entry.content_type.endswith(f"token={tokens[-1]}")
+    with proxy(drop_and_delete) as url, bucket(url, *URLS).lock("grant", ttl=60) as lock:
+        assert lock.token > tokens[-1]
+
+
+def test_failed_acquisition() -> None:
+    """frees the key if a failed acquisition was applied"""
+    failure = http("GET", "/v1/kv/missing/a")
+    failure.body = failure.body.replace(b'"not-applied"', b'"unknown"    ')
+
+    def fail_puts(exchange: Exchange) -> None:
+        reply = exchange.forward()
+        exchange.respond(failure if exchange.command == "PUT" else reply)
+
+    with proxy(fail_puts) as url, raises(OutcomeUnknown, "bucket-not-found"):
+        bucket(url).lock("revoked", ttl=60)
+    equal(app.get("revoked"), None)
+
+
+def test_lock_needs_strong_bucket() -> None:
+    """raises the node's error for a lock in a bucket that is not strong"""
+    with raises(QuorateError, "--mode strong"):
+        Client(URLS).bucket().lock("a")
+
+
+def test_feed() -> None:
+    """resumes a feed from the middle of a page, and delivers binary keys and deletes"""
+    values: dict[str | bytes, bytes] = {"f +a": b"", "f +b": b"b", b"f +\xfb\xff": b"\xfb\xff"}
+    for key, value in values.items():
+        app.put(key, value)
+    feed = app.changes(prefix="f +")
+    changes = [next(feed)]
+    feed = app.changes(prefix="f +", since=feed.cursor)
+    while not feed.caught_up:
+        changes += feed.poll()
+    equal({change.key: change.value for change in changes}, values)
+    app.delete("f +a")
+    equal(next(change.key for change in feed if change.value is None), "f +a")
+
+
+def test_traps() -> None:
+    """a node behaves as the traps in docs/reference/http.md say"""
+
+    def send(method: str, target: str, body: bytes = b"", **headers: str) -> Reply:
+        path = f"/v1/{target}{'&' if '?' in target else '?'}timeout=30000"
+        return http(method, path, {k.replace("_", "-"): v for k, v in headers.items()}, body)
+
+    for path, missing in [("kv/app/none", "key"), ("kv/none/a", "bucket"), ("none", "route")]:
+        reply = send("GET", path)
+        equal((reply.status, reply.json()["code"]), (404, f"{missing}-not-found"))
+
+    equal(send("PUT", "kv/app/units?ttl=0.5").status, 204)
+    equal(http("GET", "/v1/kv/app/units?timeout=0.5").status, 400)
+
+    send("PUT", "kv64/app/-_8", b"\xfb\xff")
+    [item] = send("GET", "kv/app/?prefix=%FB&values").json()["keys"]
+    equal((item["key64"], item["value64"]), ("-_8", "+/8="))
+
+    etag = send("PUT", "kv/app/t+a").headers["ETag"]
+    equal(send("GET", "kv/app/?prefix=t+").json()["keys"], [])
+    equal(send("GET", "kv/app/?prefix=t%2B").json()["keys"], [{"key": "t+a"}])
+    assert "keys" in send("GET", "kv/app/").json()
+
+    equal(send("PUT", "kv/app/t+a", If_Match=etag.strip('"')).status, 400)
+    equal(send("PATCH", "kv/app/t+a?ttl=60", If_Match=etag).status, 204)
+    equal(send("DELETE", "kv/app/t+a", If_Match=etag).status, 412)
+
+    for attempt, outcome in [("1", "not-applied"), ("2", "unknown")]:
+        reply = send("PUT", "kv/app/t+a", If_None_Match="*", KV_Write_Id="w", KV_Attempt=attempt)
+        equal((reply.status, reply.json()["outcome"]), (412, outcome))
+    equal(send("PUT", "kv/app/t+a", KV_Attempt="1001").status, 400)
+
+    for attempt in "12":
+        reply = send(
+            "PUT",
+            "kv/app/gone?ttl=60&lease",
+            If_None_Match="*",
+            KV_Write_Id="w",
+            KV_Attempt=attempt,
+        )
+        equal(reply.status, 204)
+        equal(send("DELETE", "kv/app/gone").headers["KV-Removed"], str(attempt == "1").lower())
+
+    equal(send("GET", "changes/app?since=now&prefix=t%2B").json()["changes"], [])
+
+    send("PUT", "kv/carts/k", b"a")
+    send("PUT", "kv/carts/k", b"b")
+    reply = send("GET", "kv/carts/k")
+    equal((reply.status, {s["value"] for s in reply.json()}), (300, {"YQ==", "Yg=="}))
+    with raises(QuorateError, "has siblings"):
+        Client(URLS, timeout=HANG).bucket("carts").get("k")
+
+    reply = send("POST", "batch", b'{"operations": [{"op": "get", "key": "none"}]}')
+    equal((reply.status, reply.json()["results"][0]["status"]), (207, 404))
+
+
+def node_killed() -> None:
+    feed = bucket().changes(since="now", prefix="kill/")
+    held = bucket().lock("held", ttl=60)
+    busy, killed = threading.Event(), threading.Event()
+    counts: list[int] = []
+    tenures: list[tuple[int, float, float]] = []
+
+    def work() -> None:
+        own, rounds_after_kill = bucket(), 0
+        while rounds_after_kill < 3:
+            rounds_after_kill += killed.is_set()
+            counts.append(count := own.increment("count"))
+            own.put(f"kill/{count}", "", if_absent=True)
+            with own.lock("contended", ttl=30, timeout=HANG) as lock:
+                start, entry = time.monotonic(), own.get("total")
+                assert entry
+                own.put("total", str(int(entry.value) + 1), if_match=entry.etag)
+                tenures.append((lock.token, start, time.monotonic()))
+            if count >= 8:
+                busy.set()
+
+    def subscribe() -> set[str | bytes]:
+        keys: set[str | bytes] = set()
+        while not all(worker.done() for worker in workers) or len(keys) < len(counts):
+            keys.update(change.key for change in feed.poll(0.2))
+        return keys
+
+    app.put("total", "0")
+    with ThreadPoolExecutor(5) as pool:
+        workers = [pool.submit(work) for _ in range(4)]
+        subscriber = pool.submit(subscribe)
+        busy.wait(HANG)
+        kill_first_node()
+        killed.set()
+        for worker in workers:
+            worker.result()
+    equal(sorted(counts), list(range(1, len(counts) + 1)))
+    equal(app.increment("total", 0), len(counts))
+    equal(subscriber.result(), {f"kill/{count}" for count in counts})
+    equal([(a, b) for a, b in pairwise(sorted(tenures)) if a[0] == b[0] or a[2] > b[1]], [])
+    held.check()
+    assert held.release()
+
+
+def secured() -> None:
+    token, tls = os.environ["TOKEN"], ssl.create_default_context(cafile=os.environ["CA"])
+    # The test CA has no keyUsage extension, which Python 3.13 requires by default.
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    default = Client(URLS, token=token, tls=tls, timeout=HANG).bucket()
+    etag = default.put("a", "b" * 100_000)
+    assert default.get("a") == Entry(b"b" * 100_000, etag, "text/plain; charset=utf-8")
+    with raises(QuorateError, "unauthenticated"):
+        Client(URLS, tls=tls, timeout=HANG).bucket().get("a")
+    with raises(QuorateError, "certificate-untrusted"):
+        Client(URLS, token=token, timeout=HANG).bucket().get("a")
