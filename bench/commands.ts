@@ -9,7 +9,6 @@ export interface BenchCommand {
   /** The program to run, relative to the project's root. Default: dist/bench/NAME/main.js. */
   readonly program?: string;
   readonly nodeFlags?: readonly string[];
-  readonly programArgs?: readonly string[];
 }
 
 const OUT = "--out bench-results";
@@ -167,25 +166,9 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--noise hot|spread", "--seconds 4", PORT],
   },
   {
-    name: "tombstones",
-    summary: "records on disk before and after a strong bucket's expired keys are collected",
-    options: ["--keys 200000"],
-    nodeFlags: ["--max-semi-space-size=32"],
-  },
-  {
     name: "coordinators",
     summary: "CPU time per request on members and on coordinator-only nodes",
     options: ["--coordinators 2", "--seconds 5", "--rounds 3", "--port 17380"],
-  },
-  {
-    name: "tracing",
-    summary: "CPU time per request before tracing existed, with tracing off, and at 1 % sampling",
-    options: ["--seconds 5", "--rounds 9", "--before COMMIT", "--after HEAD"],
-  },
-  {
-    name: "loaded",
-    summary: "CPU time per request on the coordinator's main thread; compares builds",
-    options: ["--build DIR", "--seconds 1", "--rounds 16", PORT],
   },
   {
     name: "operations",
@@ -199,21 +182,9 @@ export const COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
-    name: "values",
-    summary: "CPU time by value size on one replica, with and without key-value separation",
-    options: ["--rounds 7"],
-  },
-  {
     name: "profile",
     summary: "flame graphs of three nodes under load",
     options: ["--op put|get", "--seconds 10", PORT, OUT],
-  },
-  {
-    name: "micro",
-    summary: "microbenchmarks of single components, with vitest",
-    options: ["FILE"],
-    program: "node_modules/vitest/vitest.mjs",
-    programArgs: ["bench", "--run", "--config", "vitest.bench.config.ts"],
   },
   {
     name: "k6",
@@ -243,13 +214,8 @@ export function parseCommand(argv: readonly string[]): BenchRequest {
 
 /** The arguments for `node` that start the command. */
 export function commandLine(command: BenchCommand, root: string): readonly string[] {
-  const {
-    name,
-    program = `dist/bench/${name}/main.js`,
-    nodeFlags = [],
-    programArgs = [],
-  } = command;
-  return [...nodeFlags, join(root, program), ...programArgs];
+  const { name, program = `dist/bench/${name}/main.js`, nodeFlags = [] } = command;
+  return [...nodeFlags, join(root, program)];
 }
 
 /** The help of one command, or the list of all commands. */
