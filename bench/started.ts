@@ -8,13 +8,13 @@ const READY_TRIES_MAX = 300;
 const READY_POLL_MS = 100;
 /** A server that has not exited by then is killed. */
 const STOP_MS = 20_000;
-const LAST_WORDS_MAX = 2_000;
+const OUTPUT_TAIL_MAX = 2_000;
 
 /** A child process that this benchmark started and will stop. */
 export class Started {
   readonly name: string;
   readonly #child: ChildProcess;
-  #lastWords = "";
+  #outputTail = "";
 
   private constructor(name: string, child: ChildProcess) {
     this.name = name;
@@ -23,7 +23,7 @@ export class Started {
     process.once("exit", () => child.kill());
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on("data", (chunk: Buffer) => {
-        this.#lastWords = (this.#lastWords + String(chunk)).slice(-LAST_WORDS_MAX);
+        this.#outputTail = (this.#outputTail + String(chunk)).slice(-OUTPUT_TAIL_MAX);
       });
     }
   }
@@ -41,19 +41,14 @@ export class Started {
     return pid;
   }
 
-  /** The tail of the process's output. */
-  get lastWords(): string {
-    return this.#lastWords;
-  }
-
   /** @throws with the program's output if it exits before it is ready, or times out. */
   async ready(probe: () => Promise<boolean>): Promise<void> {
     for (let tries = 0; tries < READY_TRIES_MAX; tries += 1) {
-      if (this.#hasEnded) throw new Error(`${this.name} has ended: ${this.#lastWords}`);
+      if (this.#hasEnded) throw new Error(`${this.name} has ended: ${this.#outputTail}`);
       if (await probe().catch(() => false)) return;
       await sleep(READY_POLL_MS);
     }
-    throw new Error(`${this.name} is not ready: ${this.#lastWords}`);
+    throw new Error(`${this.name} is not ready: ${this.#outputTail}`);
   }
 
   async stop(): Promise<void> {

@@ -1,11 +1,11 @@
 import { existsSync } from "node:fs";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { KEY_MARK, VALUE_MARK } from "../load/template.ts";
 import type { HttpTarget } from "../load/template.ts";
-import { isOk, Started } from "../started.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
+import { launchEtcd } from "../../test/support/stores/etcd.ts";
+import { Servers } from "../../test/support/stores/servers.ts";
 import type { Contender, Refusal, Service } from "./contender.ts";
 
 const MEMBERS = 3;
@@ -27,38 +27,26 @@ export async function startEtcd(
   tls?: TlsFiles,
   directory?: string,
 ): Promise<Contender & { readonly url: string }> {
-  const data = directory ?? (await mkdtemp(join(tmpdir(), "quorate-bench-etcd-")));
-  const ports = await portsOf(data);
-  const members: Started[] = [];
-  const stop = async (): Promise<void> => {
-    await Promise.all(members.map((member) => member.stop()));
-    if (directory === undefined) await rm(data, { recursive: true, force: true });
-  };
+  const ports = await (directory === undefined ? freePorts(2 * MEMBERS) : portsOf(directory));
   const scheme = tls === undefined ? "http" : "https";
-  const clients = ports.slice(0, MEMBERS).map((port) => `${scheme}://127.0.0.1:${port}`);
-  const peers = ports.slice(MEMBERS).map((port) => `${scheme}://127.0.0.1:${port}`);
-  try {
-    for (const index of clients.keys()) {
-      members.push(await Started.spawn("etcd", memberArgs(index, { clients, peers, data, tls })));
-    }
-    for (const [index, member] of members.entries()) {
-      await member.ready(() => isOk(`${clients[index]}/health`));
-    }
-    const url = await leaderOf(clients);
+  const members = Array.from({ length: MEMBERS }, (_, index) => ({
+    name: `m${index}`,
+    clientUrl: `${scheme}://127.0.0.1:${ports[index]}`,
+    peerUrl: `${scheme}://127.0.0.1:${ports[MEMBERS + index]}`,
+  }));
+  return Servers.launch({ data: directory }, async (servers) => {
+    await launchEtcd(servers, members, flagsOf(tls));
+    const url = await leaderOf(members.map(({ clientUrl }) => clientUrl));
     return {
       name: "etcd",
       promise: "3 members, fsync on a majority; reads linearizable (r=one: serializable)",
-      pids: members.map(({ pid }) => pid),
-      folders: [data],
+      pids: servers.pids,
+      folders: members.map(({ name }) => servers.directory(name)),
       ownStorage: true,
       url,
-      target: (service) => etcdTarget(url, service),
-      stop,
+      target: (service: Service) => etcdTarget(url, service),
     };
-  } catch (error) {
-    await stop();
-    throw error;
-  }
+  });
 }
 
 /** Members store each other's addresses, so they must restart on the same ports. */
@@ -68,35 +56,16 @@ async function portsOf(data: string): Promise<readonly number[]> {
   return JSON.parse(await readFile(file, "utf8")) as number[];
 }
 
-function memberArgs(
-  index: number,
-  all: {
-    clients: readonly string[];
-    peers: readonly string[];
-    data: string;
-    tls: TlsFiles | undefined;
-  },
-): readonly string[] {
-  const client = all.clients[index] ?? "";
-  const peer = all.peers[index] ?? "";
-  const cluster = all.peers.map((url, member) => `m${member}=${url}`).join(",");
+function flagsOf(tls: TlsFiles | undefined): readonly string[] {
   const options = {
-    name: `m${index}`,
-    "data-dir": join(all.data, `m${index}`),
-    "listen-client-urls": client,
-    "advertise-client-urls": client,
-    "listen-peer-urls": peer,
-    "initial-advertise-peer-urls": peer,
-    "initial-cluster": cluster,
-    "initial-cluster-state": "new",
     "quota-backend-bytes": String(QUOTA_BYTES),
     "log-level": "error",
-    ...(all.tls && {
-      "cert-file": all.tls.cert,
-      "key-file": all.tls.key,
-      "peer-cert-file": all.tls.cert,
-      "peer-key-file": all.tls.key,
-      "peer-trusted-ca-file": all.tls.ca,
+    ...(tls && {
+      "cert-file": tls.cert,
+      "key-file": tls.key,
+      "peer-cert-file": tls.cert,
+      "peer-key-file": tls.key,
+      "peer-trusted-ca-file": tls.ca,
       "peer-client-cert-auth": "true",
     }),
   };

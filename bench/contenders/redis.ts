@@ -1,11 +1,9 @@
-import { mkdir, mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { RespError } from "../load/resp-reader.ts";
 import { openRespSession } from "../load/resp-session.ts";
 import type { RespTarget } from "../load/template.ts";
-import { Started } from "../started.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
+import { launchRedis } from "../../test/support/stores/redis.ts";
+import { Servers } from "../../test/support/stores/servers.ts";
 import type { Contender, Service } from "./contender.ts";
 import { randomText } from "../load/values.ts";
 
@@ -14,50 +12,24 @@ const WAIT_MS = "2000";
 
 /** A primary and two replicas, each with `appendfsync always`; the load goes to the primary. */
 export async function startRedis(): Promise<Contender & { readonly port: number }> {
-  const data = await mkdtemp(join(tmpdir(), "quorate-bench-redis-"));
-  const servers: Started[] = [];
-  const stop = async (): Promise<void> => {
-    await Promise.all(servers.map((server) => server.stop()));
-    await rm(data, { recursive: true, force: true });
-  };
-  try {
-    const ports = await freePorts(1 + REPLICAS);
-    const [primary = 0] = ports;
-    for (const port of ports) {
-      const folder = join(data, String(port));
-      await mkdir(folder);
-      servers.push(await Started.spawn("redis-server", serverArgs(port, primary, folder)));
-    }
-    await servers[0]?.ready(() => reachesAllReplicas(primary));
+  const ports = await freePorts(1 + REPLICAS);
+  const [primary = 0] = ports;
+  const settings = ["appendonly yes", "appendfsync always", 'save ""'];
+  const nodes = ports.map((port) => ({ name: `redis-${port}`, host: "127.0.0.1", port, settings }));
+  return Servers.launch({}, async (servers) => {
+    await launchRedis(servers, nodes);
+    await servers.until("a write to reach all replicas", () => reachesAllReplicas(primary));
     return {
       name: "Redis",
       promise:
         "primary and 2 replicas, appendfsync always, WAIT for the replicas' receipt; reads ask the primary alone",
-      pids: servers.map(({ pid }) => pid),
-      folders: [data],
+      pids: servers.pids,
+      folders: nodes.map(({ name }) => servers.directory(name)),
       ownStorage: true,
       port: primary,
-      target: (service) => redisTarget(primary, service),
-      stop,
+      target: (service: Service) => redisTarget(primary, service),
     };
-  } catch (error) {
-    await stop();
-    throw error;
-  }
-}
-
-function serverArgs(port: number, primary: number, folder: string): readonly string[] {
-  const options = {
-    port: String(port),
-    bind: "127.0.0.1",
-    dir: folder,
-    daemonize: "no",
-    appendonly: "yes",
-    appendfsync: "always",
-    save: "",
-  };
-  const own = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
-  return port === primary ? own : [...own, "--replicaof", "127.0.0.1", String(primary)];
+  });
 }
 
 export function redisTarget(port: number, { quorum, valueBytes }: Service): RespTarget {

@@ -1,11 +1,11 @@
 import { spawn } from "node:child_process";
 import type { ChildProcess } from "node:child_process";
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve as absolute } from "node:path";
 import process from "node:process";
-import { OWNER_VARIABLE } from "../../support/processes/cluster-node.ts";
-import { folderPrefix, removeFolder } from "../../support/processes/leftovers.ts";
-import { waitFor } from "../../support/processes/real-kv.ts";
+import { OWNER_VARIABLE } from "../processes/cluster-node.ts";
+import { folderPrefix, removeFolder } from "../processes/leftovers.ts";
+import { waitFor } from "../processes/real-kv.ts";
 
 const LOG_TAIL = 2_000;
 
@@ -15,25 +15,52 @@ interface Server {
   readonly exited: Promise<unknown>;
 }
 
-/** The processes of another store's cluster, and their temporary data. */
+/** Both default to a temporary directory, which `stop` removes. */
+interface Directories {
+  /** For each server's `NAME.log`. */
+  readonly logs?: string;
+  /** For each server's working directory, `NAME`. */
+  readonly data?: string | undefined;
+}
+
+/** The processes of another store's cluster. */
 export class Servers {
   readonly #logs: string;
-  readonly #data = mkdtempSync(folderPrefix("test"));
+  readonly #data: string;
+  readonly #temporary = mkdtempSync(folderPrefix("test"));
   readonly #servers: Server[] = [];
   readonly #kill = (): void => {
     for (const { child } of this.#servers) child.kill("SIGKILL");
   };
 
-  /** @param logs the directory for each server's `NAME.log` */
-  constructor(logs: string) {
-    this.#logs = logs;
+  private constructor({ logs, data }: Directories) {
+    this.#logs = logs ?? this.#temporary;
+    this.#data = absolute(data ?? this.#temporary);
     process.once("exit", this.#kill);
+  }
+
+  /** Runs `start`. If it fails, the servers that it has started are stopped. */
+  static async launch<T>(
+    directories: Directories,
+    start: (servers: Servers) => Promise<T>,
+  ): Promise<T & { stop(): Promise<void> }> {
+    const servers = new Servers(directories);
+    try {
+      return { ...(await start(servers)), stop: () => servers.#stop() };
+    } catch (error) {
+      await servers.#stop();
+      throw error;
+    }
+  }
+
+  get pids(): readonly number[] {
+    return this.#servers.flatMap(({ child }) => child.pid ?? []);
   }
 
   /** Creates the server's working directory. */
   directory(name: string): string {
     const path = join(this.#data, name);
-    mkdirSync(path, { recursive: true });
+    mkdirSync(path, { recursive: true, mode: 0o700 });
     return path;
   }
 
@@ -60,11 +87,11 @@ export class Servers {
     });
   }
 
-  async stop(): Promise<void> {
+  async #stop(): Promise<void> {
     process.off("exit", this.#kill);
     this.#kill();
     await Promise.all(this.#servers.map(({ exited }) => exited));
-    removeFolder(this.#data);
+    removeFolder(this.#temporary);
   }
 
   #logFile(name: string): string {
