@@ -19,7 +19,7 @@ import { recordBytesAt, ValueReader } from "./value-reader.ts";
 
 /**
  * Records of at least this size are stored separately. At this size, separation has no measurable cost for reads and
- * writes, and more than halves the CPU time of work that needs only keys (`npm run bench -- values`). Records of
+ * writes, and more than halves the CPU time of work that needs only keys. Records of
  * 4 KiB gain little. The threshold can be lowered at any time. If it is raised, replaced values between the two sizes
  * stay on disk until the next run of `repair/value-check.ts`.
  */

@@ -212,7 +212,7 @@ describe("the package that npm pack builds", () => {
     const ofPages = readdirSync(join(folder, "docs"), { recursive: true, encoding: "utf8" })
       .filter((page) => page.endsWith(".md"))
       .flatMap((page) => text(join("docs", page)).match(/(?<![\w/])deploy\/[\w./-]*\w/g) ?? [])
-      // `deploy/NAME` also names a Deployment to kubectl.
+      // The prefix `deploy/` also names a Deployment to kubectl.
       .filter((path) => existsSync(join(PROJECT, path)));
     const named = [".dockerignore", ...ofCompose, ...ofImage, ...ofPages];
     expect(named).toEqual(expect.arrayContaining(["Dockerfile", "./bench/k6", "dist/kv"]));

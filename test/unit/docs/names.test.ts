@@ -52,3 +52,33 @@ test("files and folders that a page names exist", () => {
   );
   expect(missing).toEqual([]);
 });
+
+/** A path from the repository's root, possibly with wildcards. */
+const ROOTED_PATH = new RegExp(
+  String.raw`(?<![\w./$-])(?:${FOLDERS.join("|")})/[\w./*-]*[\w*](?![\w./*-]*[{$<])`,
+  "g",
+);
+/** A source file, named by any suffix of its path. */
+const SOURCE_FILE = /(?<![\w./*}-])\w[\w./*-]*\.tsx?\b/g;
+const COMMENT = /^ *(?:\/\/|\/?\*).*| \/\/ .*/gm;
+
+function pathsNamedIn(file: string): readonly string[] {
+  const text = readFileSync(file, "utf8");
+  if (!/\.(?:tsx?|mjs)$/.test(file)) return text.match(ROOTED_PATH) ?? [];
+  const comments = text.match(COMMENT)?.join("\n") ?? "";
+  return [ROOTED_PATH, SOURCE_FILE].flatMap((pattern) => comments.match(pattern) ?? []);
+}
+
+test("paths and wildcards in comments, configuration files and pages match an existing file", () => {
+  const listing = files.map((file) => `/${file}`).join("\n");
+  const exists = (path: string): boolean => {
+    const pattern = path.replaceAll(".", String.raw`\.`).replace(/\*\*\/?|\*/g, (stars) => (stars === "*" ? "[^/\n]*" : ".*"));
+    return new RegExp(`/${pattern}$`, "m").test(listing);
+  };
+  const missing = [...files, ".ci/run"]
+    .filter((file) => /\.(?:tsx?|mjs|md|ya?ml|conf|cfg|sh|py)$|^(?:Dockerfile|kv|\.ci\/run)$/.test(file))
+    // These describe earlier releases.
+    .filter((file) => file !== "CHANGELOG.md" && !file.startsWith("test/released/"))
+    .flatMap((file) => pathsNamedIn(file).filter((path) => !exists(path)).map((path) => `${file}: ${path}`));
+  expect(missing).toEqual([]);
+});
