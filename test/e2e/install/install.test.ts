@@ -91,23 +91,29 @@ describe("the package that npm pack builds", () => {
     await rm(packs, { recursive: true });
   });
 
-  test.each(PACKAGES)("%s can be imported, and can be required on a Node.js without require(esm)", async (name) => {
-    expect(await project.run(process.execPath, `${name}.mjs`, url)).toBe(PRINTED);
-    const old = "--no-experimental-require-module";
-    expect(await project.run(process.execPath, old, `${name}.cjs`, url)).toBe(PRINTED);
-  });
+  test.each(PACKAGES)(
+    "%s can be imported, and can be required on a Node.js without require(esm)",
+    async (name) => {
+      expect(await project.run(process.execPath, `${name}.mjs`, url)).toBe(PRINTED);
+      const old = "--no-experimental-require-module";
+      expect(await project.run(process.execPath, old, `${name}.cjs`, url)).toBe(PRINTED);
+    },
+  );
 
   test.each(PACKAGES)("%s loads the undici that the project has installed", async (name) => {
     const loaded = `require("${name}"); console.log(require.resolve("undici/lib/dispatcher/pool.js") in require.cache)`;
     expect(await project.run(process.execPath, "-e", loaded)).toBe("true\n");
   });
 
-  test.each(PACKAGES)("the adapters of %s load without their host libraries, and throw the package's own KvError", async (name) => {
-    for (const file of [`${name}-adapters.mjs`, `${name}-adapters.cjs`]) {
-      const old = "--no-experimental-require-module";
-      expect(await project.run(process.execPath, old, file, url)).toBe(ADAPTERS_PRINTED);
-    }
-  });
+  test.each(PACKAGES)(
+    "the adapters of %s load without their host libraries, and throw the package's own KvError",
+    async (name) => {
+      for (const file of [`${name}-adapters.mjs`, `${name}-adapters.cjs`]) {
+        const old = "--no-experimental-require-module";
+        expect(await project.run(process.execPath, old, file, url)).toBe(ADAPTERS_PRINTED);
+      }
+    },
+  );
 
   test.each(PACKAGES)("the types of the adapters of %s need no other package", async (name) => {
     const source = `import { KvClient } from "${name}";
@@ -152,20 +158,25 @@ describe("the package that npm pack builds", () => {
       return run(process.execPath, alone, url);
     };
 
-    test.each(["esm", "cjs"] as const)("runs without node_modules when esbuild bundles it as %s", async (format) => {
-      const programs = [...PACKAGES, "quorate-client-adapters"];
-      for (const source of programs.flatMap((name) => [`${name}.mjs`, `${name}.cjs`])) {
-        const file = `${source}-as-${format}.${format === "esm" ? "mjs" : "cjs"}`;
-        await esbuild({
-          entryPoints: [join(project.folder, source)],
-          outfile: join(project.folder, "out", file),
-          bundle: true,
-          platform: "node",
-          format,
-        });
-        expect(await bundled(file)).toBe(source.includes("adapters") ? ADAPTERS_PRINTED : PRINTED);
-      }
-    });
+    test.each(["esm", "cjs"] as const)(
+      "runs without node_modules when esbuild bundles it as %s",
+      async (format) => {
+        const programs = [...PACKAGES, "quorate-client-adapters"];
+        for (const source of programs.flatMap((name) => [`${name}.mjs`, `${name}.cjs`])) {
+          const file = `${source}-as-${format}.${format === "esm" ? "mjs" : "cjs"}`;
+          await esbuild({
+            entryPoints: [join(project.folder, source)],
+            outfile: join(project.folder, "out", file),
+            bundle: true,
+            platform: "node",
+            format,
+          });
+          expect(await bundled(file)).toBe(
+            source.includes("adapters") ? ADAPTERS_PRINTED : PRINTED,
+          );
+        }
+      },
+    );
 
     test("runs without node_modules when Vite bundles it for a server", async () => {
       await vite({

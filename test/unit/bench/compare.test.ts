@@ -18,7 +18,7 @@ import { frontedConf } from "../../../bench/contenders/nginx.ts";
 import { quorateTarget } from "../../../bench/contenders/quorate.ts";
 import { redisTarget } from "../../../bench/contenders/redis.ts";
 import { familyOf, usageOf } from "../../../bench/processes.ts";
-import { HOSTILE, MACHINE } from "./support.ts";
+import { HTML_INJECTION, MACHINE } from "./support.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 
@@ -41,19 +41,19 @@ function sampleOf(contender: string, perSecond: number): Sample {
   };
 }
 
-const SAMPLES = [30, 10, 20].map((rate) => sampleOf(HOSTILE, rate));
+const SAMPLES = [30, 10, 20].map((rate) => sampleOf(HTML_INJECTION, rate));
 const RESULTS: Results = {
   format: 1,
   machine: MACHINE,
   options: { ...parseOptions([]), matrix: "small" },
-  contenders: [{ name: HOSTILE, promise: HOSTILE }],
+  contenders: [{ name: HTML_INJECTION, promise: HTML_INJECTION }],
   absent: [{ name: "etcd", why: "'etcd' is not on PATH" }],
-  notOffered: [{ contender: "etcd", workload: "GET 100 B all", why: HOSTILE }],
+  notOffered: [{ contender: "etcd", workload: "GET 100 B all", why: HTML_INJECTION }],
   closed: rowsOf(SAMPLES),
   offered: rowsOf(SAMPLES),
   footprints: [
     {
-      contender: HOSTILE,
+      contender: HTML_INJECTION,
       valueBytes: 100,
       values: 10,
       residentBytes: 1,
@@ -102,11 +102,11 @@ describe("the comparison report", () => {
 
 describe("contenders", () => {
   test("etcd does not support quorum 'all', and uses serializable reads for 'one'", () => {
-    const at = (quorum: "one" | "quorum" | "all"): ReturnType<typeof etcdTarget> =>
+    const targetFor = (quorum: "one" | "quorum" | "all"): ReturnType<typeof etcdTarget> =>
       etcdTarget("http://127.0.0.1:1", { quorum, valueBytes: 3 });
-    expect(isRefusal(at("all"))).toBe(true);
-    expect(at("one")).toHaveProperty("get.body", '{"key":"{key}","serializable":true}');
-    expect(at("quorum")).toHaveProperty("get.body", '{"key":"{key}"}');
+    expect(isRefusal(targetFor("all"))).toBe(true);
+    expect(targetFor("one")).toHaveProperty("get.body", '{"key":"{key}","serializable":true}');
+    expect(targetFor("quorum")).toHaveProperty("get.body", '{"key":"{key}"}');
   });
 
   test("Quorate requests set r and w for quorum 'all'", () => {

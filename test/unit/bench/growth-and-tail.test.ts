@@ -7,18 +7,18 @@ import * as tailOptions from "../../../bench/tail/options.ts";
 import { pageOf as tailPage } from "../../../bench/tail/page.ts";
 import { phaseOf, PHASES } from "../../../bench/tail/run.ts";
 import type { TailSeries } from "../../../bench/tail/run.ts";
-import { HOSTILE, MACHINE } from "./support.ts";
+import { HTML_INJECTION, MACHINE } from "./support.ts";
 
 describe("the key distribution 'apart', which scatters consecutive requests", () => {
   test.each([1, 2, 1_000, 10_000])("visits each of %i keys exactly once", (count) => {
-    const drawn = drawnKeys("apart", { prefix: "k", count });
-    expect(drawn).toHaveLength(count);
-    expect(new Set(drawn).size).toBe(count);
+    const indexes = drawnKeys("apart", { prefix: "k", count });
+    expect(indexes).toHaveLength(count);
+    expect(new Set(indexes).size).toBe(count);
   });
 
   test("never picks nearby keys consecutively", () => {
-    const drawn = drawnKeys("apart", { prefix: "k", count: 10_000 });
-    const steps = Array.from(drawn.slice(1), (index, at) => Math.abs(index - (drawn[at] ?? 0)));
+    const indexes = drawnKeys("apart", { prefix: "k", count: 10_000 });
+    const steps = Array.from(indexes.slice(1), (index, at) => Math.abs(index - (indexes[at] ?? 0)));
     expect(Math.min(...steps)).toBeGreaterThan(100);
   });
 });
@@ -44,7 +44,7 @@ describe("options of the growth and tail benchmarks", () => {
 /** `p99s` has the p99 latency of each second before, during and after the fault. */
 function seriesOf(variant: string, p99s: readonly (readonly number[])[]): TailSeries {
   return {
-    trouble: HOSTILE,
+    trouble: HTML_INJECTION,
     variant,
     seconds: PHASES.flatMap((phase, at) =>
       (p99s[at] ?? []).map((p99Ms) => ({
@@ -84,7 +84,7 @@ describe("the tail latency report", () => {
       machine: MACHINE,
       options: tailOptions.parseOptions([]),
       series: [series, seriesOf("without spares", [[1], [900], [1]])],
-      absent: [{ name: HOSTILE, why: HOSTILE }],
+      absent: [{ name: HTML_INJECTION, why: HTML_INJECTION }],
     });
     expect(page).not.toContain("<script");
     expect(page.match(/<svg/g)).toHaveLength(1);

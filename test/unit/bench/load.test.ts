@@ -16,7 +16,7 @@ import type { HttpTarget, Template } from "../../../bench/load/template.ts";
 import { seededText } from "../../../bench/load/values.ts";
 import { driveWithWrk, hasWrk, parseWrk, wrkScript } from "../../../bench/load/wrk.ts";
 
-const SET = { prefix: "k-", count: 1_000 };
+const KEY_SET = { prefix: "k-", count: 1_000 };
 const PUT: Template = { method: "POST", path: "/put", headers: {}, body: '{"key":"{key}"}' };
 const GET: Template = { method: "GET", path: "/{key}", headers: {}, body: undefined };
 
@@ -26,45 +26,48 @@ function targetAt(url: string): HttpTarget {
 
 describe("generated keys", () => {
   test("are deterministic and stay within the key set", () => {
-    expect(drawnKeys("zipf", SET)).toEqual(drawnKeys("zipf", SET));
-    expect(Math.max(...drawnKeys("uniform", SET))).toBe(SET.count - 1);
-    expect(keyName(SET, 7)).toBe("k-00000007");
+    expect(drawnKeys("zipf", KEY_SET)).toEqual(drawnKeys("zipf", KEY_SET));
+    expect(Math.max(...drawnKeys("uniform", KEY_SET))).toBe(KEY_SET.count - 1);
+    expect(keyName(KEY_SET, 7)).toBe("k-00000007");
   });
 
   test("hit the first of 1,000 keys in about 13% of requests with zipf, and under 0.3% with uniform", () => {
     const shareOfFirst = (draws: Uint32Array): number =>
       draws.filter((index) => index === 0).length / draws.length;
-    expect(shareOfFirst(drawnKeys("zipf", SET))).toBeCloseTo(0.13, 1);
-    expect(shareOfFirst(drawnKeys("uniform", SET))).toBeLessThan(0.003);
+    expect(shareOfFirst(drawnKeys("zipf", KEY_SET))).toBeCloseTo(0.13, 1);
+    expect(shareOfFirst(drawnKeys("uniform", KEY_SET))).toBeLessThan(0.003);
   });
 });
 
 describe("generated values", () => {
   // Base64 carries 6 bits per byte, so 30,000 random characters compress to about 75%.
   test("of neighbouring keys do not compress beyond their base64 encoding", () => {
-    const values = Array.from({ length: 300 }, (_, at) => seededText(keyName(SET, at), 100));
+    const values = Array.from({ length: 300 }, (_, at) => seededText(keyName(KEY_SET, at), 100));
     expect(gzipSync(values.join("")).length).toBeGreaterThan(0.74 * 30_000);
   });
 
-  test.skipIf(!hasWrk())("are incompressible and have the requested size, from both wrk and the open loop", async () => {
-    const bodies: Promise<string>[] = [];
-    const server = createServer((request, response) => {
-      // Without further responses the load stops, and the test uses little CPU time.
-      if (bodies.push(text(request)) <= 40) response.end();
-    }).listen(0, "127.0.0.1");
-    await once(server, "listening");
-    onTestFinished(() => void server.close());
-    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const target = etcdTarget(url, { quorum: "quorum", valueBytes: 100 }) as HttpTarget;
-    const load = { target, keySet: SET, keys: "uniform", getShare: 0 } as const;
-    await openLoop({ ...load, seconds: 0.1 }, 200);
-    await driveWithWrk({ ...load, seconds: 1 }, target);
-    const values = (await Promise.all(bodies)).map((body) =>
-      Buffer.from((JSON.parse(body) as { value: string }).value, "base64"),
-    );
-    expect(new Set(values.map(({ length }) => length))).toEqual(new Set([100]));
-    expect(gzipSync(Buffer.concat(values)).length).toBeGreaterThan(90 * values.length);
-  });
+  test.skipIf(!hasWrk())(
+    "are incompressible and have the requested size, from both wrk and the open loop",
+    async () => {
+      const bodies: Promise<string>[] = [];
+      const server = createServer((request, response) => {
+        // Without further responses the load stops, and the test uses little CPU time.
+        if (bodies.push(text(request)) <= 40) response.end();
+      }).listen(0, "127.0.0.1");
+      await once(server, "listening");
+      onTestFinished(() => void server.close());
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const target = etcdTarget(url, { quorum: "quorum", valueBytes: 100 }) as HttpTarget;
+      const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 0 } as const;
+      await openLoop({ ...load, seconds: 0.1 }, 200);
+      await driveWithWrk({ ...load, seconds: 1 }, target);
+      const values = (await Promise.all(bodies)).map((body) =>
+        Buffer.from((JSON.parse(body) as { value: string }).value, "base64"),
+      );
+      expect(new Set(values.map(({ length }) => length))).toEqual(new Set([100]));
+      expect(gzipSync(Buffer.concat(values)).length).toBeGreaterThan(90 * values.length);
+    },
+  );
 });
 
 describe("wrk", () => {
@@ -80,7 +83,7 @@ describe("wrk", () => {
     const script = wrkScript(
       {
         target: targetAt("http://127.0.0.1:1"),
-        keySet: SET,
+        keySet: KEY_SET,
         keys: "uniform",
         getShare: 0.9,
         seconds: 1,
@@ -101,9 +104,9 @@ describe("wrk", () => {
 
 test("RespReader parses Redis replies that are split at any byte", () => {
   const bytes = Buffer.from("+OK\r\n:2\r\n$4\r\na\r\nb\r\n$-1\r\n-ERR no\r\n");
-  for (let cut = 0; cut <= bytes.byteLength; cut += 1) {
+  for (let splitAt = 0; splitAt <= bytes.byteLength; splitAt += 1) {
     const reader = new RespReader();
-    const replies = [bytes.subarray(0, cut), bytes.subarray(cut)].flatMap((part) => [
+    const replies = [bytes.subarray(0, splitAt), bytes.subarray(splitAt)].flatMap((part) => [
       ...reader.push(part),
     ]);
     expect(replies).toEqual(["OK", 2, Buffer.from("a\r\nb"), null, new RespError("ERR no")]);
@@ -114,9 +117,9 @@ test("NatsReader parses NATS frames that are split at any byte", () => {
   const stream =
     "PING\r\nMSG in 1 5\r\na\r\nbc\r\nHMSG in 1 12 14\r\nNATS/1.0\r\n\r\nhi\r\n-ERR 'no'\r\n";
   const bytes = Buffer.from(stream);
-  for (let cut = 0; cut <= bytes.byteLength; cut += 1) {
+  for (let splitAt = 0; splitAt <= bytes.byteLength; splitAt += 1) {
     const reader = new NatsReader();
-    const parts = [bytes.subarray(0, cut), bytes.subarray(cut)];
+    const parts = [bytes.subarray(0, splitAt), bytes.subarray(splitAt)];
     const frames = parts.flatMap((part) => [...reader.push(part)]);
     expect(frames.map(({ kind, payload }) => [kind, payload.toString()])).toEqual([
       ["PING", ""],
@@ -141,7 +144,7 @@ test.skipIf(!hasWrk())("both wrk and the open loop spread requests over all serv
     (server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
   );
   const target = { ...targetAt(url), otherUrls };
-  const load = { target, keySet: SET, keys: "uniform", getShare: 1, seconds: 1 } as const;
+  const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 1, seconds: 1 } as const;
   try {
     expect((await driveWithWrk(load, target)).errors).toBe(0);
     expect(Math.min(...requestCounts)).toBeGreaterThan(0);
@@ -165,7 +168,7 @@ describe("load generators", () => {
     await once(server, "listening");
     onTestFinished(() => void server.close());
     const target = targetAt(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-    return { target, keySet: SET, keys: "uniform", getShare: 0.5, seconds: 1 };
+    return { target, keySet: KEY_SET, keys: "uniform", getShare: 0.5, seconds: 1 };
   }
 
   test("an open loop keeps sending to a stalled server, and includes the stall in its latencies", async () => {

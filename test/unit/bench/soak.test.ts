@@ -6,10 +6,10 @@ import { judge } from "../../../bench/soak/judge.ts";
 import { parseOptions } from "../../../bench/soak/options.ts";
 import { pageOf } from "../../../bench/soak/page.ts";
 import type { Gauges, SoakSample } from "../../../bench/soak/sample.ts";
-import { HOSTILE, MACHINE } from "./support.ts";
+import { HTML_INJECTION, MACHINE } from "./support.ts";
 
 const MiB = 2 ** 20;
-const FLAT: Gauges = {
+const BASELINE: Gauges = {
   residentBytes: 150 * MiB,
   heapBytes: 40 * MiB,
   handles: 15,
@@ -30,26 +30,26 @@ function sampleAt(atSeconds: number, gauges: Gauges | undefined): SoakSample {
     dropped: 0,
     driverP99Ms: 1,
   } as const;
-  return { atSeconds, load, gauges: { n1: gauges, [HOSTILE]: undefined } };
+  return { atSeconds, load, gauges: { n1: gauges, [HTML_INJECTION]: undefined } };
 }
 
 /** Half an hour, a sample every ten seconds. `share` is the elapsed fraction of the run. */
-function run(gaugesAt: (share: number) => Gauges | undefined): readonly SoakSample[] {
+function samplesOf(gaugesAt: (share: number) => Gauges | undefined): readonly SoakSample[] {
   return Array.from({ length: 180 }, (_, i) => sampleAt(10 * (i + 1), gaugesAt((i + 1) / 180)));
 }
 
-function rising(samples: readonly SoakSample[]): readonly string[] {
+function risingGauges(samples: readonly SoakSample[]): readonly string[] {
   return judge(samples, ["n1"]).flatMap(({ gauge, verdict }) => (verdict === "rises" ? gauge : []));
 }
 
 describe("leak detection in a soak test", () => {
   test("reports no leak despite cache warm-up in the first third and a spike in every tenth sample", () => {
     let nth = 0;
-    const samples = run((share) => {
+    const samples = samplesOf((share) => {
       nth += 1;
       const filled = Math.min(1, 3 * share);
-      const high = nth % 10 === 0 ? 2 : 1;
-      return { ...FLAT, residentBytes: FLAT.residentBytes * filled * high };
+      const spike = nth % 10 === 0 ? 2 : 1;
+      return { ...BASELINE, residentBytes: BASELINE.residentBytes * filled * spike };
     });
     expect(judge(samples, ["n1"]).map(({ verdict }) => verdict)).toEqual(Array(5).fill("flat"));
   });
@@ -61,17 +61,22 @@ describe("leak detection in a soak test", () => {
     ["openFiles", 120],
     ["loopP99Seconds", 0.2],
   ] as const)("reports only %s as rising if it grows by %d over the run", (gauge, growth) => {
-    const samples = run((share) => ({ ...FLAT, [gauge]: FLAT[gauge] + share * growth }));
-    expect(rising(samples)).toEqual([gauge]);
+    const samples = samplesOf((share) => ({
+      ...BASELINE,
+      [gauge]: BASELINE[gauge] + share * growth,
+    }));
+    expect(risingGauges(samples)).toEqual([gauge]);
   });
 
   test("ignores samples in which the node did not respond", () => {
     let nth = 0;
-    expect(rising(run(() => ((nth += 1) % 3 === 0 ? undefined : FLAT)))).toEqual([]);
+    expect(risingGauges(samplesOf(() => ((nth += 1) % 3 === 0 ? undefined : BASELINE)))).toEqual(
+      [],
+    );
   });
 
   test("gives no verdict for a short run, in which growth may be cache warm-up", () => {
-    const short = run((share) => ({ ...FLAT, handles: 15 + 100 * share })).slice(0, 60);
+    const short = samplesOf((share) => ({ ...BASELINE, handles: 15 + 100 * share })).slice(0, 60);
     expect(new Set(judge(short, ["n1"]).map(({ verdict }) => verdict))).toEqual(
       new Set(["too short to tell"]),
     );
@@ -134,7 +139,7 @@ describe("the soak report", () => {
   const options = parseOptions([]);
 
   test("plots each gauge and escapes HTML", () => {
-    const samples = run(() => FLAT);
+    const samples = samplesOf(() => BASELINE);
     const page = pageOf({
       format: 1,
       machine: MACHINE,

@@ -1,13 +1,13 @@
 import type { Machine } from "../../../bench/machine.ts";
 
 /** Text that every report page must HTML-escape. */
-export const HOSTILE = `<script>alert("1")</script>&'`;
+export const HTML_INJECTION = `<script>alert("1")</script>&'`;
 
 export const MACHINE: Machine = {
-  cpu: HOSTILE,
+  cpu: HTML_INJECTION,
   cores: 2,
   memoryBytes: 1,
-  kernel: HOSTILE,
+  kernel: HTML_INJECTION,
   node: "v20",
   commit: "abc",
   at: "now",

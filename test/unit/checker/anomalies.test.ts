@@ -7,25 +7,25 @@ import type { History } from "../../../src/checker/history.ts";
 import { get, history, replicasHolding, put, refused, remove } from "./support/operations.ts";
 
 /** The names of the checkers that report a violation. */
-function failingCheckers(of: History): readonly string[] {
-  return checkAll(of, STRONG_CHECKERS)
+function failingCheckers(recorded: History): readonly string[] {
+  return checkAll(recorded, STRONG_CHECKERS)
     .filter(({ verdict }) => verdict === "false")
     .map(({ checker }) => checker);
 }
 
 interface Anomaly {
   readonly name: string;
-  readonly seen: History;
-  readonly by: readonly string[];
+  readonly input: History;
+  readonly reportedBy: readonly string[];
 }
 
 const LINEARIZABLE = "linearizable-register";
 
 /** Most of these histories have a single client, so they violate session guarantees too. */
-const PUBLISHED: readonly Anomaly[] = [
+const KNOWN_ANOMALIES: readonly Anomaly[] = [
   {
     name: "lost update: a write with a slow clock's timestamp loses to an earlier acknowledged write",
-    seen: history(
+    input: history(
       [
         put("a", 0, 1, { timestamp: 100 }),
         put("b", 2, 3, { timestamp: 50 }),
@@ -33,7 +33,7 @@ const PUBLISHED: readonly Anomaly[] = [
       ],
       replicasHolding(["a", 100], ["a", 100], ["a", 100]),
     ),
-    by: [
+    reportedBy: [
       "regular",
       "write-order",
       "durability",
@@ -44,52 +44,52 @@ const PUBLISHED: readonly Anomaly[] = [
   },
   {
     name: "lost write: acknowledged from memory, gone after a power failure of all nodes",
-    seen: history(
+    input: history(
       [put("a", 0, 1, { timestamp: 1 })],
       replicasHolding(undefined, undefined, undefined),
     ),
-    by: ["durability"],
+    reportedBy: ["durability"],
   },
   {
     name: "lost write: replicas fall back to the version before",
-    seen: history(
+    input: history(
       [put("a", 0, 1, { timestamp: 1 }), put("b", 2, 3, { timestamp: 2 })],
       replicasHolding(["a", 1], ["a", 1], ["a", 1]),
     ),
-    by: ["write-order", "durability", "monotonic-writes"],
+    reportedBy: ["write-order", "durability", "monotonic-writes"],
   },
   {
-    name: "stale read: the version before the one acknowledged last",
-    seen: history([put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)]),
-    by: ["regular", "read-your-writes", LINEARIZABLE],
+    name: "stale read: a get returns an overwritten version",
+    input: history([put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)]),
+    reportedBy: ["regular", "read-your-writes", LINEARIZABLE],
   },
   {
-    name: "stale read: nothing, after an acknowledged write",
-    seen: history([put("a", 0, 1), get(undefined, 2, 3)]),
-    by: ["regular", "read-your-writes", LINEARIZABLE],
+    name: "stale read: the key is absent after an acknowledged write",
+    input: history([put("a", 0, 1), get(undefined, 2, 3)]),
+    reportedBy: ["regular", "read-your-writes", LINEARIZABLE],
   },
   {
     name: "stale read that only timestamps reveal: the older of two concurrent writes",
-    seen: history([
+    input: history([
       put("a", 0, 3, { timestamp: 1 }),
       put("b", 0, 3, { timestamp: 2 }),
       get("a", 4, 5, { timestamp: 1 }),
     ]),
-    by: ["regular", "read-your-writes"],
+    reportedBy: ["regular", "read-your-writes"],
   },
   {
     name: "new-then-old read of an unacknowledged write (scylla #29387: read repair does not block)",
-    seen: history([put("a", 0, 1), put("b", 2), get("b", 3, 4), get("a", 5, 6)]),
-    by: ["monotonic-reads", "session-monotonic-reads", "monotonic-writes", LINEARIZABLE],
+    input: history([put("a", 0, 1), put("b", 2), get("b", 3, 4), get("a", 5, 6)]),
+    reportedBy: ["monotonic-reads", "session-monotonic-reads", "monotonic-writes", LINEARIZABLE],
   },
   {
-    name: "new-then-old read: v, z, v of two unacknowledged writes",
-    seen: history([put("v", 0), put("z", 0), get("v", 1, 2), get("z", 3, 4), get("v", 5, 6)]),
-    by: ["monotonic-reads", "session-monotonic-reads", LINEARIZABLE],
+    name: "new-then-old read: gets alternate between two unacknowledged writes",
+    input: history([put("v", 0), put("z", 0), get("v", 1, 2), get("z", 3, 4), get("v", 5, 6)]),
+    reportedBy: ["monotonic-reads", "session-monotonic-reads", LINEARIZABLE],
   },
   {
     name: "new-then-old read: two pairs of concurrent gets that disagree about the order",
-    seen: history([
+    input: history([
       put("v", 0),
       put("z", 0),
       get("v", 1, 2, { client: 1 }),
@@ -97,47 +97,47 @@ const PUBLISHED: readonly Anomaly[] = [
       get("v", 3, 4, { client: 1 }),
       get("z", 3, 4, { client: 2 }),
     ]),
-    by: ["monotonic-reads", LINEARIZABLE],
+    reportedBy: ["monotonic-reads", LINEARIZABLE],
   },
   {
     name: "non-monotonic read: a get returns a value, and a later get finds nothing",
-    seen: history([put("a", 0), get("a", 1, 2), get(undefined, 3, 4)]),
-    by: ["monotonic-reads", "session-monotonic-reads", LINEARIZABLE],
+    input: history([put("a", 0), get("a", 1, 2), get(undefined, 3, 4)]),
+    reportedBy: ["monotonic-reads", "session-monotonic-reads", LINEARIZABLE],
   },
   {
     name: "aborted read: a write proven without effect is read (Redis-Raft, Scylla LWT)",
-    seen: history([refused("a", 0, 1), get("a", 2, 3)]),
-    by: ["outcome-honesty", LINEARIZABLE],
+    input: history([refused("a", 0, 1), get("a", 2, 3)]),
+    reportedBy: ["outcome-honesty", LINEARIZABLE],
   },
   {
     name: "aborted write that is there after a restart (EIO reported as failed)",
-    seen: history([refused("a", 0, 1)], replicasHolding(["a", 1], ["a", 1], ["a", 1])),
-    by: ["outcome-honesty"],
+    input: history([refused("a", 0, 1)], replicasHolding(["a", 1], ["a", 1], ["a", 1])),
+    reportedBy: ["outcome-honesty"],
   },
   {
     name: "value out of thin air: nobody wrote it (bit rot)",
-    seen: history([put("a", 0, 1), get("4", 2, 3)]),
-    by: ["unwritten", LINEARIZABLE],
+    input: history([put("a", 0, 1), get("4", 2, 3)]),
+    reportedBy: ["unwritten", LINEARIZABLE],
   },
   {
     name: "value out of thin air: it was written under another key",
-    seen: history([put("a", 0, 1, { key: "other" }), get("a", 2, 3)]),
-    by: ["unwritten", LINEARIZABLE],
+    input: history([put("a", 0, 1, { key: "other" }), get("a", 2, 3)]),
+    reportedBy: ["unwritten", LINEARIZABLE],
   },
   {
-    name: "value from the future",
-    seen: history([get("a", 0, 1), put("a", 2, 3)]),
-    by: ["unwritten", LINEARIZABLE],
+    name: "value from the future: it is read before its put is called",
+    input: history([get("a", 0, 1), put("a", 2, 3)]),
+    reportedBy: ["unwritten", LINEARIZABLE],
   },
   {
     name: "resurrection: an unacknowledged write is read again after it was overwritten",
-    seen: history([put("u", 0), get("u", 1, 2), put("a", 3, 4), get("a", 5, 6), get("u", 7, 8)]),
-    by: ["monotonic-reads", "session-monotonic-reads", "writes-follow-reads", LINEARIZABLE],
+    input: history([put("u", 0), get("u", 1, 2), put("a", 3, 4), get("a", 5, 6), get("u", 7, 8)]),
+    reportedBy: ["monotonic-reads", "session-monotonic-reads", "writes-follow-reads", LINEARIZABLE],
   },
   {
     name: "resurrection: a deleted key returns (a late hint, a short tombstone grace)",
-    seen: history([put("a", 0, 1), remove("d", 2, 3), get("d", 4, 5), get("a", 6, 7)]),
-    by: [
+    input: history([put("a", 0, 1), remove("d", 2, 3), get("d", 4, 5), get("a", 6, 7)]),
+    reportedBy: [
       "regular",
       "monotonic-reads",
       "no-resurrection",
@@ -148,8 +148,8 @@ const PUBLISHED: readonly Anomaly[] = [
     ],
   },
   {
-    name: "doomstone: an old tombstone subsumes the value written after it (riak_kv #1094)",
-    seen: history(
+    name: "lost write: an old tombstone hides the value written after it (riak_kv #1094)",
+    input: history(
       [
         put("a", 0, 1, { timestamp: 1 }),
         remove("d", 2, 3, { timestamp: 2 }),
@@ -158,7 +158,7 @@ const PUBLISHED: readonly Anomaly[] = [
       ],
       replicasHolding(["d", 2], ["d", 2], ["d", 2]),
     ),
-    by: [
+    reportedBy: [
       "regular",
       "write-order",
       "durability",
@@ -169,28 +169,28 @@ const PUBLISHED: readonly Anomaly[] = [
   },
   {
     name: "a write gets a new timestamp on conflict, so one version has two",
-    seen: history([put("v", 0, 9, { timestamp: 7 }), get("v", 1, 2, { timestamp: 3 })]),
-    by: ["write-order"],
+    input: history([put("v", 0, 9, { timestamp: 7 }), get("v", 1, 2, { timestamp: 3 })]),
+    reportedBy: ["write-order"],
   },
   {
     name: "equal timestamps without a tie-break: each replica keeps the write that arrived first",
-    seen: history(
+    input: history(
       [put("a", 0, 1, { timestamp: 5 }), put("b", 0, 1, { timestamp: 5 })],
       replicasHolding(["a", 5], ["a", 5], ["b", 5]),
     ),
-    by: ["convergence"],
+    reportedBy: ["convergence"],
   },
   {
     name: "a replica that never got the write",
-    seen: history(
+    input: history(
       [put("a", 0, 1, { timestamp: 5 })],
       replicasHolding(["a", 5], ["a", 5], undefined),
     ),
-    by: ["convergence"],
+    reportedBy: ["convergence"],
   },
   {
     name: "replicas store different bytes for one version (a digest that omits the tombstone flag)",
-    seen: history(
+    input: history(
       [put("a", 0, 1, { timestamp: 5 })],
       [
         ...replicasHolding(["a", 5], ["a", 5]),
@@ -202,55 +202,58 @@ const PUBLISHED: readonly Anomaly[] = [
         },
       ],
     ),
-    by: ["convergence"],
+    reportedBy: ["convergence"],
   },
 ];
 
 describe("each published anomaly is reported by exactly the relevant checkers", () => {
-  test.each(PUBLISHED)("$name", ({ seen, by }) => {
-    expect(failingCheckers(seen)).toEqual(by);
+  test.each(KNOWN_ANOMALIES)("$name", ({ input, reportedBy }) => {
+    expect(failingCheckers(input)).toEqual(reportedBy);
   });
 });
 
-const HELD = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
+const CONVERGED_REPLICAS = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
 
-const ALLOWED: readonly Omit<Anomaly, "by">[] = [
-  { name: "an empty history", seen: history([]) },
+const ALLOWED: readonly Omit<Anomaly, "reportedBy">[] = [
+  { name: "an empty history", input: history([]) },
   {
     name: "a write of unknown outcome takes effect long after it was overwritten",
-    seen: history([put("u", 0), put("a", 1, 2), get("a", 3, 4), get("u", 90, 91)]),
+    input: history([put("u", 0), put("a", 1, 2), get("a", 3, 4), get("u", 90, 91)]),
   },
   {
     name: "a get that overlaps a write returns the version before",
-    seen: history([put("a", 0, 1), put("b", 2, 9), get("a", 3, 4), get("b", 5, 6)]),
+    input: history([put("a", 0, 1), put("b", 2, 9), get("a", 3, 4), get("b", 5, 6)]),
   },
   {
     name: "operations that touch at one instant are concurrent",
-    seen: history([put("a", 0, 1), put("b", 1, 2), get("a", 2, 3), get("b", 3, 4)]),
+    input: history([put("a", 0, 1), put("b", 1, 2), get("a", 2, 3), get("b", 3, 4)]),
   },
   {
     name: "a refused write, and a get that finds nothing",
-    seen: history([refused("a", 0, 1), get(undefined, 2, 3)]),
+    input: history([refused("a", 0, 1), get(undefined, 2, 3)]),
   },
   {
     name: "gets after a delete return its tombstone",
-    seen: history([put("a", 0, 1), remove("d", 2, 3), get("d", 4, 5), get("d", 6, 7)]),
+    input: history([put("a", 0, 1), remove("d", 2, 3), get("d", 4, 5), get("d", 6, 7)]),
   },
   {
     name: "the final state is a write of unknown outcome that superseded an acknowledged one",
-    seen: history(
+    input: history(
       [put("a", 0), put("b", 1, 2, { timestamp: 1 })],
       replicasHolding(["a", 9], ["a", 9], ["a", 9]),
     ),
   },
   {
     name: "all replicas keep the same one of two writes with equal timestamps",
-    seen: history([put("a", 0, 1, { timestamp: 1 }), put("b", 0, 1, { timestamp: 1 })], HELD),
+    input: history(
+      [put("a", 0, 1, { timestamp: 1 }), put("b", 0, 1, { timestamp: 1 })],
+      CONVERGED_REPLICAS,
+    ),
   },
 ];
 
 describe("surprising but legal histories pass", () => {
-  test.each(ALLOWED)("$name", ({ seen }) => {
-    expect(failingCheckers(seen)).toEqual([]);
+  test.each(ALLOWED)("$name", ({ input }) => {
+    expect(failingCheckers(input)).toEqual([]);
   });
 });

@@ -42,14 +42,14 @@ describe("a correct register", () => {
   const sizes = { operationsMax: 80, keys: 3 };
 
   test("passes all checkers, with any interleaving and with unknown outcomes", () => {
-    forAll([atomicHistory(sizes)], (seen) => {
-      expect(summary(checkAll(seen, EVERY_CHECKER))).toMatch(/^passed$/m);
+    forAll([atomicHistory(sizes)], (recorded) => {
+      expect(summary(checkAll(recorded, EVERY_CHECKER))).toMatch(/^passed$/m);
     });
   });
 
   test("passes all checkers when the API returns no timestamps", () => {
-    forAll([atomicHistory(sizes)], (seen) => {
-      expect(summary(checkAll(withoutTimestamps(seen), EVERY_CHECKER))).toMatch(/^passed$/m);
+    forAll([atomicHistory(sizes)], (recorded) => {
+      expect(summary(checkAll(withoutTimestamps(recorded), EVERY_CHECKER))).toMatch(/^passed$/m);
     });
   });
 });
@@ -97,9 +97,9 @@ describe("all checkers", () => {
   });
   const replica: fc.Arbitrary<ReplicaState> = fc
     .tuple(fc.constantFrom("n1", "n2"), version, time, fc.boolean(), fc.constantFrom("", "x"))
-    .map(([node, held, timestamp, tombstone, digest]) => ({
+    .map(([node, stored, timestamp, tombstone, digest]) => ({
       node,
-      records: new Map([["k", { version: held, timestamp, tombstone, digest }]]),
+      records: new Map([["k", { version: stored, timestamp, tombstone, digest }]]),
     }));
   const garbage: fc.Arbitrary<History> = fc.record({
     operations: fc.array(operation, { maxLength: 12 }),
@@ -107,10 +107,10 @@ describe("all checkers", () => {
   });
 
   test("return deterministic findings for nonsensical histories, without throwing", () => {
-    forAll([garbage], (seen) => {
-      const findings = checkAll(seen, EVERY_CHECKER);
+    forAll([garbage], (recorded) => {
+      const findings = checkAll(recorded, EVERY_CHECKER);
       expect(findings.map(({ verdict }) => verdict)).toHaveLength(EVERY_CHECKER.length);
-      expect(checkAll(seen, EVERY_CHECKER)).toEqual(findings);
+      expect(checkAll(recorded, EVERY_CHECKER)).toEqual(findings);
       for (const { verdict, violations } of findings) {
         expect(verdict === "false").toBe(violations.length > 0);
       }
@@ -118,21 +118,21 @@ describe("all checkers", () => {
   });
 
   test("give the same findings for an indexed history", () => {
-    forAll([atomicHistory({ operationsMax: 12, keys: 2 })], (seen) => {
+    forAll([atomicHistory({ operationsMax: 12, keys: 2 })], (recorded) => {
       for (const checker of EVERY_CHECKER) {
-        expect(checker(indexed(seen))).toEqual(checker(seen));
+        expect(checker(indexed(recorded))).toEqual(checker(recorded));
       }
     });
   });
 
   test("give the same verdicts if the operations are listed in another order", () => {
-    const shuffled = shuffledTimestamps({ operationsMax: 10, keys: 2 }).chain((seen) =>
+    const shuffled = shuffledTimestamps({ operationsMax: 10, keys: 2 }).chain((recorded) =>
       fc
-        .shuffledSubarray([...seen.operations], { minLength: seen.operations.length })
-        .map((operations) => ({ seen, shuffled: { ...seen, operations } })),
+        .shuffledSubarray([...recorded.operations], { minLength: recorded.operations.length })
+        .map((operations) => ({ seen: recorded, shuffled: { ...recorded, operations } })),
     );
-    const verdicts = (seen: History): readonly string[] =>
-      checkAll(seen, EVERY_CHECKER).map(({ checker, verdict }) => `${checker} ${verdict}`);
+    const verdicts = (recorded: History): readonly string[] =>
+      checkAll(recorded, EVERY_CHECKER).map(({ checker, verdict }) => `${checker} ${verdict}`);
     forAll([shuffled], (each) => {
       expect(verdicts(each.shuffled)).toEqual(verdicts(each.seen));
     });
@@ -148,9 +148,9 @@ describe("all checkers", () => {
 
 describe("checking cost, measured in field accesses", () => {
   function countAccesses(operations: number, keys: number): number {
-    const seen = longHistory({ operations, keys });
+    const recorded = longHistory({ operations, keys });
     let accesses = 0;
-    const counted = seen.operations.map(
+    const counted = recorded.operations.map(
       (it) =>
         new Proxy(it, {
           get(target, field, receiver) {
@@ -159,7 +159,7 @@ describe("checking cost, measured in field accesses", () => {
           },
         }),
     );
-    checkAll({ ...seen, operations: counted }, EVERY_CHECKER);
+    checkAll({ ...recorded, operations: counted }, EVERY_CHECKER);
     return accesses;
   }
 

@@ -19,10 +19,10 @@ function withFinalRecord(
   { operations, replicas }: History,
   key: string,
   record: ReplicaRecord | undefined,
-  isAt: (replica: ReplicaState) => boolean = () => true,
+  isSelected: (replica: ReplicaState) => boolean = () => true,
 ): History {
   const changed = replicas.map((replica) => {
-    if (!isAt(replica)) return replica;
+    if (!isSelected(replica)) return replica;
     const records = new Map(replica.records);
     if (record === undefined) records.delete(key);
     else records.set(key, record);
@@ -42,36 +42,39 @@ function acknowledgedFinals({ operations, replicas }: History): readonly [string
 describe("durability: an acknowledged write is in the final state, or was superseded", () => {
   test("reports an acknowledged write that is removed or rolled back on all replicas", () => {
     let dropped = 0;
-    forAll([atomicHistory(SIZES)], (seen) => {
-      for (const [key, { timestamp }] of acknowledgedFinals(seen)) {
+    forAll([atomicHistory(SIZES)], (recorded) => {
+      for (const [key, { timestamp }] of acknowledgedFinals(recorded)) {
         dropped += 1;
-        expect(durability(withFinalRecord(seen, key, undefined)).verdict).toBe("false");
-        const older = seen.operations.find(
+        expect(durability(withFinalRecord(recorded, key, undefined)).verdict).toBe("false");
+        const older = recorded.operations.find(
           (it) => it.key === key && it.kind !== "get" && (it.timestamp ?? Infinity) < timestamp,
         );
         if (older?.version === undefined || older.timestamp === undefined) continue;
         const { version, timestamp: olderTimestamp } = older;
         const record = { version, timestamp: olderTimestamp, tombstone: false, digest: version };
-        expect(durability(withFinalRecord(seen, key, record)).verdict).toBe("false");
+        expect(durability(withFinalRecord(recorded, key, record)).verdict).toBe("false");
       }
     });
     expect(dropped).toBeGreaterThan(10);
   });
 
   test("a write that survives on only one replica passes durability but fails convergence", () => {
-    const seen = history(
+    const recorded = history(
       [put("a", 0, 1, { timestamp: 1 })],
       replicasHolding(["a", 1], undefined, undefined),
     );
-    expect(durability(seen).verdict).toBe("true");
-    expect(convergence(seen).verdict).toBe("false");
+    expect(durability(recorded).verdict).toBe("true");
+    expect(convergence(recorded).verdict).toBe("false");
   });
 
   test("reports a lost write with W=1, but ignores a lost async write", () => {
-    const gone = replicasHolding(undefined, undefined, undefined);
-    expect(durability(history([put("a", 0, 1, { w: 1 })], gone)).verdict).toBe("false");
+    const emptyReplicas = replicasHolding(undefined, undefined, undefined);
+    expect(durability(history([put("a", 0, 1, { w: 1 })], emptyReplicas)).verdict).toBe("false");
     const asyncWrite = put("a", 0, 1, { durability: "async" });
-    expect(durability(history([asyncWrite], gone))).toMatchObject({ verdict: "true", examined: 0 });
+    expect(durability(history([asyncWrite], emptyReplicas))).toMatchObject({
+      verdict: "true",
+      examined: 0,
+    });
   });
 
   test("a write that completed earlier does not supersede a later one, even with a higher timestamp", () => {
@@ -99,19 +102,22 @@ describe("durability: an acknowledged write is in the final state, or was supers
   });
 
   test("a version stored with a different timestamp passes durability but fails write-order", () => {
-    const seen = history([put("a", 0, 1, { timestamp: 9 })], replicasHolding(["a", 5]));
-    expect(durability(seen).verdict).toBe("true");
-    expect(writeOrder(seen).verdict).toBe("false");
+    const recorded = history([put("a", 0, 1, { timestamp: 9 })], replicasHolding(["a", 5]));
+    expect(durability(recorded).verdict).toBe("true");
+    expect(writeOrder(recorded).verdict).toBe("false");
   });
 
   test("an earlier W=1 or async write may win, because the later write's timestamp query can miss it", () => {
-    for (const unseen of [{ w: 1 }, { durability: "async" }] as const) {
+    for (const weakWrite of [{ w: 1 }, { durability: "async" }] as const) {
       const operations = [
-        put("a", 0, 1, { timestamp: 9, ...unseen }),
+        put("a", 0, 1, { timestamp: 9, ...weakWrite }),
         put("b", 2, 3, { timestamp: 5 }),
       ];
-      const seen = history(operations, replicasHolding(["a", 9], ["a", 9], ["a", 9]));
-      expect([durability(seen).verdict, writeOrder(seen).verdict]).toEqual(["true", "true"]);
+      const recorded = history(operations, replicasHolding(["a", 9], ["a", 9], ["a", 9]));
+      expect([durability(recorded).verdict, writeOrder(recorded).verdict]).toEqual([
+        "true",
+        "true",
+      ]);
     }
   });
 
@@ -123,23 +129,25 @@ describe("durability: an acknowledged write is in the final state, or was supers
 
 describe("convergence: all N replicas hold equal bytes in the end", () => {
   test("reports a replica that has a different digest or lacks the key", () => {
-    forAll([atomicHistory(SIZES)], (seen) => {
-      expect(convergence(seen).verdict).toBe("true");
-      for (const [key, record] of seen.replicas[0]?.records ?? []) {
+    forAll([atomicHistory(SIZES)], (recorded) => {
+      expect(convergence(recorded).verdict).toBe("true");
+      for (const [key, record] of recorded.replicas[0]?.records ?? []) {
         const isLast = ({ node }: ReplicaState): boolean => node === "n3";
         const other = { ...record, digest: "other" };
-        expect(convergence(withFinalRecord(seen, key, other, isLast)).verdict).toBe("false");
-        expect(convergence(withFinalRecord(seen, key, undefined, isLast)).verdict).toBe("false");
+        expect(convergence(withFinalRecord(recorded, key, other, isLast)).verdict).toBe("false");
+        expect(convergence(withFinalRecord(recorded, key, undefined, isLast)).verdict).toBe(
+          "false",
+        );
       }
     });
   });
 
   test("nodes beyond the N of a key need not hold it (5 nodes, N=3)", () => {
-    const seen = history(
+    const recorded = history(
       [put("a", 0, 1)],
       replicasHolding(["a", 1], undefined, ["a", 1], ["a", 1]),
     );
-    expect(convergence(seen).verdict).toBe("true");
+    expect(convergence(recorded).verdict).toBe("true");
   });
 
   test("is unknown without dumps of the replicas", () => {
@@ -150,20 +158,20 @@ describe("convergence: all N replicas hold equal bytes in the end", () => {
 
 describe("every version on a replica must come from a client's write", () => {
   test("reports a stored version that no client attempted to write", () => {
-    const seen = history([put("a", 0, 1)], replicasHolding(["a", 1], ["x", 2]));
-    expect(unwritten(seen).violations.map(({ sentence }) => sentence)).toEqual([
+    const recorded = history([put("a", 0, 1)], replicasHolding(["a", 1], ["x", 2]));
+    expect(unwritten(recorded).violations.map(({ sentence }) => sentence)).toEqual([
       'Replica n2 holds "x": no client attempted to write it.',
     ]);
   });
 
   test("a stored write that was reported as rejected fails the outcome-honesty checker, not the unwritten checker", () => {
-    const seen = history([refused("a", 0, 1)], replicasHolding(["a", 1]));
-    expect(unwritten(seen).verdict).toBe("true");
-    expect(outcomeHonesty(seen).verdict).toBe("false");
+    const recorded = history([refused("a", 0, 1)], replicasHolding(["a", 1]));
+    expect(unwritten(recorded).verdict).toBe("true");
+    expect(outcomeHonesty(recorded).verdict).toBe("false");
   });
 
   test("a version may be stored if one attempt was rejected and another has an unknown outcome", () => {
-    const seen = history([refused("a", 0, 1), put("a", 2)], replicasHolding(["a", 1]));
-    expect(outcomeHonesty(seen)).toMatchObject({ verdict: "true", examined: 0 });
+    const recorded = history([refused("a", 0, 1), put("a", 2)], replicasHolding(["a", 1]));
+    expect(outcomeHonesty(recorded)).toMatchObject({ verdict: "true", examined: 0 });
   });
 });

@@ -13,14 +13,14 @@ const FIELDS = ["process", "key", "op", "value", "call", "return", "type", "node
 type Line = Readonly<Record<string, unknown>>;
 
 /** The history as an external tool sees it, using only a JSON parser. */
-function exported(seen: History): readonly Line[] {
-  return [...historyLines(seen)].map((line) => JSON.parse(line) as Line);
+function exported(recorded: History): readonly Line[] {
+  return [...historyLines(recorded)].map((line) => JSON.parse(line) as Line);
 }
 
-const SEEN = atomicHistory({ operationsMax: 100, keys: 3 });
-const [MODELLED = history([])] = fc.sample(SEEN, { seed: 3, numRuns: 1 });
+const HISTORIES = atomicHistory({ operationsMax: 100, keys: 3 });
+const [SAMPLE = history([])] = fc.sample(HISTORIES, { seed: 3, numRuns: 1 });
 
-const LINES = exported(MODELLED);
+const LINES = exported(SAMPLE);
 const OPERATIONS = LINES.filter((line) => "process" in line);
 
 describe("an exported history, read with JSON.parse alone", () => {
@@ -39,7 +39,7 @@ describe("an exported history, read with JSON.parse alone", () => {
 
   test("has the fields of every operation", () => {
     const types = { ok: "ok", "not-applied": "fail", unknown: "info" };
-    const expected = MODELLED.operations.map((it) => ({
+    const expected = SAMPLE.operations.map((it) => ({
       process: it.client,
       key: it.key,
       op: it.kind,
@@ -61,7 +61,7 @@ describe("an exported history, read with JSON.parse alone", () => {
 
   test("lists the replicas in lines without a process field", () => {
     const others = LINES.filter((line) => !("process" in line));
-    const expected = MODELLED.replicas.flatMap(({ node, records }) => [
+    const expected = SAMPLE.replicas.flatMap(({ node, records }) => [
       { type: "replica", node },
       ...Array.from(records, ([key, record]) => ({ type: "record", node, key, ...record })),
     ]);
@@ -73,13 +73,13 @@ describe("an exported history, read with JSON.parse alone", () => {
     const isOk = (line: Line, op: string): boolean => line["op"] === op && line["type"] === "ok";
     const before = (a: Line, b: Line): boolean => Number(a["return"]) < Number(b["call"]);
     const found = stale.filter(
-      (seen) =>
-        isOk(seen, "get") &&
+      (recorded) =>
+        isOk(recorded, "get") &&
         stale.some(
           (newer) =>
             isOk(newer, "put") &&
-            before(newer, seen) &&
-            stale.some((older) => older["value"] === seen["value"] && before(older, newer)),
+            before(newer, recorded) &&
+            stale.some((older) => older["value"] === recorded["value"] && before(older, newer)),
         ),
     );
     expect(found).toEqual([stale[2]]);
@@ -87,10 +87,10 @@ describe("an exported history, read with JSON.parse alone", () => {
 });
 
 describe("the value, type, node and error of each kind of operation", () => {
-  const AT = { node: "n2", error: "write-unknown" };
+  const FAILURE = { node: "n2", error: "write-unknown" };
   const cases: readonly (readonly [AnyOperation, Line])[] = [
     [put("3.17", 1, 2), { op: "put", value: "3.17", return: 2, type: "ok" }],
-    [put("3.17", 1, undefined, AT), { return: null, type: "info", ...AT }],
+    [put("3.17", 1, undefined, FAILURE), { return: null, type: "info", ...FAILURE }],
     [remove("3.18", 1, 2), { op: "delete", value: "3.18" }],
     [refused("3.19", 1, 2), { value: "3.19", return: 2, type: "fail" }],
     [get(undefined, 1, 2), { op: "get", value: null, return: 2, type: "ok" }],
@@ -102,11 +102,11 @@ describe("the value, type, node and error of each kind of operation", () => {
 
   test.each(cases)("exports %j with the fields %j", (operation, expected) => {
     const isRegister = ["put", "delete", "get"].includes(operation.kind);
-    const seen = {
+    const recorded = {
       operations: isRegister ? [operation] : [],
       replicas: [],
       collections: isRegister ? [] : [operation],
     };
-    expect(exported(seen as History)).toEqual([expect.objectContaining(expected)]);
+    expect(exported(recorded as History)).toEqual([expect.objectContaining(expected)]);
   });
 });

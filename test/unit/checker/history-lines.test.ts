@@ -19,14 +19,14 @@ function malformed(lines: readonly string[]): readonly Pick<MalformedLine, "line
 }
 
 test("a random history survives a round trip through JSON Lines", () => {
-  forAll([atomicHistory({ operationsMax: 20, keys: 3 })], (seen) => {
-    expect(parseHistory(historyLines(seen))).toEqual({ kind: "history", history: seen });
+  forAll([atomicHistory({ operationsMax: 20, keys: 3 })], (recorded) => {
+    expect(parseHistory(historyLines(recorded))).toEqual({ kind: "history", history: recorded });
   });
 });
 
 test("a small history serialises to the expected lines, and parses from one file or two", () => {
   const records = new Map([["k", { version: "a", timestamp: 7, tombstone: false, digest: "9f" }]]);
-  const seen = {
+  const recorded = {
     operations: [put("a", 0), get("a", 1, 2, { timestamp: 7, node: "n2" }), refused("b", 3, 4)],
     collections: [
       add("x", 5, 6, { error: "timeout" }),
@@ -47,20 +47,20 @@ test("a small history serialises to the expected lines, and parses from one file
     '{"type":"replica","node":"n1"}',
     '{"type":"record","node":"n1","key":"k","version":"a","stamp":7,"tombstone":false,"digest":"9f"}',
   ];
-  expect([...historyLines(seen)]).toEqual(lines);
-  expect(parseHistory(lines)).toEqual({ kind: "history", history: seen });
+  expect([...historyLines(recorded)]).toEqual(lines);
+  expect(parseHistory(lines)).toEqual({ kind: "history", history: recorded });
   expect(parseHistory(lines.slice(0, 7), lines.slice(7))).toEqual({
     kind: "history",
-    history: seen,
+    history: recorded,
   });
 });
 
 test("round-trips a get of an expired version", () => {
-  const seen = get("a", 1, 2, { timestamp: 7, expired: true, expiresAt: 1 });
-  expect(operationLine(seen)).toMatch(/"expiresAt":1,"expired":true/);
-  expect(parseHistory([operationLine(seen)])).toEqual({
+  const recorded = get("a", 1, 2, { timestamp: 7, expired: true, expiresAt: 1 });
+  expect(operationLine(recorded)).toMatch(/"expiresAt":1,"expired":true/);
+  expect(parseHistory([operationLine(recorded)])).toEqual({
     kind: "history",
-    history: { operations: [seen], replicas: [] },
+    history: { operations: [recorded], replicas: [] },
   });
 });
 
@@ -74,16 +74,16 @@ test("round-trips siblings in a get and in a replica's record", () => {
     siblings,
   } as const;
   const record = { version: "9e-2k", timestamp: 77, tombstone: false, digest: "9f", siblings };
-  const seen = {
+  const recorded = {
     operations: [get(undefined, 1, 2, { causality })],
     replicas: [{ node: "n1", records: new Map([["k", record]]) }],
   };
-  const lines = [...historyLines(seen)];
+  const lines = [...historyLines(recorded)];
   expect(lines[0]).toContain(
     '"causality":{"blindWrites":"overwrite","siblingsMax":32,"context":"AQ5c","siblings":[{"version":"a","dot":"9e-2k","stamp":77}]}',
   );
   expect(lines[2]).toContain('"siblings":[{"version":"a","dot":"9e-2k","stamp":77}]');
-  expect(parseHistory(lines)).toEqual({ kind: "history", history: seen });
+  expect(parseHistory(lines)).toEqual({ kind: "history", history: recorded });
 });
 
 test("round-trips a write's condition, and the state that a rejected write found", () => {
@@ -118,7 +118,7 @@ test("blank lines are allowed, such as the last one of a file", () => {
 describe("malformed lines are reported with their line number", () => {
   const line = (changes: Record<string, unknown>): string =>
     JSON.stringify({ ...operationFields(put("a", 0, 1)), ...changes });
-  const ofGet = { op: "get", value: null };
+  const asGet = { op: "get", value: null };
 
   test.each([
     ["not json", "no JSON object"],
@@ -134,7 +134,7 @@ describe("malformed lines are reported with their line number", () => {
     [line({ durability: "none" }), "durability must be one of sync, async"],
     [line({ expired: "yes" }), "expired must be true or false"],
     [line({ expired: true }), "a put does not expire"],
-    [line({ ...ofGet, expired: true }), "an expired get needs a value"],
+    [line({ ...asGet, expired: true }), "an expired get needs a value"],
     [line({ process: -1 }), "process must be a whole number from 0"],
     [line({ process: 1.5 }), "process must be a whole number from 0"],
     [line({ key: undefined }), 'missing field "key"'],
@@ -169,10 +169,10 @@ describe("malformed lines are reported with their line number", () => {
       'missing field "stamp"',
     ],
     [line({ causality: { ...SIBLINGS, siblings: [SIBLING] } }), "a put must not list siblings"],
-    [line({ ...ofGet, causality: { ...SIBLINGS, sent: "AQ4f" } }), "a get sends no context"],
+    [line({ ...asGet, causality: { ...SIBLINGS, sent: "AQ4f" } }), "a get sends no context"],
     [line({ op: "get", causality: SIBLINGS }), "a get of siblings has no value of its own"],
     [line({ condition: { versio: "a" } }), 'unknown field "versio"'],
-    [line({ ...ofGet, condition: {} }), "a get has no condition"],
+    [line({ ...asGet, condition: {} }), "a get has no condition"],
     [line({ found: {} }), "found needs a condition"],
     [line({ condition: {}, found: {} }), "found is only for a put that was rejected"],
     [line({ type: "info", return: null, condition: {}, found: {} }), "found needs a return"],
@@ -181,7 +181,7 @@ describe("malformed lines are reported with their line number", () => {
     [line({ value: null }), "a put needs a value"],
     [line({ op: "delete", value: null }), "a delete needs a value"],
     [line({ op: "get", type: "info" }), "a get without a response must not have a value"],
-    [line({ ...ofGet, stamp: 7 }), "a stamp needs a value"],
+    [line({ ...asGet, stamp: 7 }), "a stamp needs a value"],
     ['{"type":"replica"}', 'missing field "node"'],
     [
       '{"type":"record","node":"n1"}',

@@ -15,8 +15,8 @@ import { isMonotonic, isWeaklyRegular } from "./support/brute-force.ts";
 import { get, history, replicasHolding, put, refused } from "./support/operations.ts";
 import { withoutTimestamps } from "./support/register-histories.ts";
 
-function split(seen: History): History {
-  return splitIncarnations(seen, logicalWrites(seen));
+function split(recorded: History): History {
+  return splitIncarnations(recorded, logicalWrites(recorded));
 }
 
 /** Version, call, outcome of each operation. */
@@ -30,16 +30,16 @@ function splitSummary(...operations: readonly Operation[]): readonly unknown[] {
 
 describe("splitIncarnations splits a retried write into one version per timestamp", () => {
   test("does not split a write with one attempt, even if it is seen with several timestamps", () => {
-    const seen = history(
+    const recorded = history(
       [put("a", 0), get("a", 1, 2, { timestamp: 5 })],
       replicasHolding(["a", 7]),
     );
-    expect(split(seen)).toBe(seen);
+    expect(split(recorded)).toBe(recorded);
   });
 
   test("does not split a retried write that has no known timestamp", () => {
-    const seen = history([put("a", 0), put("a", 1, 2), get("a", 3, 4)]);
-    expect(split(seen)).toBe(seen);
+    const recorded = history([put("a", 0), put("a", 1, 2), get("a", 3, 4)]);
+    expect(split(recorded)).toBe(recorded);
   });
 
   test("in siblings mode, splits even one attempt into two versions, each with its own expiry", () => {
@@ -50,13 +50,13 @@ describe("splitIncarnations splits a retried write into one version per timestam
       context: undefined,
       siblings: [],
     } as const;
-    const seen = history([
+    const recorded = history([
       put("a", 0, 1, { timestamp: 5, expiresAt: 50, causality }),
       get("a", 2, 3, { timestamp: 5, expiresAt: 50 }),
       get("a", 2, 3, { timestamp: 8, expiresAt: 80 }),
     ]);
     expect(
-      split(seen).operations.map(({ version, expiresAt, outcome }) => [
+      split(recorded).operations.map(({ version, expiresAt, outcome }) => [
         version,
         expiresAt,
         outcome,
@@ -137,17 +137,17 @@ describe("splitIncarnations splits a retried write into one version per timestam
   });
 
   test("also splits the versions on replicas by timestamp", () => {
-    const seen = history(
+    const recorded = history(
       [put("a", 0, 1, { timestamp: 5 }), put("a", 2, 3, { timestamp: 8 })],
       replicasHolding(["a", 8], ["a", 5]),
     );
-    const held = split(seen).replicas.map(({ records }) => records.get("k")?.version);
-    expect(held).toEqual(["a@8", "a@5"]);
+    const stored = split(recorded).replicas.map(({ records }) => records.get("k")?.version);
+    expect(stored).toEqual(["a@8", "a@5"]);
   });
 
   test("treats the same write id under another key as a different write", () => {
-    const seen = [put("a", 0), put("a", 1, 2, { key: "other", timestamp: 3 })];
-    expect(split(history(seen)).operations).toEqual(seen);
+    const recorded = [put("a", 0), put("a", 1, 2, { key: "other", timestamp: 3 })];
+    expect(split(history(recorded)).operations).toEqual(recorded);
   });
 });
 
@@ -158,7 +158,7 @@ const retryHistories: fc.Arbitrary<History> = fc
       version: fc.constantFrom("a", "a", "b"),
       kind: fc.constantFrom("put", "put", "get"),
       call: fc.nat(14),
-      takes: fc.nat(2),
+      duration: fc.nat(2),
       timestamp: fc.integer({ min: 1, max: 2 }),
       answered: fc.boolean(),
       hasTimestamp: fc.boolean(),
@@ -167,8 +167,8 @@ const retryHistories: fc.Arbitrary<History> = fc
   )
   .map((steps) =>
     history(
-      steps.map(({ version, kind, call, takes, timestamp, answered, hasTimestamp }) => {
-        const end = call + takes;
+      steps.map(({ version, kind, call, duration, timestamp, answered, hasTimestamp }) => {
+        const end = call + duration;
         if (kind === "get") return get(version, call, end, { timestamp });
         if (answered) return put(version, call, end, { timestamp });
         return put(version, call, undefined, { timestamp: hasTimestamp ? timestamp : undefined });
@@ -222,20 +222,20 @@ function isExplained(operations: readonly Operation[]): boolean {
 
 describe("compared with every assignment of timestamps to attempts", () => {
   const checkers = [
-    { name: "monotonic reads", checker: monotonicReads, isTrue: isMonotonic },
-    { name: "regular", checker: regular, isTrue: isWeaklyRegular },
-    { name: "unwritten", checker: unwritten, isTrue: () => true },
+    { name: "monotonic reads", checker: monotonicReads, oracle: isMonotonic },
+    { name: "regular", checker: regular, oracle: isWeaklyRegular },
+    { name: "unwritten", checker: unwritten, oracle: () => true },
   ] as const;
 
   test.each(checkers)(
     "$name: accepts a history that is legal under some assignment",
-    ({ checker, isTrue }) => {
+    ({ checker, oracle }) => {
       const verdictCounts = { explained: 0, rejected: 0 };
       forAll(
         [retryHistories],
-        (seen) => {
-          const { verdict } = checker(withoutTimestamps(split(seen)));
-          const explained = explanations(seen).some((it) => isTrue(it));
+        (recorded) => {
+          const { verdict } = checker(withoutTimestamps(split(recorded)));
+          const explained = explanations(recorded).some((it) => oracle(it));
           if (explained) verdictCounts.explained += 1;
           if (verdict === "false") verdictCounts.rejected += 1;
           expect(explained && verdict !== "true").toBe(false);
@@ -249,16 +249,16 @@ describe("compared with every assignment of timestamps to attempts", () => {
 
   test.each(checkers)(
     "$name: agrees with brute force if every attempt has a known, distinct timestamp",
-    ({ checker, isTrue }) => {
+    ({ checker, oracle }) => {
       let compared = 0;
       forAll(
         [retryHistories],
-        (seen) => {
-          const known = seen.operations.filter(({ timestamp }) => timestamp !== undefined);
+        (recorded) => {
+          const known = recorded.operations.filter(({ timestamp }) => timestamp !== undefined);
           const merged = mergeAttempts(known.map(withTimestampInVersion));
           if (merged.length < known.length || !isExplained(merged)) return;
           const { verdict } = checker(withoutTimestamps(split(history(known))));
-          expect(verdict).toBe(isTrue(merged) ? "true" : "false");
+          expect(verdict).toBe(oracle(merged) ? "true" : "false");
           compared += 1;
         },
         1_000,

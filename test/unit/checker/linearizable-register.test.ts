@@ -14,24 +14,24 @@ import { minimalConflict } from "../../../src/checker/linearizable/minimal-confl
 import { linearize } from "../../../src/checker/linearizable/wgl.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { isLinearizable } from "./support/brute-force.ts";
-import { conditionalHistory, withOneAnswerChanged } from "./support/conditional-histories.ts";
+import { conditionalHistory, withOneResponseChanged } from "./support/conditional-histories.ts";
 import { longHistory } from "./support/long-history.ts";
 import { get, history, put, refused, remove } from "./support/operations.ts";
 import { anyHistory, atomicHistory, withOneReadChanged } from "./support/register-histories.ts";
 
-const TINY = { operationsMax: 7, keys: 1 };
+const SMALL_HISTORY = { operationsMax: 7, keys: 1 };
 const LARGE = { operationsMax: 60, keys: 2 };
 
 const verdictOf = (operations: readonly Operation[]): Verdict =>
   linearizableRegister(history(operations)).verdict;
 
 /** The search's input without `closeUnknown`: writes of unknown outcome stay open for ever. */
-const asSeen = (operations: readonly Operation[]): readonly Operation[] =>
+const withOpenWrites = (operations: readonly Operation[]): readonly Operation[] =>
   operations.filter(
     ({ kind, outcome }) => outcome === "ok" || (kind !== "get" && outcome === "unknown"),
   );
 
-function searched(operations: readonly Operation[]): Verdict {
+function searchVerdict(operations: readonly Operation[]): Verdict {
   return linearize(operations).verdict;
 }
 
@@ -40,36 +40,39 @@ const byKey = (operations: readonly Operation[]): readonly (readonly Operation[]
     operations.filter((it) => it.key === key),
   );
 
-const expected = (linearizable: boolean): Verdict => (linearizable ? "true" : "false");
+const toVerdict = (linearizable: boolean): Verdict => (linearizable ? "true" : "false");
 
 describe("compared with brute force on up to 7 operations", () => {
   test("the zone test and the search, with and without closeUnknown, give the same verdict", () => {
     const results = new Map<boolean, number>();
-    forAll([fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))], ({ operations }) => {
-      const linearizable = isLinearizable(operations);
-      results.set(linearizable, (results.get(linearizable) ?? 0) + 1);
-      expect({
-        zones: verdictOf(operations),
-        closed: searched(closeUnknown(operations)),
-        open: searched(asSeen(operations)),
-      }).toEqual({
-        zones: expected(linearizable),
-        closed: expected(linearizable),
-        open: expected(linearizable),
-      });
-    });
+    forAll(
+      [fc.oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))],
+      ({ operations }) => {
+        const linearizable = isLinearizable(operations);
+        results.set(linearizable, (results.get(linearizable) ?? 0) + 1);
+        expect({
+          zones: verdictOf(operations),
+          closed: searchVerdict(closeUnknown(operations)),
+          open: searchVerdict(withOpenWrites(operations)),
+        }).toEqual({
+          zones: toVerdict(linearizable),
+          closed: toVerdict(linearizable),
+          open: toVerdict(linearizable),
+        });
+      },
+    );
     // Both verdicts must be common, or agreement would mean little.
     expect(Math.min(results.get(true) ?? 0, results.get(false) ?? 0)).toBeGreaterThan(10);
   });
 
   test("the verdict matches even if writes share a version, which the format forbids", () => {
-    const halved = ({ version, ...rest }: Operation): Operation => ({
+    const withSharedVersion = ({ version, ...rest }: Operation): Operation => ({
       ...rest,
       version: version === undefined ? undefined : `v${Number(version.slice(1)) >> 1}`,
     });
-    forAll([atomicHistory({ ...TINY, operationsMax: 6 })], ({ operations }) => {
-      const shared = operations.map(halved);
-      expect(verdictOf(shared)).toBe(expected(isLinearizable(shared)));
+    forAll([atomicHistory({ ...SMALL_HISTORY, operationsMax: 6 })], ({ operations }) => {
+      const shared = operations.map(withSharedVersion);
+      expect(verdictOf(shared)).toBe(toVerdict(isLinearizable(shared)));
     });
   });
 });
@@ -79,10 +82,10 @@ describe("the zone test agrees with the search on histories too large for brute 
   function expectAgreement(histories: fc.Arbitrary<History>, verdicts: readonly Verdict[]): void {
     let decided = 0;
     forAll([histories], ({ operations }) => {
-      const results = byKey(closeUnknown(operations)).map(searched);
+      const results = byKey(closeUnknown(operations)).map(searchVerdict);
       if (results.includes("unknown")) return;
       decided += 1;
-      const verdict = expected(results.every((it) => it === "true"));
+      const verdict = toVerdict(results.every((it) => it === "true"));
       expect(verdicts).toContain(verdict);
       expect(verdictOf(operations)).toBe(verdict);
     });
@@ -99,81 +102,88 @@ describe("the zone test agrees with the search on histories too large for brute 
 });
 
 describe("conditional writes", () => {
-  const on = (version: string | undefined) => ({ condition: { version, timestamp: undefined } });
-  const unmet = (version: string, call: number, asked: string | undefined, found?: string) => ({
+  const ifVersion = (version: string | undefined) => ({
+    condition: { version, timestamp: undefined },
+  });
+  const failedCondition = (
+    version: string,
+    call: number,
+    asked: string | undefined,
+    found?: string,
+  ) => ({
     ...refused(version, call, call + 1),
-    ...on(asked),
+    ...ifVersion(asked),
     found: { version: found, timestamp: undefined },
   });
 
   test("the verdict matches brute force on up to 6 operations", () => {
     const results = new Map<boolean, number>();
-    const any = fc.oneof(conditionalHistory(6), withOneAnswerChanged(6));
-    forAll([any], (seen) => {
-      const linearizable = isLinearizable(seen.operations);
+    const any = fc.oneof(conditionalHistory(6), withOneResponseChanged(6));
+    forAll([any], (recorded) => {
+      const linearizable = isLinearizable(recorded.operations);
       results.set(linearizable, (results.get(linearizable) ?? 0) + 1);
-      expect(linearizableRegister(seen).verdict).toBe(expected(linearizable));
+      expect(linearizableRegister(recorded).verdict).toBe(toVerdict(linearizable));
     });
     expect(Math.min(results.get(true) ?? 0, results.get(false) ?? 0)).toBeGreaterThan(10);
   });
 
   test("histories of a correct register pass, 60 operations on one key", () => {
-    forAll([conditionalHistory(60)], (seen) => {
-      expect(linearizableRegister(seen).verdict).toBe("true");
+    forAll([conditionalHistory(60)], (recorded) => {
+      expect(linearizableRegister(recorded).verdict).toBe("true");
     });
   });
 
   test("a delete of unknown outcome explains a later create-if-absent, even beside a chain of puts of unknown outcome", () => {
-    const unknown = [put("b", 2), put("c", 3, undefined, on("b")), remove("d", 4)];
-    const seen = history([put("a", 0, 1), ...unknown, put("e", 5, 6, on(undefined))]);
-    expect(linearizableRegister(seen).verdict).toBe("true");
-    expect(linearizableValues(seen).verdict).toBe("true");
+    const unknown = [put("b", 2), put("c", 3, undefined, ifVersion("b")), remove("d", 4)];
+    const recorded = history([put("a", 0, 1), ...unknown, put("e", 5, 6, ifVersion(undefined))]);
+    expect(linearizableRegister(recorded).verdict).toBe("true");
+    expect(linearizableValues(recorded).verdict).toBe("true");
   });
 
   test("two writes conditional on the same version cannot both succeed", () => {
-    const both = [put("a", 0, 1), put("b", 2, 9, on("a")), put("c", 2, 9, on("a"))];
+    const both = [put("a", 0, 1), put("b", 2, 9, ifVersion("a")), put("c", 2, 9, ifVersion("a"))];
     expect(verdictOf(both)).toBe("false");
     expect(verdictOf(both.slice(0, 2))).toBe("true");
   });
 
   test("a create-if-absent of an existing key requires a delete or an expiry first", () => {
-    const created = put("b", 4, 5, on(undefined));
+    const created = put("b", 4, 5, ifVersion(undefined));
     expect(verdictOf([put("a", 0, 1), created])).toBe("false");
     expect(verdictOf([put("a", 0, 1), remove("d", 2), created])).toBe("true");
     expect(verdictOf([put("a", 0, 1, { expiresAt: 3 }), created])).toBe("true");
   });
 
   test("a create-if-absent of unknown outcome with a TTL cannot explain why an existing key became absent", () => {
-    const lost = put("l", 0, undefined, { expires: true, ...on(undefined) });
-    expect(verdictOf([put("a", 0, 0), lost, put("b", 1, 1, on(undefined))])).toBe("false");
+    const lost = put("l", 0, undefined, { expires: true, ...ifVersion(undefined) });
+    expect(verdictOf([put("a", 0, 0), lost, put("b", 1, 1, ifVersion(undefined))])).toBe("false");
   });
 
   test("an unconditional put of unknown outcome with a TTL can explain why a key became absent", () => {
     const lost = (expires: boolean) => put("l", 2, undefined, { expires });
-    const created = put("b", 4, 5, on(undefined));
+    const created = put("b", 4, 5, ifVersion(undefined));
     expect(verdictOf([put("a", 0, 1), lost(false), created])).toBe("false");
     expect(verdictOf([put("a", 0, 1), lost(true), created])).toBe("true");
   });
 
   test("the version that a rejected write found counts as a read, and must differ from its condition", () => {
     const written = [put("a", 0, 1), put("b", 2, 3)];
-    expect(verdictOf([...written, unmet("c", 4, "a", "b")])).toBe("true");
-    expect(verdictOf([...written, unmet("c", 4, undefined, "a")])).toBe("false");
-    expect(verdictOf([...written, unmet("c", 4, "b", "b")])).toBe("false");
-    expect(verdictOf([...written, unmet("c", 4, "a")])).toBe("false");
+    expect(verdictOf([...written, failedCondition("c", 4, "a", "b")])).toBe("true");
+    expect(verdictOf([...written, failedCondition("c", 4, undefined, "a")])).toBe("false");
+    expect(verdictOf([...written, failedCondition("c", 4, "b", "b")])).toBe("false");
+    expect(verdictOf([...written, failedCondition("c", 4, "a")])).toBe("false");
   });
 
   test("a version that was read as expired cannot satisfy a later condition", () => {
     const expiredRead = get("a", 2, 3, { expired: true });
     const written = [put("a", 0, 1, { expiresAt: 2 }), expiredRead];
-    const asked = put("b", 4, 5, on("a"));
+    const asked = put("b", 4, 5, ifVersion("a"));
     expect(verdictOf([...written, asked])).toBe("false");
-    expect(verdictOf([...written, { ...asked, ...on(undefined) }])).toBe("true");
+    expect(verdictOf([...written, { ...asked, ...ifVersion(undefined) }])).toBe("true");
   });
 
   test("two attempts with one timestamp count as one write", () => {
-    const first = put("a", 0, undefined, on(undefined));
-    const again = put("a", 4, 5, { ...on(undefined), timestamp: 7 });
+    const first = put("a", 0, undefined, ifVersion(undefined));
+    const again = put("a", 4, 5, { ...ifVersion(undefined), timestamp: 7 });
     const next = put("b", 2, 3, { condition: { version: "a", timestamp: 7 }, timestamp: 8 });
     expect(verdictOf([first, next, again])).toBe("true");
     expect(verdictOf([first, next, again, get("a", 6, 7, { timestamp: 7 })])).toBe("false");
@@ -203,6 +213,7 @@ describe("a retry after another write to the key", () => {
 });
 
 describe("a delete of unknown outcome whose retry takes effect a second time", () => {
+  // An HLC timestamp has 2,048 ticks per millisecond.
   const TEN_MINUTES = 10 * 60_000 * 2_048;
   /** A client creates the key after the first attempt. The retry is acknowledged `others` writes later. */
   const retried = (others: number, timestamp: number): readonly Operation[] => [
@@ -265,7 +276,7 @@ describe("the search", () => {
 
   test("lets a write of unknown outcome take effect after its response", () => {
     const late = put("a", 0, 1, { outcome: "unknown" });
-    expect(searched([late, get(undefined, 2, 3), get("a", 4, 5)])).toBe("true");
+    expect(searchVerdict([late, get(undefined, 2, 3), get("a", 4, 5)])).toBe("true");
   });
 
   test("takes under 10 steps per operation for 1,000 operations of 8 clients on one key", () => {

@@ -54,14 +54,14 @@ describe("kv bucket restore", () => {
     const file = join(folder, "buckets.jsonl");
     await writeFile(file, text);
     await using node = await FakeNode.open(({ body }) => ({ status: 200, body }));
-    const ran = await kv(["bucket", "restore", file, ...flags], {
+    const result = await kv(["bucket", "restore", file, ...flags], {
       env: { KV_ENDPOINTS: node.url },
     });
-    const asked = node.requests.map(({ method, path, body }) => [
+    const requests = node.requests.map(({ method, path, body }) => [
       `${method} ${path}`,
       JSON.parse(body.toString()) as unknown,
     ]);
-    return { ...ran, asked };
+    return { ...result, requests };
   }
 
   test("creates each bucket in the file with all its properties; --no-ttl drops the TTL", async () => {
@@ -70,13 +70,13 @@ describe("kv bucket restore", () => {
       { name: "locks", mode: "strong", ttlSeconds: null },
     ];
     const text = rows.map((row) => `${JSON.stringify(row)}\n`).join("");
-    const whole = await restore(text);
-    expect(whole).toMatchObject({ exitCode: 0 });
-    expect(whole.asked).toEqual([
+    const restored = await restore(text);
+    expect(restored).toMatchObject({ exitCode: 0 });
+    expect(restored.requests).toEqual([
       ["PUT /v1/buckets/carts", { mode: "siblings", ttlSeconds: 60 }],
       ["PUT /v1/buckets/locks", { mode: "strong", ttlSeconds: null }],
     ]);
-    const [carts] = (await restore(text, "--no-ttl")).asked;
+    const [carts] = (await restore(text, "--no-ttl")).requests;
     expect(carts).toEqual(["PUT /v1/buckets/carts", { mode: "siblings", ttlSeconds: null }]);
   });
 
@@ -84,9 +84,9 @@ describe("kv bucket restore", () => {
     const file = join(folder, "buckets.jsonl");
     await writeFile(file, '{"name":"carts","n":3}\n');
     await using node = await FakeNode.open(() => problem("bucket-property-invalid"));
-    const ran = await kv(["bucket", "restore", file], { env: { KV_ENDPOINTS: node.url } });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("'carts': about bucket-property-invalid");
+    const result = await kv(["bucket", "restore", file], { env: { KV_ENDPOINTS: node.url } });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("'carts': about bucket-property-invalid");
   });
 
   test.each([
@@ -94,8 +94,8 @@ describe("kv bucket restore", () => {
     ['{"name":"a","mode":"lww"}\n{"key":"k"}\n', "buckets.jsonl:2 does not describe a bucket"],
     ["BUCKET  MODE\n", "buckets.jsonl:1 does not describe a bucket"],
   ])("sends no request if the file is not a list of buckets: %j", async (text, why) => {
-    const { asked, exitCode, stderr } = await restore(text);
-    expect([exitCode, asked]).toEqual([2, []]);
+    const { requests, exitCode, stderr } = await restore(text);
+    expect([exitCode, requests]).toEqual([2, []]);
     expect(stderr).toContain(why);
   });
 });

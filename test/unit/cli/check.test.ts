@@ -28,7 +28,10 @@ async function runCheck(input: History, ...flags: readonly string[]) {
   return { ...result, stdout: result.stdout.toString() };
 }
 
-const STALE = history([put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)], replicasHolding(["b", 2]));
+const STALE_READ = history(
+  [put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)],
+  replicasHolding(["b", 2]),
+);
 
 /** A write and a get that returns it, in a `siblings` bucket. */
 function siblingsHistory(): History {
@@ -51,7 +54,7 @@ describe("the exit code of kv check", () => {
   });
 
   test("is 9 if a guarantee is violated, and the output shows the offending operations", async () => {
-    const { exitCode, stdout } = await runCheck(STALE);
+    const { exitCode, stdout } = await runCheck(STALE_READ);
     expect(exitCode).toBe(9);
     expect(stdout).toContain('  key "k": get of "a" by client 0 [4, 5] is stale');
     expect(stdout).toMatch(/^not passed; violated: regular, .*$/m);
@@ -95,12 +98,12 @@ describe("the exit code of kv check", () => {
       9,
       true,
     ]);
-    const [single, unknown] = [
+    const [lww, unknown] = [
       await runCheck(nonLinearizable("lww")),
       await runCheck(nonLinearizable()),
     ];
-    expect([single.exitCode, unknown.exitCode]).toEqual([0, 0]);
-    expect(single.stderr).not.toContain("linearizability");
+    expect([lww.exitCode, unknown.exitCode]).toEqual([0, 0]);
+    expect(lww.stderr).not.toContain("linearizability");
     expect(unknown.stderr).toContain('no line has "mode": "strong"');
     const both = history(
       [...nonLinearizable("strong").operations, ...nonLinearizable("lww").operations],
@@ -172,7 +175,7 @@ describe("checker selection", () => {
   };
 
   test("runs the register and session checkers on plain puts and gets", async () => {
-    const result = await checkersRunOn(STALE);
+    const result = await checkersRunOn(STALE_READ);
     expect(result).toContain("regular");
     expect(result).toContain("read-your-writes");
     expect(result).not.toContain("lost-siblings");
@@ -209,7 +212,7 @@ describe("checker selection", () => {
   });
 
   test("rejects a file that mixes siblings and register operations", async () => {
-    const operations = [...STALE.operations, ...siblingsHistory().operations];
+    const operations = [...STALE_READ.operations, ...siblingsHistory().operations];
     const { exitCode, stderr } = await runCheck(history(operations));
     expect(exitCode).toBe(2);
     expect(stderr).toContain("some operations are on buckets that keep siblings, and some are not");
@@ -243,7 +246,7 @@ describe("flags", () => {
   });
 
   test("--checkers runs only the named checkers, which may include linearizability", async () => {
-    const { exitCode, stdout } = await runCheck(STALE, "--checkers", "unwritten,one-effect");
+    const { exitCode, stdout } = await runCheck(STALE_READ, "--checkers", "unwritten,one-effect");
     const firstWords = stdout.split("\n").map((line) => line.split(" ")[0]);
     expect(firstWords).toEqual([
       "OPERATION",
@@ -256,20 +259,20 @@ describe("flags", () => {
       "",
     ]);
     expect(exitCode).toBe(0);
-    const explicit = await runCheck(STALE, "--checkers", "linearizable-register");
+    const explicit = await runCheck(STALE_READ, "--checkers", "linearizable-register");
     expect(explicit.stdout).toContain('Neither "a" nor "b" can have been written first');
   });
 
   test("--checkers rejects a checker that does not apply, and lists those that do", async () => {
-    const { exitCode, stderr } = await runCheck(STALE, "--checkers", "set-full");
+    const { exitCode, stderr } = await runCheck(STALE_READ, "--checkers", "set-full");
     expect(exitCode).toBe(2);
     expect(stderr).toContain("'set-full' is not a checker for this history");
     expect(stderr).toContain("Checkers for it: unwritten, outcome-honesty, regular, ");
-    expect((await runCheck(STALE, "--checkers", "regular,")).exitCode).toBe(2);
+    expect((await runCheck(STALE_READ, "--checkers", "regular,")).exitCode).toBe(2);
   });
 
   test("a stale read with R=W=1 passes by default, and fails with --as-if-strict", async () => {
-    const weak = history(STALE.operations.map((it) => ({ ...it, r: 1, w: 1 })));
+    const weak = history(STALE_READ.operations.map((it) => ({ ...it, r: 1, w: 1 })));
     expect(await runCheck(weak)).toMatchObject({ exitCode: 0 });
     const { exitCode, stdout } = await runCheck(weak, "--as-if-strict");
     expect(stdout).toMatch(/^not passed; violated: .*regular.*read-your-writes/m);
@@ -277,7 +280,7 @@ describe("flags", () => {
   });
 
   test("-o json prints the operations of each violation in the history's format", async () => {
-    const { stdout } = await runCheck(STALE, "--checkers", "regular", "-o", "json");
+    const { stdout } = await runCheck(STALE_READ, "--checkers", "regular", "-o", "json");
     expect(JSON.parse(stdout)).toEqual({
       passed: false,
       verdict: "false",
@@ -296,7 +299,7 @@ describe("flags", () => {
             {
               key: "k",
               sentence: expect.stringContaining("is stale") as string,
-              operations: STALE.operations.map(
+              operations: STALE_READ.operations.map(
                 (it) => JSON.parse(JSON.stringify(operationFields(it))) as object,
               ),
             },
@@ -321,7 +324,7 @@ describe("histories of other tools", () => {
 
   test("a key exported as EDN still shows its violation, also in the HTML and JUnit reports", async () => {
     const [edn, html, xml] = [join(folder, "k.edn"), join(folder, "k.html"), join(folder, "k.xml")];
-    const operations = [...STALE.operations, put("x", 0, 1, { key: "other" })];
+    const operations = [...STALE_READ.operations, put("x", 0, 1, { key: "other" })];
     await runCheck(history(operations), "--only-key", "k", "--edn", edn);
     expect(readFileSync(edn, "utf8")).not.toContain("other");
     const { exitCode, stdout } = await kv(["check", edn, "--report", html, "--junit", xml]);
@@ -334,7 +337,7 @@ describe("histories of other tools", () => {
   test("refuses to overwrite the input with a report, or to export sets as EDN", async () => {
     const file = writeLines(
       "precious.jsonl",
-      historyLines({ ...STALE, collections: [add("x", 0, 1)] }),
+      historyLines({ ...STALE_READ, collections: [add("x", 0, 1)] }),
     );
     const before = readFileSync(file, "utf8");
     expect(await kv(["check", file, "--report", file])).toMatchObject({ exitCode: 2 });
@@ -425,11 +428,11 @@ describe("Jepsen history formats", () => {
     ["a byte order mark", `\uFEFF${JSON.stringify(events)}`],
     ["gzipped UTF-16", gzipSync(Buffer.from(`\uFEFF${edn}`, "utf16le"))],
   ] as const)("prints the same result as for EDN when given %s", async ([, stdin]) => {
-    const [ran, wanted] = [
+    const [actual, expected] = [
       await kv(["check", "-"], { stdin }),
       await kv(["check", "-"], { stdin: edn }),
     ];
-    expect([ran.exitCode, ran.stdout.toString()]).toEqual([9, wanted.stdout.toString()]);
+    expect([actual.exitCode, actual.stdout.toString()]).toEqual([9, expected.stdout.toString()]);
   });
 
   test.for([
@@ -512,9 +515,9 @@ describe.each(["--junit", "--report", "--edn"])("the output flag %s", (flag) => 
     const file = writeLines("output", []);
     await runCheck(history([put("x", 0, 1)]), flag, file);
     const before = readFileSync(file, "utf8");
-    expect(await runCheck(STALE, flag, file)).toMatchObject({ exitCode: 9 });
+    expect(await runCheck(STALE_READ, flag, file)).toMatchObject({ exitCode: 9 });
     expect(readFileSync(file, "utf8")).not.toBe(before);
-    expect(await runCheck(STALE, flag, writeLines("output", [edn("1")]))).toMatchObject({
+    expect(await runCheck(STALE_READ, flag, writeLines("output", [edn("1")]))).toMatchObject({
       exitCode: 2,
     });
   });

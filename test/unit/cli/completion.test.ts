@@ -34,16 +34,16 @@ test("kv completion exits with 2 for an unknown shell and lists the supported on
 
 test("an option that takes a value in some commands but not in others takes it only in leaf commands", () => {
   const valued = new Set(valuedOptions(spec));
-  const sometimes = allCommands(spec).filter(({ options }) =>
+  const withAmbiguousOption = allCommands(spec).filter(({ options }) =>
     options.some(({ names, value }) => value !== undefined && !names.every((it) => valued.has(it))),
   );
-  expect(sometimes.flatMap(({ commands }) => commands)).toEqual([]);
-  expect(sometimes.map(({ path }) => path)).toContain("kv plan make");
+  expect(withAmbiguousOption.flatMap(({ commands }) => commands)).toEqual([]);
+  expect(withAmbiguousOption.map(({ path }) => path)).toContain("kv plan make");
   expect(valued.has("--output") && !valued.has("--quiet")).toBe(true);
 });
 
 /** Partly typed command lines, with the cursor at the end, and their expected completions. */
-const TYPED = [
+const CASES = [
   ["kv sta", ["status"]],
   ["kv key ", ["help", "inspect", "locate", "repair"]],
   ["kv -o json key ins", ["inspect"]],
@@ -85,8 +85,8 @@ printf '%s\\n' "\${COMPREPLY[@]}" "="`;
   }
 
   test("offers the expected completions", () => {
-    const lines = TYPED.map(([line]) => line.split(" "));
-    const expected = TYPED.map(([, words]) => [...words]);
+    const lines = CASES.map(([line]) => line.split(" "));
+    const expected = CASES.map(([, words]) => [...words]);
     expect(completions(lines).map((words) => words.toSorted())).toEqual(expected);
   });
 
@@ -106,12 +106,14 @@ printf '%s\\n' "\${COMPREPLY[@]}" "="`;
   test("offers all options and subcommands of every command", () => {
     const commands = allCommands(spec).filter(({ name }) => name !== "help");
     const paths = commands.map(({ path }) => path.split(" "));
-    const dashed = completions(paths.map((words) => [...words, "-"]));
+    const offeredOptions = completions(paths.map((words) => [...words, "-"]));
     const options = commands.map((command) => command.options.flatMap(({ names }) => names));
-    expect(dashed).toEqual(options);
-    const groups = commands.filter(({ commands: below }) => below.length > 0);
+    expect(offeredOptions).toEqual(options);
+    const groups = commands.filter(({ commands: subcommands }) => subcommands.length > 0);
     const words = completions(groups.map(({ path }) => [...path.split(" "), ""]));
-    expect(words).toEqual(groups.map(({ commands: below }) => below.map(({ name }) => name)));
+    expect(words).toEqual(
+      groups.map(({ commands: subcommands }) => subcommands.map(({ name }) => name)),
+    );
     expect(commands.length).toBeGreaterThan(20);
   });
 });
@@ -119,7 +121,7 @@ printf '%s\\n' "\${COMPREPLY[@]}" "="`;
 describe.skipIf(!needs("fish"))("fish", () => {
   test("offers the expected completions", () => {
     writeFileSync(join(folder, "kv.fish"), fishScript(spec));
-    const queries = TYPED.map(([line]) => `complete -C '${line}'; echo =`);
+    const queries = CASES.map(([line]) => `complete -C '${line}'; echo =`);
     const script = [`cd '${folder}'`, "source kv.fish", ...queries].join("\n");
     const blocks = run("fish", "--no-config", "-c", script).split("=\n").slice(0, -1);
     const words = blocks.map((block) =>
@@ -129,7 +131,7 @@ describe.skipIf(!needs("fish"))("fish", () => {
         .map((line) => line.split("\t")[0]),
     );
     expect(words.map((list) => list.toSorted((a = "", b = "") => (a < b ? -1 : 1)))).toEqual(
-      TYPED.map(([, list]) => [...list]),
+      CASES.map(([, list]) => [...list]),
     );
   });
 });

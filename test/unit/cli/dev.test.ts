@@ -56,17 +56,17 @@ describe("the kv dev data directory", () => {
   test("kv dev exits with 2 if --nodes differs from the existing cluster's size", async () => {
     const directory = new DevDirectory(folder);
     await directory.identity(await directory.nodeCount(undefined));
-    const ran = await kv(["dev", "--data", folder, "--nodes", "5"]);
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("has 3 nodes, not 5");
-    expect(ran.stderr).toContain("The number of nodes is fixed when the cluster is created");
+    const result = await kv(["dev", "--data", folder, "--nodes", "5"]);
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("has 3 nodes, not 5");
+    expect(result.stderr).toContain("The number of nodes is fixed when the cluster is created");
   });
 
   test("kv dev exits with 2 if it did not write the existing cluster.json", async () => {
     await writeFile(join(folder, "cluster.json"), "{}");
-    const ran = await kv(["dev", "--data", folder]);
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("cluster.json is damaged: it is not what kv dev wrote");
+    const result = await kv(["dev", "--data", folder]);
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("cluster.json is damaged: it is not what kv dev wrote");
   });
 
   test("holds a complete configuration file for each node, which does not contain the secret", async () => {
@@ -85,8 +85,11 @@ describe("the kv dev data directory", () => {
       secretFile: join(folder, "secret"),
     });
     expect(text).not.toContain(await readFile(directory.secretFile, "utf8"));
-    const without = parseConfigFile(await readFile(join(folder, "c1.json"), "utf8"), "c1.json");
-    expect(parseServeOptions({ flags: new Map(), env: {}, file: without })).toMatchObject({
+    const coordinatorFile = parseConfigFile(
+      await readFile(join(folder, "c1.json"), "utf8"),
+      "c1.json",
+    );
+    expect(parseServeOptions({ flags: new Map(), env: {}, file: coordinatorFile })).toMatchObject({
       id: "c1",
       role: "coordinator",
       listen: { host: "127.0.0.1", port: 9002 },
@@ -119,7 +122,7 @@ describe("the kv dev lock", () => {
       await writeFile(file, JSON.stringify({ pid, command, serves }));
       await (await DevLock.acquire(file, "")).release();
     }
-    await writeFile(file, "half a lo");
+    await writeFile(file, "a truncated lock file");
     await (await DevLock.acquire(file, "")).release();
     await expect(stat(file)).rejects.toThrow("ENOENT");
   });
@@ -140,7 +143,7 @@ describe("processes left over from an earlier run", () => {
       nodes: 1,
       port: 9000,
     });
-    if (member === undefined) throw new Error("one member was planned");
+    if (member === undefined) throw new Error("expected one member");
     expect(await leftoverOf(member)).toBeUndefined();
     await writePid(member, await deadPid());
     expect(await leftoverOf(member)).toBeUndefined();
@@ -174,9 +177,9 @@ describe("processes left over from an earlier run", () => {
     const { port } = server.address() as AddressInfo;
     const busy = { host: "127.0.0.1", port };
     expect(await busyAddresses([busy])).toEqual([busy]);
-    const ran = await kv(["dev", "--data", folder, "--port", String(port), "--nodes", "1"]);
-    expect(ran.exitCode).toBe(1);
-    expect(ran.stderr).toContain(`127.0.0.1:${port}: another process listens there`);
+    const result = await kv(["dev", "--data", folder, "--port", String(port), "--nodes", "1"]);
+    expect(result.exitCode).toBe(1);
+    expect(result.stderr).toContain(`127.0.0.1:${port}: another process listens there`);
     await expect(stat(join(folder, "dev.lock"))).rejects.toThrow("ENOENT");
     // The next run may have another number of nodes.
     expect(await new DevDirectory(folder).nodeCount(5)).toBe(5);
@@ -206,7 +209,7 @@ test.for([
   [["--nodes", "51"], "It must be at most 50"],
   [["--nodes", "0"], "whole number, 1 or more"],
 ] as const)("kv dev %j is a usage error", async ([flags, message]) => {
-  const ran = await kv(["dev", "--data", join(folder, "x"), ...flags]);
-  expect(ran.exitCode).toBe(2);
-  expect(ran.stderr).toContain(message);
+  const result = await kv(["dev", "--data", join(folder, "x"), ...flags]);
+  expect(result.exitCode).toBe(2);
+  expect(result.stderr).toContain(message);
 });

@@ -37,12 +37,12 @@ const PAGES: readonly [() => Reply, () => Reply] = [
 describe("kv get --prefix", () => {
   test("prints one line per key, and notes which keys and values are not shown verbatim", async () => {
     await using node = await FakeNode.open(...PAGES);
-    const ran = await kv(["get", "--prefix", "x/", "-b", "carts", "-e", node.url]);
-    expect(ran.stdout.toString()).toBe(
+    const result = await kv(["get", "--prefix", "x/", "-b", "carts", "-e", node.url]);
+    expect(result.stdout.toString()).toBe(
       'a\ttext\nbGluZQpmZWVk\t"two\\nlines"\nb\tAP8=\nc\t(2 siblings)\n',
     );
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stderr).toMatch(
+    expect(result.exitCode).toBe(0);
+    expect(result.stderr).toMatch(
       /base64url.*: 1\n.*not one line of text: 2\n.*siblings.*: 1; -o json/,
     );
     expect(node.requests.map(({ path, query }) => [path, query.get("prefix")])).toEqual([
@@ -76,8 +76,8 @@ describe("kv get --prefix", () => {
 
   test("stops at --limit, even in the middle of a page", async () => {
     await using node = await FakeNode.open(...PAGES);
-    const ran = await kv(["get", "--prefix", "x", "--limit", "1", "-e", node.url]);
-    expect(ran.stdout.toString()).toBe("a\ttext\n");
+    const result = await kv(["get", "--prefix", "x", "--limit", "1", "-e", node.url]);
+    expect(result.stdout.toString()).toBe("a\ttext\n");
     expect(node.requests.map(({ query }) => query.get("limit"))).toEqual(["1"]);
   });
 
@@ -88,8 +88,8 @@ describe("kv get --prefix", () => {
     [["--prefix", "a", "--sibling", "v1"], "--sibling requires a single KEY"],
   ])("rejects %j without sending a request", async (argv, message) => {
     await using node = await FakeNode.open(() => page([], null));
-    const ran = await kv(["get", ...argv, "-e", node.url]);
-    expect([ran.exitCode, ran.stdout.length, node.requests.length]).toEqual([2, 0, 0]);
-    expect(ran.stderr).toContain(message);
+    const result = await kv(["get", ...argv, "-e", node.url]);
+    expect([result.exitCode, result.stdout.length, node.requests.length]).toEqual([2, 0, 0]);
+    expect(result.stderr).toContain(message);
   });
 });

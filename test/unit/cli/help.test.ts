@@ -21,8 +21,8 @@ writeFileSync(join(folder, "kv/profiles.json"), '{"version":1,"profiles":{"stagi
 afterAll(() => rmSync(folder, { recursive: true }));
 
 function withSubcommands(command: KvCommand): readonly KvCommand[] {
-  const below = command.commands as readonly KvCommand[];
-  return [command, ...below.flatMap(withSubcommands)];
+  const subcommands = command.commands as readonly KvCommand[];
+  return [command, ...subcommands.flatMap(withSubcommands)];
 }
 
 function pathOf(command: Command): string {
@@ -47,15 +47,15 @@ function invocations(line: string): readonly (readonly string[])[] {
 }
 
 /** The command that this command line would have run. @throws when the program refuses it. */
-async function parsed(argv: readonly string[]): Promise<string> {
-  let ran = "";
+async function commandOf(argv: readonly string[]): Promise<string> {
+  let invoked = "";
   const shell = { ...idleShell(), env: { XDG_CONFIG_HOME: folder } };
   const real = buildProgram(shell, () => async (...args: unknown[]) => {
     const self = args.at(-1);
-    if (self instanceof Command) ran = pathOf(self);
+    if (self instanceof Command) invoked = pathOf(self);
   });
   await real.parseAsync(argv, { from: "user" });
-  return ran;
+  return invoked;
 }
 
 describe("every command", () => {
@@ -79,9 +79,9 @@ test("`kv help` prints the same text for a subcommand as its --help", async () =
 test.for(["nope", "key nope", "get nope"])(
   "`kv help %s` exits with 2 and reports an unknown command on stderr",
   async (path) => {
-    const ran = await kv(["help", ...path.split(" ")]);
-    expect([ran.exitCode, ran.stdout.toString()]).toEqual([2, ""]);
-    expect(ran.stderr).toMatch(/^kv: unknown command 'nope'\n/);
+    const invoked = await kv(["help", ...path.split(" ")]);
+    expect([invoked.exitCode, invoked.stdout.toString()]).toEqual([2, ""]);
+    expect(invoked.stderr).toMatch(/^kv: unknown command 'nope'\n/);
   },
 );
 
@@ -89,9 +89,9 @@ describe("help examples", () => {
   test.for(examples)("an example of %s parses: %s", async ([path, line]) => {
     const argvs = invocations(line);
     expect(argvs.length).toBeGreaterThan(0);
-    const ran = await Promise.all(argvs.map(parsed));
+    const invoked = await Promise.all(argvs.map(commandOf));
     // The pipeline may contain other kv commands too.
-    expect(ran.filter((one) => `${one} `.startsWith(`${path} `))).not.toEqual([]);
+    expect(invoked.filter((one) => `${one} `.startsWith(`${path} `))).not.toEqual([]);
   });
 
   test("never pipe kv ls, because a truncated listing would look complete", () => {
@@ -99,9 +99,9 @@ describe("help examples", () => {
   });
 
   test("this file's parser rejects an invalid example", async () => {
-    await expect(parsed(["put"])).rejects.toThrow("missing required argument");
-    await expect(parsed(["get", "k", "-o", "xml"])).rejects.toThrow("Allowed choices");
-    await expect(parsed(["get", "k", "--fast"])).rejects.toThrow("unknown option");
+    await expect(commandOf(["put"])).rejects.toThrow("missing required argument");
+    await expect(commandOf(["get", "k", "-o", "xml"])).rejects.toThrow("Allowed choices");
+    await expect(commandOf(["get", "k", "--fast"])).rejects.toThrow("unknown option");
     expect(invocations(`FOO=1 kv a "b c" | kv '' # kv no`)).toHaveLength(2);
   });
 });
@@ -117,7 +117,7 @@ test.for([
   ["plan create", "plan make", "--dry-run=true"],
   ["profile add", "profile save", "p"],
 ])("`kv %s` is an alias of `kv %s`, also in `kv help`", async ([alias, name, args]) => {
-  expect(await parsed(`${alias} ${args}`.split(" "))).toBe(`kv ${name}`);
+  expect(await commandOf(`${alias} ${args}`.split(" "))).toBe(`kv ${name}`);
   const help = await kv(`help ${alias}`.split(" "));
   expect(help.stdout.toString()).toContain(`Usage: kv ${name}|`);
 });

@@ -21,15 +21,15 @@ test("prints no warning for environment variables or for flags that apply", asyn
 });
 
 test("kv serve only warns about --endpoints and --profile", async () => {
-  const ran = await kv(["serve", "-e", "http://n1:7080", "--profile", "none"]);
-  expect(ran.stderr).toContain("--endpoints, --profile has no effect on `kv serve`");
-  expect(ran.stderr).toContain("--id (or KV_ID) is required");
+  const result = await kv(["serve", "-e", "http://n1:7080", "--profile", "none"]);
+  expect(result.stderr).toContain("--endpoints, --profile has no effect on `kv serve`");
+  expect(result.stderr).toContain("--id (or KV_ID) is required");
 });
 
 test("kv serve rejects the client flags --cert and --key, which look like server TLS settings", async () => {
-  const ran = await kv(["serve", "--cert", "node.pem", "--key", "node.key"]);
-  expect(ran.exitCode).toBe(2);
-  expect(ran.stderr).toContain("--cert, --key has no effect on `kv serve`");
+  const result = await kv(["serve", "--cert", "node.pem", "--key", "node.key"]);
+  expect(result.exitCode).toBe(2);
+  expect(result.stderr).toContain("--cert, --key has no effect on `kv serve`");
 });
 
 test("kv check rejects stdin as the source of both the history and --replicas", async () => {
@@ -37,8 +37,8 @@ test("kv check rejects stdin as the source of both the history and --replicas", 
 });
 
 test("kv import rejects an empty -b, such as from an unset shell variable", async () => {
-  const ran = await kv(["import", "-", "-b", ""], { stdin: '{"key":"a","value":"1"}' });
-  expect(ran.stderr).toContain("[bucket-name-invalid]");
+  const result = await kv(["import", "-", "-b", ""], { stdin: '{"key":"a","value":"1"}' });
+  expect(result.stderr).toContain("[bucket-name-invalid]");
 });
 
 test.for([

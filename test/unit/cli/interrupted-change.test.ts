@@ -8,8 +8,8 @@ import { statusOf } from "../../support/processes/cluster-status.ts";
 import { kv } from "../../support/processes/shell.ts";
 
 const IDS = ["n1", "n2", "n3"];
-const NOTHING = { join: [], leave: [], dead: [], adjust: [], from: [], to: [], holdings: [] };
-const PLAN = { documentVersion: 2, epoch: 2, plan: { ...NOTHING, stage: "planned", sizes: {} } };
+const EMPTY_PLAN = { join: [], leave: [], dead: [], adjust: [], from: [], to: [], holdings: [] };
+const PLAN = { documentVersion: 2, epoch: 2, plan: { ...EMPTY_PLAN, stage: "planned", sizes: {} } };
 const MEMBERS = { documentVersion: 2, epoch: 2, members: [], transfer: { stage: "planned" } };
 const BUCKET = { name: "carts", mode: "lww", n: 3, r: 2, w: 2 };
 const STATUS = statusOf("n1", {
@@ -28,19 +28,19 @@ function reply({ path }: SeenRequest): Reply {
 }
 
 /** Runs the command, and interrupts it at the first request that matches. @returns its stderr */
-async function interrupted(command: string, isDue: (request: SeenRequest) => boolean) {
+async function interrupted(command: string, shouldInterrupt: (request: SeenRequest) => boolean) {
   const interruption = new AbortController();
   await using node = await FakeNode.open((request) => {
-    if (!isDue(request)) return reply(request);
+    if (!shouldInterrupt(request)) return reply(request);
     interruption.abort(new Interrupted("SIGINT"));
     return "hang";
   });
-  const ran = await kv([...command.split(" "), "-e", node.url], { signal: interruption.signal });
-  expect(ran.exitCode, ran.stderr).toBe(130);
-  return ran.stderr;
+  const result = await kv([...command.split(" "), "-e", node.url], { signal: interruption.signal });
+  expect(result.exitCode, result.stderr).toBe(130);
+  return result.stderr;
 }
 
-const PLANS = [
+const REBALANCE_COMMANDS = [
   "member add n4=h:1",
   "member rm n3 --yes",
   "member rm n3 --dead --yes",
@@ -50,7 +50,7 @@ const PLANS = [
 ];
 
 test.each([
-  ...PLANS,
+  ...REBALANCE_COMMANDS,
   "plan cancel",
   "bucket create carts",
   "bucket rm carts --yes",
@@ -66,14 +66,26 @@ test.each([
   },
 );
 
-test.each(PLANS)("Ctrl-C during `kv -q %s --wait` says how to cancel", async (command) => {
-  expect(await interrupted(`-q ${command} --wait`, ({ path }) => path === "/v1/cluster")).toMatch(
-    /interrupted \(SIGINT\)\n {2}The change continues .*`kv plan cancel`/,
-  );
-});
+test.each(REBALANCE_COMMANDS)(
+  "Ctrl-C during `kv -q %s --wait` says how to cancel",
+  async (command) => {
+    expect(await interrupted(`-q ${command} --wait`, ({ path }) => path === "/v1/cluster")).toMatch(
+      /interrupted \(SIGINT\)\n {2}The change continues .*`kv plan cancel`/,
+    );
+  },
+);
 
 test("--wait says why a node is not reachable", async () => {
   await using node = await FakeNode.open(reply);
-  const ran = await kv(["member", "add", "n4=h:1", "--wait", "--timeout", "999", "-e", node.url]);
-  expect(ran.stderr).toContain("waiting for n3 (not reachable: ECONNREFUSED)");
+  const result = await kv([
+    "member",
+    "add",
+    "n4=h:1",
+    "--wait",
+    "--timeout",
+    "999",
+    "-e",
+    node.url,
+  ]);
+  expect(result.stderr).toContain("waiting for n3 (not reachable: ECONNREFUSED)");
 });

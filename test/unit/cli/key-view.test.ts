@@ -98,7 +98,7 @@ function explanation(
 }
 
 /** Responds to ?explain with these explanations in order, repeating the last, and to reads with a value. */
-function explains(...explained: readonly KeyExplanation[]): Behaviour {
+function respondsWith(...explained: readonly KeyExplanation[]): Behaviour {
   let explanations = 0;
   return ({ query }) => {
     if (!query.has("explain")) return found("v");
@@ -109,8 +109,8 @@ function explains(...explained: readonly KeyExplanation[]): Behaviour {
 }
 
 /** The lines of stdout. */
-function lines(ran: { readonly stdout: Buffer }): readonly string[] {
-  return ran.stdout.toString().split("\n");
+function lines(result: { readonly stdout: Buffer }): readonly string[] {
+  return result.stdout.toString().split("\n");
 }
 
 describe("kv key inspect", () => {
@@ -137,10 +137,10 @@ describe("kv key inspect", () => {
       replicaWith("n2", BEHIND, OLD),
       { ...replicaWith("n3", UNREACHABLE), inSync: false },
     ];
-    await using node = await FakeNode.open(explains(explanation(replicas, { reads })));
-    const ran = await kv(["key", "inspect", "k"], { env: { KV_ENDPOINTS: node.url } });
-    expect(ran.exitCode).toBe(0);
-    expect(lines(ran)).toEqual([
+    await using node = await FakeNode.open(respondsWith(explanation(replicas, { reads })));
+    const result = await kv(["key", "inspect", "k"], { env: { KV_ENDPOINTS: node.url } });
+    expect(result.exitCode).toBe(0);
+    expect(lines(result)).toEqual([
       "'k' in bucket default: partition 17, epoch 1, lww, N=3 R=2 W=2, as seen by n1",
       "",
       "   REPLICA  ZONE  ADDRESS        HOLDS  RELATION           SIZE     DIGEST    REMEMBERS",
@@ -169,7 +169,7 @@ describe("kv key inspect", () => {
   });
 
   test("is coloured on a terminal only", async () => {
-    await using node = await FakeNode.open(explains(explanation(N2_BEHIND)));
+    await using node = await FakeNode.open(respondsWith(explanation(N2_BEHIND)));
     const argv = ["key", "inspect", "k", "-e", node.url];
     const plain = (await kv(argv)).stdout.toString();
     const coloured = (await kv(argv, { terminal: true })).stdout.toString();
@@ -183,9 +183,9 @@ describe("kv key inspect", () => {
 
   test("-o json prints the node's response plus the bucket and key", async () => {
     const explained = explanation(IN_SYNC);
-    await using node = await FakeNode.open(explains(explained));
-    const ran = await kv(["key", "inspect", "k", "-b", "b.1", "-o", "json", "-e", node.url]);
-    expect(JSON.parse(ran.stdout.toString())).toEqual({
+    await using node = await FakeNode.open(respondsWith(explained));
+    const result = await kv(["key", "inspect", "k", "-b", "b.1", "-o", "json", "-e", node.url]);
+    expect(JSON.parse(result.stdout.toString())).toEqual({
       bucket: "b.1",
       key: "k",
       keyEncoding: "utf8",
@@ -195,7 +195,7 @@ describe("kv key inspect", () => {
   });
 
   test("suggests a repair command with the right quoting, bucket and connection flags", async () => {
-    await using node = await FakeNode.open(explains(explanation(N2_BEHIND)));
+    await using node = await FakeNode.open(respondsWith(explanation(N2_BEHIND)));
     const env = { KV_ENDPOINTS: node.url, KV_BUCKET: "carts" };
     const adviceOf = async (...argv: readonly string[]): Promise<string | undefined> =>
       lines(await kv(["key", "inspect", ...argv], { env }))
@@ -240,17 +240,17 @@ describe("kv key inspect", () => {
           { ...VERSION, expiresAt: "2026-11-25T04:00:05.000Z", expiredBy },
         ),
       );
-      await using node = await FakeNode.open(explains(explanation(replicas, { n: 2 })));
-      const ran = await kv(["key", "inspect", "k", "-e", node.url]);
-      expect(ran.stdout.toString()).toContain(`text/plain, ${text}, written`);
+      await using node = await FakeNode.open(respondsWith(explanation(replicas, { n: 2 })));
+      const result = await kv(["key", "inspect", "k", "-e", node.url]);
+      expect(result.stdout.toString()).toContain(`text/plain, ${text}, written`);
     },
   );
 
   test("advises connecting to a node directly if the endpoint is a proxy", async () => {
     await using proxy = await FakeNode.open(() => problem("route-not-found"));
-    const ran = await kv(["key", "inspect", "k", "-e", proxy.url]);
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("pass the client port of a node with -e");
+    const result = await kv(["key", "inspect", "k", "-e", proxy.url]);
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("pass the client port of a node with -e");
   });
 
   test("fails on an invalid response, and exits with 3 for an unknown bucket", async () => {
@@ -262,43 +262,45 @@ describe("kv key inspect", () => {
 });
 
 describe("kv key locate", () => {
-  const IN_LOGS = keyHash(recordKey(parseBucketName("default"), parseKey(utf8("k"))));
+  const KEY_HASH = keyHash(recordKey(parseBucketName("default"), parseKey(utf8("k"))));
 
   test("names the replicas in order, and which cannot be reached", async () => {
     const replicas = [
       { ...replicaWith("n3", UNREACHABLE), inSync: false },
       replicaWith("n1", {}, VERSION),
     ];
-    await using node = await FakeNode.open(explains(explanation(replicas)));
-    const ran = await kv(["key", "locate", "k", "-e", node.url]);
-    expect(ran.exitCode).toBe(0);
-    expect(lines(ran)).toEqual([
+    await using node = await FakeNode.open(respondsWith(explanation(replicas)));
+    const result = await kv(["key", "locate", "k", "-e", node.url]);
+    expect(result.exitCode).toBe(0);
+    expect(lines(result)).toEqual([
       "'k' in bucket default: partition 17, epoch 1, lww, N=3 R=2 W=2, as seen by n1",
       "",
       "#  REPLICA  ZONE  ADDRESS        STATE",
       "1  n3       east  10.0.0.3:7180  unreachable: connect ECONNREFUSED",
       "2  n1       -     10.0.0.1:7180  connected",
       "",
-      `in logs, this key is ${IN_LOGS}`,
+      `in logs, this key is ${KEY_HASH}`,
       "",
     ]);
     const json = await kv(["key", "locate", "k", "-o", "json", "-e", node.url]);
-    expect(JSON.parse(json.stdout.toString())).toMatchObject({ keyHash: IN_LOGS });
+    expect(JSON.parse(json.stdout.toString())).toMatchObject({ keyHash: KEY_HASH });
     node.requests.pop();
     expect(node.requests.map(({ query }) => query.get("explain"))).toEqual(["placement"]);
   });
 });
 
 describe("kv key repair", () => {
-  const rOf = (node: FakeNode): readonly (string | null)[] =>
+  const readQuorumsSent = (node: FakeNode): readonly (string | null)[] =>
     node.requests.filter(({ query }) => !query.has("explain")).map(({ query }) => query.get("r"));
 
   test("reads from all replicas and shows what changed: exit code 0", async () => {
-    await using node = await FakeNode.open(explains(explanation(N2_BEHIND), explanation(IN_SYNC)));
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran.exitCode).toBe(0);
-    expect(rOf(node)).toEqual(["3"]);
-    expect(lines(ran).slice(2, 6)).toEqual([
+    await using node = await FakeNode.open(
+      respondsWith(explanation(N2_BEHIND), explanation(IN_SYNC)),
+    );
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect(result.exitCode).toBe(0);
+    expect(readQuorumsSent(node)).toEqual(["3"]);
+    expect(lines(result).slice(2, 6)).toEqual([
       "REPLICA  HELD  HOLDS  RELATION",
       "n1       A     A      equal",
       "n2       B     A      equal, repaired",
@@ -313,7 +315,7 @@ describe("kv key repair", () => {
     ],
     ["a delete", problem("key-not-found")],
   ])("succeeds even if the repairing read finds %s", async (_name, reply) => {
-    const explanations = explains(explanation(N2_BEHIND), explanation(IN_SYNC));
+    const explanations = respondsWith(explanation(N2_BEHIND), explanation(IN_SYNC));
     await using node = await FakeNode.open((request) =>
       request.query.has("explain") ? explanations(request) : reply,
     );
@@ -321,22 +323,22 @@ describe("kv key repair", () => {
   });
 
   test("fails if the repairing read fails", async () => {
-    const explanations = explains(explanation(N2_BEHIND));
+    const explanations = respondsWith(explanation(N2_BEHIND));
     await using node = await FakeNode.open((request) =>
       request.query.has("explain")
         ? explanations(request)
         : problem("read-unconfirmed", { retry: "no" }),
     );
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran.exitCode).toBe(5);
-    expect(ran.stderr).toContain("[read-unconfirmed]");
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect(result.exitCode).toBe(5);
+    expect(result.stderr).toContain("[read-unconfirmed]");
   });
 
   test("-o json prints the repaired replicas and the state before and after", async () => {
     const [before, after] = [explanation(N2_BEHIND), explanation(IN_SYNC)];
-    await using node = await FakeNode.open(explains(before, after));
-    const ran = await kv(["key", "repair", "k", "-o", "json", "-e", node.url]);
-    expect(JSON.parse(ran.stdout.toString())).toEqual({
+    await using node = await FakeNode.open(respondsWith(before, after));
+    const result = await kv(["key", "repair", "k", "-o", "json", "-e", node.url]);
+    expect(JSON.parse(result.stdout.toString())).toEqual({
       bucket: "default",
       key: "k",
       keyEncoding: "utf8",
@@ -350,10 +352,10 @@ describe("kv key repair", () => {
   test("waits for a background read repair", async () => {
     const background = { readRepair: "background" };
     const explanations = [N2_BEHIND, N2_BEHIND, IN_SYNC].map((all) => explanation(all, background));
-    await using node = await FakeNode.open(explains(...explanations));
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stdout.toString()).toContain("equal, repaired");
+    await using node = await FakeNode.open(respondsWith(...explanations));
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect(result.exitCode).toBe(0);
+    expect(result.stdout.toString()).toContain("equal, repaired");
   });
 
   test("repairs a strong bucket with a conditional write whose condition always fails", async () => {
@@ -361,7 +363,7 @@ describe("kv key repair", () => {
     const older = { bytes: 2_100, digest: "d-elder", recentWrites: 1, versions: [VERSION] };
     const n2 = replicaWith("n2", { inSync: false, record: older });
     const missed = IN_SYNC.map((it) => (it.node === "n2" ? n2 : it));
-    const explanations = explains(
+    const explanations = respondsWith(
       ...[missed, missed, IN_SYNC].map((all) => explanation(all, strong)),
     );
     await using node = await FakeNode.open((request) =>
@@ -372,43 +374,46 @@ describe("kv key repair", () => {
       "! n2 has missed a later proposal of the same value\n",
     );
     expect(inspected.stdout.toString()).toContain("strong, N=3, as seen by n1\n");
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect([ran.exitCode, ran.stderr]).toEqual([0, ""]);
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect([result.exitCode, result.stderr]).toEqual([0, ""]);
     const write = node.requests.find(({ query }) => !query.has("explain"));
     expect(write).toMatchObject({ method: "PUT", headers: { "if-match": '"none"' } });
   });
 
   test("exits with 9 if the replicas still differ", async () => {
-    await using node = await FakeNode.open(explains(explanation(N2_BEHIND)));
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran.exitCode).toBe(9);
-    expect(ran.stdout.toString()).toContain("! n2 is behind");
+    await using node = await FakeNode.open(respondsWith(explanation(N2_BEHIND)));
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect(result.exitCode).toBe(9);
+    expect(result.stdout.toString()).toContain("! n2 is behind");
   });
 
   test("repairs the other replicas but exits with 9 if one is unreachable", async () => {
     const n3 = { ...replicaWith("n3", UNREACHABLE), inSync: false };
     const explanations = [N2_BEHIND, IN_SYNC].map((all) => explanation([...all.slice(0, 2), n3]));
-    await using node = await FakeNode.open(explains(...explanations));
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran.exitCode).toBe(9);
-    expect(rOf(node)).toEqual(["2"]);
-    expect(ran.stdout.toString()).toContain("equal, repaired");
-    expect(ran.stdout.toString()).toContain("! n3 was not queried");
+    await using node = await FakeNode.open(respondsWith(...explanations));
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect(result.exitCode).toBe(9);
+    expect(readQuorumsSent(node)).toEqual(["2"]);
+    expect(result.stdout.toString()).toContain("equal, repaired");
+    expect(result.stdout.toString()).toContain("! n3 was not queried");
   });
 
   test("sends no read if the replicas are already in sync, and says so", async () => {
-    await using node = await FakeNode.open(explains(explanation(IN_SYNC)));
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran).toMatchObject({ exitCode: 0, stderr: "kv: the replicas were already in sync\n" });
-    expect(rOf(node)).toEqual([]);
+    await using node = await FakeNode.open(respondsWith(explanation(IN_SYNC)));
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect(result).toMatchObject({
+      exitCode: 0,
+      stderr: "kv: the replicas were already in sync\n",
+    });
+    expect(readQuorumsSent(node)).toEqual([]);
   });
 
   test("exits with 5 and gives each replica's reason if none responds", async () => {
     const all = ["n1", "n2"].map((id) => ({ ...replicaWith(id, UNREACHABLE), inSync: false }));
-    await using node = await FakeNode.open(explains(explanation(all)));
-    const ran = await kv(["key", "repair", "k", "-e", node.url]);
-    expect(ran.exitCode).toBe(5);
-    expect(ran.stderr).toContain("(n1 cannot be reached, n2 cannot be reached)");
-    expect(rOf(node)).toEqual([]);
+    await using node = await FakeNode.open(respondsWith(explanation(all)));
+    const result = await kv(["key", "repair", "k", "-e", node.url]);
+    expect(result.exitCode).toBe(5);
+    expect(result.stderr).toContain("(n1 cannot be reached, n2 cannot be reached)");
+    expect(readQuorumsSent(node)).toEqual([]);
   });
 });

@@ -12,7 +12,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 describe("kv watch", () => {
   const unchanged = () => ({ status: 304 });
-  const watched = () =>
+  const openChangingNode = () =>
     FakeNode.open(
       () => found("a"),
       unchanged,
@@ -22,16 +22,16 @@ describe("kv watch", () => {
     );
 
   test("prints one value per line, and reports when the key has no value", async () => {
-    await using node = await watched();
-    const ran = await kv(["watch", "k", "-e", node.url, "--timeout", "30000"]);
-    expect(ran.stdout.toString()).toBe("a\nb\n");
-    expect(ran.stderr).toMatch(/^kv: 'k' has no value\n.*\[internal\]/);
+    await using node = await openChangingNode();
+    const result = await kv(["watch", "k", "-e", node.url, "--timeout", "30000"]);
+    expect(result.stdout.toString()).toBe("a\nb\n");
+    expect(result.stderr).toMatch(/^kv: 'k' has no value\n.*\[internal\]/);
   });
 
   test("-o json prints a line for each state", async () => {
-    await using node = await watched();
-    const ran = await kv(["watch", "k", "-e", node.url, "--timeout", "30000", "-o", "json"]);
-    const lines = ran.stdout.toString().trimEnd().split("\n");
+    await using node = await openChangingNode();
+    const result = await kv(["watch", "k", "-e", node.url, "--timeout", "30000", "-o", "json"]);
+    const lines = result.stdout.toString().trimEnd().split("\n");
     const values = lines.map((line) => (JSON.parse(line) as { value: unknown }).value);
     expect(values).toEqual(["a", null, "b\n"]);
   });
@@ -44,9 +44,9 @@ describe("kv watch", () => {
       () => found("b", { etag: '"e2"' }),
       () => problem("internal", { retry: "no" }),
     );
-    const ran = await kv(["watch", "k", "-e", node.url]);
-    expect(ran.stdout.toString()).toBe("a\nb\n");
-    expect(ran.stderr).toMatch(/^kv: .*\[overloaded\]; retrying the watch\nkv: .*\[internal\]/);
+    const result = await kv(["watch", "k", "-e", node.url]);
+    expect(result.stdout.toString()).toBe("a\nb\n");
+    expect(result.stderr).toMatch(/^kv: .*\[overloaded\]; retrying the watch\nkv: .*\[internal\]/);
   });
 
   test("exits with 130 on SIGINT", async () => {
@@ -120,10 +120,10 @@ describe("kv get", () => {
   test("exits with 3 for a missing key, and prints only the node's reason on stderr", async () => {
     const detail = "the value expired";
     await using node = await FakeNode.open(() => problem("key-not-found", { detail }));
-    const ran = await kv(["get", "nope", "-e", node.url]);
-    expect(ran.exitCode).toBe(3);
-    expect(ran.stdout).toHaveLength(0);
-    expect(ran.stderr).toBe(
+    const result = await kv(["get", "nope", "-e", node.url]);
+    expect(result.exitCode).toBe(3);
+    expect(result.stdout).toHaveLength(0);
+    expect(result.stderr).toBe(
       "kv: The key has no value: 'nope' in bucket 'default': the value expired [key-not-found]\n",
     );
   });
@@ -131,9 +131,9 @@ describe("kv get", () => {
   test("-o json prints a missing key's causal context, which a first put needs with blindWrites=refuse", async () => {
     await using node = await FakeNode.open(storesSiblings({ blindWrites: "refuse" }));
     const env = { KV_ENDPOINTS: node.url };
-    const ran = await kv(["get", "k", "-o", "json"], { env });
-    expect(ran).toMatchObject({ exitCode: 3, stderr: "" });
-    expect(JSON.parse(ran.stdout.toString())).toEqual({
+    const result = await kv(["get", "k", "-o", "json"], { env });
+    expect(result).toMatchObject({ exitCode: 3, stderr: "" });
+    expect(JSON.parse(result.stdout.toString())).toEqual({
       bucket: "default",
       key: "k",
       keyEncoding: "utf8",
@@ -177,16 +177,16 @@ describe("kv get", () => {
   test("--sibling prints the sibling with that version", async () => {
     await using node = await FakeNode.open(storesValues());
     await kv(["put", "k", "v", "-e", node.url]);
-    const ran = await kv(["get", "k", "-e", node.url, "--sibling", "v1"]);
-    expect([ran.exitCode, ran.stdout.toString()]).toEqual([0, "v"]);
+    const result = await kv(["get", "k", "-e", node.url, "--sibling", "v1"]);
+    expect([result.exitCode, result.stdout.toString()]).toEqual([0, "v"]);
     expect(node.requests[1]?.query.get("version")).toBe("v1");
   });
 
   test("--sibling exits with 3 for a superseded version, without claiming that the key has no value", async () => {
     const detail = "version 'v1' does not exist or was superseded";
     await using node = await FakeNode.open(() => problem("key-not-found", { detail }));
-    const ran = await kv(["get", "k", "-e", node.url, "--sibling", "v1"]);
-    expect(ran).toMatchObject({
+    const result = await kv(["get", "k", "-e", node.url, "--sibling", "v1"]);
+    expect(result).toMatchObject({
       exitCode: 3,
       stderr: "kv: 'k' in bucket 'default': version 'v1' does not exist or was superseded\n",
     });
@@ -226,6 +226,7 @@ describe("kv put and kv del", () => {
     expect(first?.query.get("durability")).toBe("async");
     expect(first?.query.get("ttl")).toBe("60");
     expect(second?.query.has("ttl")).toBe(false);
+    // The node gets less than the 1,000 ms, so that its response arrives in time.
     expect(first?.query.get("timeout")).toMatch(/^(8[5-9]\d|900)$/);
     expect(JSON.parse(put.stdout.toString())).toEqual({
       bucket: "b1",
@@ -269,24 +270,26 @@ describe("kv put and kv del", () => {
       ["put", "k", "v", "--if-absent"],
       ["del", "k", "--if-match", "a-b"],
     ]) {
-      const ran = await kv([...argv, "-e", node.url]);
-      expect([ran.exitCode, ran.stdout.toString()]).toEqual([4, ""]);
-      expect(ran.stderr).toBe(`kv: The write's precondition failed: ${detail} [condition-unmet]\n`);
+      const result = await kv([...argv, "-e", node.url]);
+      expect([result.exitCode, result.stdout.toString()]).toEqual([4, ""]);
+      expect(result.stderr).toBe(
+        `kv: The write's precondition failed: ${detail} [condition-unmet]\n`,
+      );
     }
   });
 
   test("-q silences notes", async () => {
     await using node = await FakeNode.open(storesValues());
-    const ran = await kv(["put", "k", "v", "-e", node.url, "-q"]);
-    expect(ran).toMatchObject({ exitCode: 0, stderr: "" });
+    const result = await kv(["put", "k", "v", "-e", node.url, "-q"]);
+    expect(result).toMatchObject({ exitCode: 0, stderr: "" });
   });
 
   test("an unknown outcome exits with 6 and prints the --write-id for a safe retry", async () => {
     await using node = await FakeNode.open(() => problem("write-unknown", { retry: "no" }));
-    const ran = await kv(["put", "k", "v", "-e", node.url, "--write-id", "w-7"]);
-    expect(ran.exitCode).toBe(6);
-    expect(ran.stderr).toContain("[write-unknown]\n");
-    expect(ran.stderr).toContain("--write-id w-7\n");
+    const result = await kv(["put", "k", "v", "-e", node.url, "--write-id", "w-7"]);
+    expect(result.exitCode).toBe(6);
+    expect(result.stderr).toContain("[write-unknown]\n");
+    expect(result.stderr).toContain("--write-id w-7\n");
     const quiet = await kv(["put", "k", "v", "-q", "-e", node.url]);
     const writeId = node.requests.at(-1)?.headers["kv-write-id"];
     expect(quiet.stderr).toMatch(new RegExp(`^kv: .*\\n .*--write-id ${String(writeId)}\\n$`));
@@ -294,35 +297,35 @@ describe("kv put and kv del", () => {
 
   test("a write that was definitely not applied exits with 5, without retry advice", async () => {
     await using node = await FakeNode.open(() => problem("write-unavailable", { retry: "no" }));
-    const ran = await kv(["put", "k", "v", "-e", node.url]);
-    expect(ran.exitCode).toBe(5);
-    expect(ran.stderr).not.toContain("--write-id");
+    const result = await kv(["put", "k", "v", "-e", node.url]);
+    expect(result.exitCode).toBe(5);
+    expect(result.stderr).not.toContain("--write-id");
   });
 
   test("a rejected retry exits with 6, because the first attempt may have been applied", async () => {
     await using node = await FakeNode.open(() => problem("write-unavailable", { retry: "no" }));
-    const ran = await kv(["put", "k", "v", "-e", node.url, "--write-id", "w-7"]);
+    const result = await kv(["put", "k", "v", "-e", node.url, "--write-id", "w-7"]);
     expect(node.requests[0]?.headers["kv-attempt"]).toBe("2");
-    expect(ran.exitCode).toBe(6);
-    expect(ran.stderr).toMatch(/^kv: .*\[write-unavailable\]\n .*--write-id w-7\n$/);
-    expect(ran.stderr).not.toMatch(/not applied|never/i);
+    expect(result.exitCode).toBe(6);
+    expect(result.stderr).toMatch(/^kv: .*\[write-unavailable\]\n .*--write-id w-7\n$/);
+    expect(result.stderr).not.toMatch(/not applied|never/i);
   });
 
   test("reusing a write id with different content exits with 4, without retry advice", async () => {
     await using node = await FakeNode.open(() => problem("write-id-reused"));
-    const ran = await kv(["put", "k", "other", "-e", node.url, "--write-id", "w-7"]);
-    expect(ran.exitCode).toBe(4);
-    expect(ran.stderr).not.toContain("--write-id");
+    const result = await kv(["put", "k", "other", "-e", node.url, "--write-id", "w-7"]);
+    expect(result.exitCode).toBe(4);
+    expect(result.stderr).not.toContain("--write-id");
   });
 });
 
 describe("usage errors, connection errors and signals", () => {
   test("an unreachable endpoint exits with 8 and is named in the error", async () => {
     const url = await FakeNode.closedUrl();
-    const ran = await kv(["get", "k", "-e", url]);
-    expect(ran.exitCode).toBe(8);
-    expect(ran.stderr).toContain(`${url}: connect ECONNREFUSED`);
-    expect(ran.stderr).toContain("KV_ENDPOINTS");
+    const result = await kv(["get", "k", "-e", url]);
+    expect(result.exitCode).toBe(8);
+    expect(result.stderr).toContain(`${url}: connect ECONNREFUSED`);
+    expect(result.stderr).toContain("KV_ENDPOINTS");
   });
 
   test.for([
@@ -347,11 +350,11 @@ describe("usage errors, connection errors and signals", () => {
     [["put", "k", "@/no/such/file"], "cannot read '/no/such/file': there is no such file"],
     [["put", "k", "@/tmp"], "cannot read '/tmp': it is a directory"],
   ] as const)("kv %j is a usage error", async ([argv, message]) => {
-    const ran = await kv(argv);
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain(message);
-    expect(ran.stderr).toMatch(/^kv: /);
-    expect(ran.stdout).toHaveLength(0);
+    const result = await kv(argv);
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain(message);
+    expect(result.stderr).toMatch(/^kv: /);
+    expect(result.stdout).toHaveLength(0);
   });
 
   test("an endpoint with a path gives a one-line error, without advice on starting a node", async () => {
@@ -382,10 +385,10 @@ describe("usage errors, connection errors and signals", () => {
 
   test("SIGINT aborts the request and exits with 130", async () => {
     await using node = await FakeNode.open(() => "hang");
-    const control = new AbortController();
-    const ran = kv(["get", "k", "-e", node.url], { signal: control.signal });
-    setTimeout(() => control.abort(new Interrupted("SIGINT")), 50);
-    expect(await ran).toMatchObject({ exitCode: 130, stderr: "kv: interrupted (SIGINT)\n" });
+    const controller = new AbortController();
+    const result = kv(["get", "k", "-e", node.url], { signal: controller.signal });
+    setTimeout(() => controller.abort(new Interrupted("SIGINT")), 50);
+    expect(await result).toMatchObject({ exitCode: 130, stderr: "kv: interrupted (SIGINT)\n" });
   });
 
   test.for([
@@ -395,18 +398,18 @@ describe("usage errors, connection errors and signals", () => {
   ])(
     "SIGINT during kv %j exits with 130 and prints the --write-id for a safe retry",
     async (argv) => {
-      const control = new AbortController();
+      const controller = new AbortController();
       await using node = await FakeNode.open(() => {
-        control.abort(new Interrupted("SIGINT"));
+        controller.abort(new Interrupted("SIGINT"));
         return "hang";
       });
-      const ran = await kv([...argv, "-q", "-e", node.url], { signal: control.signal });
-      expect(ran.exitCode).toBe(130);
+      const result = await kv([...argv, "-q", "-e", node.url], { signal: controller.signal });
+      expect(result.exitCode).toBe(130);
       const writeId = String(node.requests[0]?.headers["kv-write-id"]);
-      expect(ran.stderr).toMatch(
+      expect(result.stderr).toMatch(
         /^kv: interrupted \(SIGINT\)\n {2}The write may or may not have been applied/,
       );
-      expect(ran.stderr).toContain(` --write-id ${writeId}\n`);
+      expect(result.stderr).toContain(` --write-id ${writeId}\n`);
     },
   );
 
@@ -414,10 +417,10 @@ describe("usage errors, connection errors and signals", () => {
     ["put", "k"],
     ["check", "-"],
   ])("SIGINT while kv %j waits for stdin exits with 130", async (argv) => {
-    const control = new AbortController();
-    const ran = kv(argv, { stdin: new PassThrough(), signal: control.signal });
-    setTimeout(() => control.abort(new Interrupted("SIGINT")), 50);
-    expect(await ran).toMatchObject({ exitCode: 130, stderr: "kv: interrupted (SIGINT)\n" });
+    const controller = new AbortController();
+    const result = kv(argv, { stdin: new PassThrough(), signal: controller.signal });
+    setTimeout(() => controller.abort(new Interrupted("SIGINT")), 50);
+    expect(await result).toMatchObject({ exitCode: 130, stderr: "kv: interrupted (SIGINT)\n" });
   });
 });
 

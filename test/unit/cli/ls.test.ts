@@ -15,12 +15,12 @@ const PAGES = [
 describe("kv ls", () => {
   test("prints one key per line, using base64url with a note for keys that are not plain text", async () => {
     await using node = await FakeNode.open(...PAGES);
-    const ran = await kv(["ls", "-e", node.url]);
-    expect(ran).toMatchObject({
+    const result = await kv(["ls", "-e", node.url]);
+    expect(result).toMatchObject({
       exitCode: 0,
       stderr: "kv: keys printed as base64url because they are not plain text: 2\n",
     });
-    expect(ran.stdout.toString()).toBe("a\nbGluZQpmZWVk\nü 🙂\nAP8\n");
+    expect(result.stdout.toString()).toBe("a\nbGluZQpmZWVk\nü 🙂\nAP8\n");
   });
 
   test("-o jsonl prints keys in the format that kv export reads; -o json prints one array", async () => {
@@ -63,8 +63,8 @@ describe("kv ls", () => {
   });
 
   test("exits with 2 if the prefix is given twice", async () => {
-    const ran = await kv(["ls", "a", "--prefix", "b"]);
-    expect([ran.exitCode, ran.stderr]).toEqual([
+    const result = await kv(["ls", "a", "--prefix", "b"]);
+    expect([result.exitCode, result.stderr]).toEqual([
       2,
       expect.stringContaining("give the prefix once"),
     ]);
@@ -72,17 +72,17 @@ describe("kv ls", () => {
 
   test("prints nothing on stdout, not even a bracket, if the first page fails", async () => {
     await using node = await FakeNode.open(() => problem("bucket-not-found"));
-    const ran = await kv(["ls", "-o", "json", "-e", node.url]);
-    expect([ran.exitCode, ran.stdout.toString()]).toEqual([3, ""]);
+    const result = await kv(["ls", "-o", "json", "-e", node.url]);
+    expect([result.exitCode, result.stdout.toString()]).toEqual([3, ""]);
   });
 
   test("exits with 5 after partial output if a later page fails", async () => {
     // Longer than the command's timeout, so the request is not retried.
     const refusal = problem("read-unavailable", { retryAfterMs: 60_000 });
     await using node = await FakeNode.open(PAGES[0], () => refusal);
-    const ran = await kv(["ls", "-e", node.url]);
-    expect(ran.exitCode).toBe(5);
-    expect(ran.stdout.toString()).toContain("a\n");
-    expect(ran.stderr).toContain("[read-unavailable]");
+    const result = await kv(["ls", "-e", node.url]);
+    expect(result.exitCode).toBe(5);
+    expect(result.stdout.toString()).toContain("a\n");
+    expect(result.stderr).toContain("[read-unavailable]");
   });
 });

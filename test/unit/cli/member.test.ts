@@ -37,7 +37,7 @@ function layoutOf(ids: readonly string[]): Layout {
 }
 
 /** The response to a membership change. */
-function changed(ids: readonly string[], state: string): object {
+function changeResponse(ids: readonly string[], state: string): object {
   const members = ids.map((id) => {
     const isChanging = id === "n4";
     return { id, zone: null, peerAddress: "h:1", state: isChanging ? state : "member" };
@@ -56,7 +56,7 @@ function respondWith(change: object, ...statuses: readonly ClusterStatus[]): Beh
 }
 
 test("kv member ls lists the members and their states", async () => {
-  await using node = await FakeNode.open(respondWith(changed(FOUR, "joining")));
+  await using node = await FakeNode.open(respondWith(changeResponse(FOUR, "joining")));
   const env = { KV_ENDPOINTS: node.url };
   expect((await kv(["member", "ls"], { env })).stdout.toString().split("\n")).toEqual([
     "MEMBER  ZONE  PEER ADDRESS  STATE",
@@ -72,10 +72,10 @@ test("kv member ls lists the members and their states", async () => {
 
 describe("kv member add", () => {
   test("returns when the change is stored, and says where its progress is shown", async () => {
-    await using node = await FakeNode.open(respondWith(changed(FOUR, "joining")));
-    const ran = await kv(["member", "add", "n4@b=10.0.0.4:7180", "-e", node.url]);
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stderr).toBe(
+    await using node = await FakeNode.open(respondWith(changeResponse(FOUR, "joining")));
+    const result = await kv(["member", "add", "n4@b=10.0.0.4:7180", "-e", node.url]);
+    expect(result.exitCode).toBe(0);
+    expect(result.stderr).toBe(
       "kv: the cluster has accepted the change: n4 is joining\nkv: `kv status` shows the progress\n",
     );
     expect(node.requests).toHaveLength(1);
@@ -87,8 +87,8 @@ describe("kv member add", () => {
     "rejects '%s', which does not specify exactly one valid node",
     async (text) => {
       await using node = await FakeNode.open(() => "hang");
-      const ran = await kv(["member", "add", text, "-e", node.url]);
-      expect([ran.exitCode, node.requests.length]).toEqual([2, 0]);
+      const result = await kv(["member", "add", text, "-e", node.url]);
+      expect([result.exitCode, node.requests.length]).toEqual([2, 0]);
     },
   );
 
@@ -97,30 +97,30 @@ describe("kv member add", () => {
     const moving = { documentVersion: 3, epoch: 3, transfer, arriving: 57 };
     await using node = await FakeNode.open(
       respondWith(
-        changed(FOUR, "joining"),
+        changeResponse(FOUR, "joining"),
         // The node has not received the change yet.
         clusterOf(THREE),
         clusterOf(FOUR, moving),
         clusterOf(FOUR, { documentVersion: 4, epoch: 4 }),
       ),
     );
-    const ran = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
-    expect(ran.stderr.split("\n")).toEqual([
+    const result = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
+    expect(result.stderr.split("\n")).toEqual([
       "kv: the cluster has accepted the change: n4 is joining",
       "kv: no responding endpoint has received the change",
       "kv: n4 joins: at least 57 partitions are still to be copied",
       "kv: n4 is a member",
       "",
     ]);
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stdout.toString()).toContain("n4      -     10.0.0.4:7180  member");
+    expect(result.exitCode).toBe(0);
+    expect(result.stdout.toString()).toContain("n4      -     10.0.0.4:7180  member");
   });
 
   test("--wait says why a node is unreachable while the change is still unconfirmed", async () => {
     const down = { state: "unreachable", reason: "connect ECONNREFUSED" };
     const members = membersOf(FOUR).map((one) => (one.id === "n4" ? { ...one, ...down } : one));
     const respond = respondWith(
-      changed(FOUR, "joining"),
+      changeResponse(FOUR, "joining"),
       clusterOf(FOUR, { documentVersion: 2, members }),
     );
     let confirm = (): void => {};
@@ -130,25 +130,25 @@ describe("kv member add", () => {
       if (request.method === "PUT") await queried;
       return respond(request);
     });
-    const ran = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
-    expect(ran.stderr.split("\n")[0]).toContain("n4 is not reachable: connect ECONNREFUSED");
+    const result = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
+    expect(result.stderr.split("\n")[0]).toContain("n4 is not reachable: connect ECONNREFUSED");
   });
 
   test("--wait exits with 6 at --timeout and says that the change continues", async () => {
     const transfer = { stage: "planned", from: THREE, to: FOUR };
     const planned = clusterOf(FOUR, { documentVersion: 2, transfer });
-    await using node = await FakeNode.open(respondWith(changed(FOUR, "joining"), planned));
+    await using node = await FakeNode.open(respondWith(changeResponse(FOUR, "joining"), planned));
     const argv = ["member", "add", "n4=h:1", "--wait", "--timeout", "900", "-e", node.url];
-    const ran = await kv(argv);
-    expect(ran.exitCode).toBe(6);
-    expect(ran.stderr).toContain("The change continues in the background");
+    const result = await kv(argv);
+    expect(result.exitCode).toBe(6);
+    expect(result.stderr).toContain("The change continues in the background");
   });
 
   test("--wait exits with 4 if the change is cancelled", async () => {
     const steady = clusterOf(THREE, { documentVersion: 3 });
-    await using node = await FakeNode.open(respondWith(changed(FOUR, "joining"), steady));
-    const ran = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
-    expect([ran.exitCode, ran.stderr]).toEqual([
+    await using node = await FakeNode.open(respondWith(changeResponse(FOUR, "joining"), steady));
+    const result = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
+    expect([result.exitCode, result.stderr]).toEqual([
       4,
       expect.stringContaining("the change was cancelled"),
     ]);
@@ -157,7 +157,7 @@ describe("kv member add", () => {
 
 describe("kv member rm", () => {
   test("sends no request without --yes", async () => {
-    await using node = await FakeNode.open(respondWith(changed(FOUR, "leaving")));
+    await using node = await FakeNode.open(respondWith(changeResponse(FOUR, "leaving")));
     const argv = ["member", "rm", "n4", "-e", node.url];
     const unconfirmed = await kv(argv);
     expect([unconfirmed.exitCode, node.requests.length]).toEqual([2, 0]);
@@ -197,8 +197,8 @@ describe("--dry-run", () => {
 
   test("prints a table by default", async () => {
     await using node = await FakeNode.open(respondWith({}, clusterOf(THREE)));
-    const ran = await kv(["member", "add", "n4=h:1", "--dry-run", "-e", node.url]);
-    expect(ran.stdout.toString().split("\n")).toEqual([
+    const result = await kv(["member", "add", "n4=h:1", "--dry-run", "-e", node.url]);
+    expect(result.stdout.toString().split("\n")).toEqual([
       "N  BUCKETS         TO  PARTITIONS",
       "2  logs            n1  4 of 256",
       "2  logs            n2  1 of 256",
@@ -206,18 +206,21 @@ describe("--dry-run", () => {
       "3  default, carts  n4  193 of 256",
       "",
     ]);
-    expect(ran.stderr).toBe("kv: nothing was changed\n");
+    expect(result.stderr).toBe("kv: nothing was changed\n");
   });
 
   test("rejects a change that the cluster would reject", async () => {
     await using node = await FakeNode.open(respondWith({}, clusterOf(THREE)));
-    const ran = await kv(["member", "rm", "n1", "--dry-run", "-e", node.url]);
-    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("keeps 3 replicas")]);
+    const result = await kv(["member", "rm", "n1", "--dry-run", "-e", node.url]);
+    expect([result.exitCode, result.stderr]).toEqual([
+      4,
+      expect.stringContaining("keeps 3 replicas"),
+    ]);
   });
 
   test("fails if the node computes a different layout or is unreachable", async () => {
-    const strange = clusterOf(THREE, { epochHash: "00000000" });
-    await using node = await FakeNode.open(respondWith({}, strange));
+    const otherLayout = clusterOf(THREE, { epochHash: "00000000" });
+    await using node = await FakeNode.open(respondWith({}, otherLayout));
     const argv = ["member", "add", "n4=h:1", "--dry-run", "-e"];
     expect((await kv([...argv, node.url])).exitCode).toBe(1);
     expect((await kv([...argv, await FakeNode.closedUrl()])).exitCode).toBe(8);

@@ -31,11 +31,16 @@ describe("nginx's upstream groups", () => {
     },
   );
 
-  test.each(["aaabbcc", "aab", "aaabbb"])("retry in another zone if the nodes' zones are %s", (zones) => {
-    const nodes = zones.split("").map((zone, port) => ({ address: { host: zone, port }, zone }));
-    const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
-    expect(attempts.filter(([own, , retry]) => own?.[0] !== retry?.[0])).toHaveLength(zones.length);
-  });
+  test.each(["aaabbcc", "aab", "aaabbb"])(
+    "retry in another zone if the nodes' zones are %s",
+    (zones) => {
+      const nodes = zones.split("").map((zone, port) => ({ address: { host: zone, port }, zone }));
+      const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
+      expect(attempts.filter(([own, , retry]) => own?.[0] !== retry?.[0])).toHaveLength(
+        zones.length,
+      );
+    },
+  );
 });
 
 test("the generated file reflects the flags, and the command in its header reproduces it", async () => {

@@ -122,18 +122,18 @@ describe("--config", () => {
     const folder = temporaryFolder();
     const path = join(folder, "config.json");
     await writeFile(path, JSON.stringify(content));
-    for (const ran of [
+    for (const result of [
       await kv(["serve", "--config", path]),
       await kv(["serve"], { env: { KV_CONFIG: path } }),
     ]) {
-      expect(ran.exitCode).toBe(2);
-      expect(ran.stderr).toContain(message);
+      expect(result.exitCode).toBe(2);
+      expect(result.stderr).toContain(message);
     }
   });
 
   test("exits with 2 and names the file if it is missing", async () => {
-    const ran = await kv(["serve", "--config", "/no/such.json"]);
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("cannot read '/no/such.json'");
+    const result = await kv(["serve", "--config", "/no/such.json"]);
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("cannot read '/no/such.json'");
   });
 });

@@ -109,13 +109,13 @@ describe("effective settings", () => {
     ["KV_ENDPOINTS", " , ", "a list of URLs, separated by commas"],
   ] as const)(
     "%s=%s exits with 2 and states the valid form, unless a flag overrides it",
-    async (one) => {
-      const [variable, text, form] = one;
+    async (row) => {
+      const [variable, text, form] = row;
       const wrong = { ...env, [variable]: text };
-      const ran = await kv(["config", "show"], { env: wrong });
-      expect(ran.exitCode).toBe(2);
-      expect(ran.stderr).toContain(`${variable}: '${text}' is not valid for `);
-      expect(ran.stderr).toContain(form);
+      const result = await kv(["config", "show"], { env: wrong });
+      expect(result.exitCode).toBe(2);
+      expect(result.stderr).toContain(`${variable}: '${text}' is not valid for `);
+      expect(result.stderr).toContain(form);
       const flags = ["--timeout", "1", "-o", "json", "-e", "n1:1"];
       expect((await kv(["config", "show", ...flags], { env: wrong })).exitCode).toBe(0);
     },
@@ -130,6 +130,7 @@ describe("a command", () => {
     const put = await kv(["put", "k", "v", "--profile", "p"], { env });
     expect(JSON.parse(put.stdout.toString())).toMatchObject({ bucket: "carts", key: "k" });
     expect(node.requests[0]?.path).toBe("/v1/kv64/carts/aw");
+    // The node gets less than the 1,000 ms, so that its response arrives in time.
     expect(node.requests[0]?.query.get("timeout")).toMatch(/^(8[5-9]\d|900)$/);
   });
 
@@ -149,9 +150,9 @@ describe("a command", () => {
 
   test("fails on a missing profile only if it needs to contact a node", async () => {
     const missing = { ...env, KV_PROFILE: "gone" };
-    const asked = await kv(["get", "k"], { env: missing });
-    expect(asked.exitCode).toBe(2);
-    expect(asked.stderr).toContain("there is no profile 'gone'; there are none yet");
+    const get = await kv(["get", "k"], { env: missing });
+    expect(get.exitCode).toBe(2);
+    expect(get.stderr).toContain("there is no profile 'gone'; there are none yet");
     expect((await kv(["version"], { env: missing })).exitCode).toBe(0);
     expect((await kv(["profile", "ls"], { env: missing })).exitCode).toBe(0);
   });
@@ -160,9 +161,9 @@ describe("a command", () => {
 describe("kv profile", () => {
   test("save exits with 2 if it cannot create the folder", async () => {
     const nowhere = { XDG_CONFIG_HOME: "/proc/none" };
-    const ran = await kv(["profile", "save", "a", "-b", "carts"], { env: nowhere });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("cannot write '/proc/none/kv/profiles.json'");
+    const result = await kv(["profile", "save", "a", "-b", "carts"], { env: nowhere });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("cannot write '/proc/none/kv/profiles.json'");
   });
 
   test("ls shows the settings and marks the current profile; removing that one leaves none current", async () => {
@@ -220,10 +221,10 @@ describe("kv profile", () => {
     [["save", "a", "-e", "ftp://x"], "endpoint"],
     [["use", "a"], "there is no profile 'a'"],
     [["rm", "a"], "there is no profile 'a'"],
-  ] as const)("%j exits with 2 and creates no file", async ([argv, word]) => {
-    const ran = await kv(["profile", ...argv], { env });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain(word);
+  ] as const)("%j exits with 2 and creates no file", async ([argv, message]) => {
+    const result = await kv(["profile", ...argv], { env });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain(message);
     expect(await readdir(home, { recursive: true })).not.toContain("kv/profiles.json");
   });
 });
@@ -253,11 +254,11 @@ describe("a corrupt profiles file", () => {
         ["profile", "rm", "a"],
       ];
       for (const argv of commands) {
-        const ran = await kv(argv, { env });
-        expect(ran.exitCode).toBe(2);
-        expect(ran.stderr).toContain("the profiles file is damaged: ");
-        expect(ran.stderr).toContain(why);
-        expect(ran.stderr).toContain(file);
+        const result = await kv(argv, { env });
+        expect(result.exitCode).toBe(2);
+        expect(result.stderr).toContain("the profiles file is damaged: ");
+        expect(result.stderr).toContain(why);
+        expect(result.stderr).toContain(file);
       }
       expect(await readFile(file, "utf8")).toBe(text);
       expect(await readdir(join(home, "kv"))).toEqual(["profiles.json"]);
@@ -282,9 +283,9 @@ describe("kv profile save under conflicts", () => {
     await kv(["profile", "save", "a", "-b", "x"], { env });
     const before = await readFile(file, "utf8");
     await writeFile(`${file}.lock`, "half");
-    const ran = await kv(["profile", "save", "b", "-b", "y"], { env });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain(`remove ${file}.lock and try again`);
+    const result = await kv(["profile", "save", "b", "-b", "y"], { env });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain(`remove ${file}.lock and try again`);
     expect(await readFile(file, "utf8")).toBe(before);
     expect(await readFile(`${file}.lock`, "utf8")).toBe("half");
   });
@@ -292,10 +293,10 @@ describe("kv profile save under conflicts", () => {
   test("loses no successful save among 20 concurrent ones", async () => {
     await kv(["profile", "save", "p0", "-b", "x"], { env });
     const names = Array.from({ length: 20 }, (_, at) => `p${at + 1}`);
-    const ran = await Promise.all(
+    const result = await Promise.all(
       names.map((name) => kv(["profile", "save", name, "-b", "x"], { env })),
     );
-    const saved = names.filter((_, at) => ran[at]?.exitCode === 0);
+    const saved = names.filter((_, at) => result[at]?.exitCode === 0);
     const { profiles } = parseProfiles(await readFile(file, "utf8"), file);
     expect([...profiles.keys()].toSorted()).toEqual(["p0", ...saved].toSorted());
     expect(saved.length).toBeGreaterThan(0);
@@ -303,8 +304,8 @@ describe("kv profile save under conflicts", () => {
 
   test("exits with 2 if a file is in place of the folder", async () => {
     await writeFile(join(home, "kv"), "");
-    const ran = await kv(["profile", "save", "a", "-b", "x"], { env });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain(`cannot write '${file}'`);
+    const result = await kv(["profile", "save", "a", "-b", "x"], { env });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain(`cannot write '${file}'`);
   });
 });

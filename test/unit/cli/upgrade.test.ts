@@ -46,12 +46,13 @@ function notesOf(...statuses: readonly ClusterStatus[]): readonly string[] {
 }
 
 describe("the upgrade notes of kv status", () => {
-  const begun = { n1: "0.2.0", n2: "0.1.0", n3: "0.1.0" };
+  const partlyUpgraded = { n1: "0.2.0", n2: "0.1.0", n3: "0.1.0" };
 
   test("name the next node to upgrade, provided that an upgraded node was queried", () => {
     const note = "An upgrade is in progress. n1 runs 0.2.0, n2 and n3 run 0.1.0: upgrade n2 next.";
-    const [n1, n2, n3] = ["n1", "n2", "n3"].map((id) => statusFrom(id, begun));
-    if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("three");
+    const [n1, n2, n3] = ["n1", "n2", "n3"].map((id) => statusFrom(id, partlyUpgraded));
+    if (n1 === undefined || n2 === undefined || n3 === undefined)
+      throw new Error("expected three statuses");
     expect(notesOf(n1, n2, n3)).toEqual([note]);
     expect(notesOf(n1)).toEqual([note]);
     expect(notesOf(n2, n1)).toEqual([note]);
@@ -76,16 +77,16 @@ describe("the upgrade notes of kv status", () => {
   });
 
   test("state until when a rollback is possible, and how to finalise", () => {
-    const rest = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.0" };
-    const due = { ...NOT_FINAL, finalAt: "2999-01-02T03:04:05.678Z" };
-    expect(notesOf(statusFrom("n1", rest, due))).toEqual([
+    const running = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.0" };
+    const scheduled = { ...NOT_FINAL, finalAt: "2999-01-02T03:04:05.678Z" };
+    expect(notesOf(statusFrom("n1", running, scheduled))).toEqual([
       "All members run 0.2.0. Any of them can roll back to the previous release until 2999-01-02 03:04 UTC, when the upgrade becomes final automatically; `kv upgrade finalise --yes` makes it final now.",
     ]);
-    expect(notesOf(statusFrom("n2", rest))).toEqual([
+    expect(notesOf(statusFrom("n2", running))).toEqual([
       "All members run 0.2.0. Any of them can roll back to the previous release until `kv upgrade finalise --yes` makes the upgrade final.",
     ]);
     const next = { ...NOT_FINAL, release: "0.3.0", final: "0.2.0" };
-    expect(notesOf(statusFrom("n2", rest, next))[0]).toContain("can roll back to 0.2.0 until");
+    expect(notesOf(statusFrom("n2", running, next))[0]).toContain("can roll back to 0.2.0 until");
   });
 
   test("say that patch versions can run side by side, and whether a rollback is possible", () => {
@@ -100,13 +101,15 @@ describe("the upgrade notes of kv status", () => {
   });
 
   test("take the finalisation time from the first member, which performs the finalisation", () => {
-    const rest = { n1: "0.2.0", n2: "0.2.1", n3: "0.2.1" };
-    const due = { ...NOT_FINAL, finalAt: "2999-01-02T03:04:05.678Z" };
+    const running = { n1: "0.2.0", n2: "0.2.1", n3: "0.2.1" };
+    const scheduled = { ...NOT_FINAL, finalAt: "2999-01-02T03:04:05.678Z" };
     const all = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.0" };
-    expect(notesOf(statusFrom("n2", all), statusFrom("n1", all, due))[0]).toContain(
+    expect(notesOf(statusFrom("n2", all), statusFrom("n1", all, scheduled))[0]).toContain(
       "until 2999-01-02",
     );
-    expect(upgradeOf([statusFrom("n2", rest), statusFrom("n1", rest, due)]).status).toBe(due);
+    expect(
+      upgradeOf([statusFrom("n2", running), statusFrom("n1", running, scheduled)]).status,
+    ).toBe(scheduled);
   });
 
   test("are absent after finalisation and while a new cluster is bootstrapping", () => {
@@ -118,16 +121,16 @@ describe("the upgrade notes of kv status", () => {
   });
 
   test("are absent if a finalised cluster rejects an old member, which is reported as a problem", () => {
-    const away = statusFrom("n1", { n1: "0.2.0", n2: "0.2.0", n3: null }, FINAL);
+    const withoutN3 = statusFrom("n1", { n1: "0.2.0", n2: "0.2.0", n3: null }, FINAL);
     const unreachableView = statusOf("n3").members.map((it) => ({ ...it, state: "unreachable" }));
-    const former = statusOf("n3", {
+    const oldNode = statusOf("n3", {
       version: "0.1.0",
       members: unreachableView,
       state: "starting",
     });
     const reports = [
-      { endpoint: "http://n1", state: "ready", status: away, reason: null } as const,
-      { endpoint: "http://n3", state: "not-ready", status: former, reason: "new" } as const,
+      { endpoint: "http://n1", state: "ready", status: withoutN3, reason: null } as const,
+      { endpoint: "http://n3", state: "not-ready", status: oldNode, reason: "new" } as const,
     ];
     const { notes, problems } = assessHealth(reports);
     expect([notes, problems.map(({ what }) => what)]).toEqual([
@@ -149,8 +152,8 @@ describe("kv upgrade", () => {
     const releases = { n1: "0.2.0", n2: "0.1.0", n3: null };
     const awaited = "n2 runs 0.1.0, n3 is not connected";
     await using node = await open(statusFrom("n1", releases, { ...NOT_FINAL, awaited }));
-    const ran = await kv(["upgrade", "status", "-e", node.url]);
-    expect([ran.exitCode, ran.stdout.toString().split("\n")]).toEqual([
+    const result = await kv(["upgrade", "status", "-e", node.url]);
+    expect([result.exitCode, result.stdout.toString().split("\n")]).toEqual([
       0,
       [
         "MEMBER  RELEASE        SINCE",
@@ -168,16 +171,16 @@ describe("kv upgrade", () => {
   });
 
   test("finalise warns that it prevents a rollback, and proceeds only with --yes", async () => {
-    await using former = await open(statusFrom("n2", { n2: "0.1.0" }));
+    await using oldNode = await open(statusFrom("n2", { n2: "0.1.0" }));
     await using node = await open(statusFrom("n1", all));
-    const endpoints = `${former.url},${node.url}`;
+    const endpoints = `${oldNode.url},${node.url}`;
     const unconfirmed = await kv(["upgrade", "finalise", "-e", endpoints]);
     expect(unconfirmed.exitCode).toBe(2);
     expect(unconfirmed.stderr).toContain("no node can roll back to the previous release");
     expect(unconfirmed.stderr).toContain("--yes");
     const done = await kv(["upgrade", "finalise", "--yes", "-e", endpoints]);
     expect([done.exitCode, done.stderr]).toEqual([0, "kv: the upgrade to 0.2.0 is final\n"]);
-    const changes = [former, node].map(({ requests }) =>
+    const changes = [oldNode, node].map(({ requests }) =>
       requests.filter(({ method }) => method === "PUT").map(({ path }) => path),
     );
     expect(changes).toEqual([[], ["/v1/upgrade/0.2.0"]]);
@@ -185,8 +188,8 @@ describe("kv upgrade", () => {
 
   test("reports no upgrade to finalise if the responding nodes run release 0.1.0", async () => {
     await using node = await open(statusFrom("n2", { n2: "0.1.0" }));
-    const ran = await kv(["upgrade", "finalise", "--yes", "-e", node.url]);
-    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("no upgrade")]);
+    const result = await kv(["upgrade", "finalise", "--yes", "-e", node.url]);
+    expect([result.exitCode, result.stderr]).toEqual([4, expect.stringContaining("no upgrade")]);
     const status = await kv(["upgrade", "status", "-e", node.url]);
     expect([status.exitCode, status.stdout.toString().split("\n")]).toEqual([
       0,

@@ -30,7 +30,7 @@ interface Case {
   readonly quietAt?: readonly string[];
 }
 
-const OF_NODE = { job: "quorate", instance: "kv1:7080" };
+const NODE_LABELS = { job: "quorate", instance: "kv1:7080" };
 const requests = (op: string, result: string) =>
   `kv_requests_total{${NODE},op="${op}",mode="lww",result="${result}"}`;
 const buildOf = (node: string, version: string, nodeVersion: string) =>
@@ -49,7 +49,7 @@ function histogram(name: string, labels: string, perMinute: Readonly<Record<stri
 const SLOW = { "0.25": 90, "0.5": 95, "1": 100, "+Inf": 100 };
 const QUICK = { "0.25": 100, "0.5": 100, "1": 100, "+Inf": 100 };
 
-const OF_MIRROR = { job: "quorate", bucket: "shop" };
+const MIRROR_LABELS = { job: "quorate", bucket: "shop" };
 const mirror = (name: string, node = "kv1"): string =>
   `kv_mirror_${name}{job="quorate",instance="${node}:7080",bucket="shop"}`;
 const mirrorState = (state: string, role = "target"): string =>
@@ -57,7 +57,9 @@ const mirrorState = (state: string, role = "target"): string =>
 
 const CASES: Readonly<Record<string, Case>> = {
   KvNodeDown: {
-    fires: [{ series: { [`up{${NODE}}`]: "1x4 0x10" }, notYet: "5m", at: "7m", labels: OF_NODE }],
+    fires: [
+      { series: { [`up{${NODE}}`]: "1x4 0x10" }, notYet: "5m", at: "7m", labels: NODE_LABELS },
+    ],
     quiet: [
       { [`up{${NODE}}`]: "1x5 0 1x100" },
       { 'up{job="prometheus",instance="127.0.0.1:9090"}': "0x100" },
@@ -117,7 +119,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_partitions{${NODE},state="no-quorum"}`]: "0x4 256x10" },
         notYet: "5m",
         at: "7m",
-        labels: { ...OF_NODE, state: "no-quorum" },
+        labels: { ...NODE_LABELS, state: "no-quorum" },
       },
     ],
     quiet: [{ [`kv_partitions{${NODE},state="ok"}`]: "256x300" }],
@@ -128,7 +130,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_partitions{${NODE},state="degraded"}`]: "256x30" },
         notYet: "14m",
         at: "16m",
-        labels: { ...OF_NODE, state: "degraded" },
+        labels: { ...NODE_LABELS, state: "degraded" },
       },
     ],
     quiet: [{ [`kv_partitions{${NODE},state="degraded"}`]: "256x10 0x30" }],
@@ -194,7 +196,7 @@ const CASES: Readonly<Record<string, Case>> = {
         ),
         notYet: "5m",
         at: "20m",
-        labels: { ...OF_NODE, peer: "n2", op: "read" },
+        labels: { ...NODE_LABELS, peer: "n2", op: "read" },
       },
     ],
     quiet: [histogram("kv_replica_answer_duration_seconds", `${NODE},peer="n2",op="read"`, QUICK)],
@@ -205,7 +207,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: histogram("kv_storage_commit_duration_seconds", `${NODE},durability="sync"`, SLOW),
         notYet: "5m",
         at: "20m",
-        labels: { ...OF_NODE, durability: "sync" },
+        labels: { ...NODE_LABELS, durability: "sync" },
       },
     ],
     quiet: [
@@ -219,7 +221,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_storage_write_stall_seconds_total{${NODE}}`]: "0+20x60" },
         notYet: "10m",
         at: "25m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [
@@ -233,7 +235,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_peer_connected{${NODE},peer="n2"}`]: "1x5 0x30" },
         notYet: "9m",
         at: "12m",
-        labels: { ...OF_NODE, peer: "n2" },
+        labels: { ...NODE_LABELS, peer: "n2" },
       },
     ],
     quiet: [{ [`kv_peer_connected{${NODE},peer="n2"}`]: "1x5 0x3 1x200" }],
@@ -244,7 +246,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_peer_suspect{${NODE},peer="n2"}`]: "1 0 1x30" },
         notYet: "3m",
         at: "15m",
-        labels: { ...OF_NODE, peer: "n2" },
+        labels: { ...NODE_LABELS, peer: "n2" },
       },
     ],
     quiet: [{ [`kv_peer_suspect{${NODE},peer="n2"}`]: "0x20 1x3 0x200" }],
@@ -285,7 +287,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_clock_unsafe{${NODE}}`]: "0x4 1x10" },
         notYet: "4m",
         at: "6m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [{ [`kv_clock_unsafe{${NODE}}`]: "0x300" }],
@@ -296,7 +298,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_certificate_expiry_timestamp_seconds{${NODE}}`]: `${7 * 24 * 3_600}x120` },
         notYet: "1h",
         at: "62m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [
@@ -310,7 +312,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_unusable_files{${NODE},files="users"}`]: "0x4 1x10" },
         notYet: "9m",
         at: "11m",
-        labels: { ...OF_NODE, files: "users" },
+        labels: { ...NODE_LABELS, files: "users" },
       },
     ],
     // During a rotation, the certificate arrived before its key.
@@ -325,7 +327,7 @@ const CASES: Readonly<Record<string, Case>> = {
         },
         notYet: "4m",
         at: "6m",
-        labels: { ...OF_NODE, peer: "n2" },
+        labels: { ...NODE_LABELS, peer: "n2" },
       },
     ],
     quiet: [
@@ -346,7 +348,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_node_read_only{${NODE}}`]: "0x4 1x10" },
         notYet: "4m",
         at: "6m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [{ [`kv_node_read_only{${NODE}}`]: "0x300" }],
@@ -360,7 +362,7 @@ const CASES: Readonly<Record<string, Case>> = {
         },
         notYet: "20m",
         at: "60m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [
@@ -382,13 +384,13 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_storage_damaged_records_total{${NODE},reason="block"}`]: "_x10 1x30" },
         notYet: "9m",
         at: "20m",
-        labels: { ...OF_NODE, reason: "block" },
+        labels: { ...NODE_LABELS, reason: "block" },
       },
       {
         series: { [`kv_storage_damaged_records_total{${NODE},reason="block"}`]: "3x99 4x30" },
         notYet: "90m",
         at: "105m",
-        labels: { ...OF_NODE, reason: "block" },
+        labels: { ...NODE_LABELS, reason: "block" },
       },
     ],
     quiet: [{ [`kv_storage_damaged_records_total{${NODE},reason="block"}`]: "0x300" }],
@@ -399,7 +401,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_quarantined_records{${NODE}}`]: "2x60" },
         notYet: "29m",
         at: "31m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [{ [`kv_quarantined_records{${NODE}}`]: "2x20 0x100" }],
@@ -410,7 +412,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_resync_partitions{${NODE}}`]: "256x60" },
         notYet: "29m",
         at: "31m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [{ [`kv_resync_partitions{${NODE}}`]: "256x20 0x100" }],
@@ -421,7 +423,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_bound_exceeded_total{${NODE},bound="commitQueueMax"}`]: "0+5x30" },
         notYet: "3m",
         at: "10m",
-        labels: { ...OF_NODE, bound: "commitQueueMax" },
+        labels: { ...NODE_LABELS, bound: "commitQueueMax" },
       },
     ],
     quiet: [
@@ -438,7 +440,7 @@ const CASES: Readonly<Record<string, Case>> = {
         },
         notYet: "4m",
         at: "25m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     // A single long stall.
@@ -450,7 +452,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`kv_problems_total{${NODE},code="internal"}`]: "_x10 1x30" },
         notYet: "9m",
         at: "20m",
-        labels: { ...OF_NODE, code: "internal" },
+        labels: { ...NODE_LABELS, code: "internal" },
       },
     ],
     quiet: [{ [`kv_problems_total{${NODE},code="key-not-found"}`]: "0+5x300" }],
@@ -461,7 +463,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [`process_start_time_seconds{${NODE}}`]: "100x5 400x5 700x5 1000x20" },
         notYet: "10m",
         at: "20m",
-        labels: OF_NODE,
+        labels: NODE_LABELS,
       },
     ],
     quiet: [{ [`process_start_time_seconds{${NODE}}`]: "100x5 400x300" }],
@@ -520,7 +522,7 @@ const CASES: Readonly<Record<string, Case>> = {
       { [mirror("lag_seconds")]: "1x4 61+60x20" },
       { [mirrorState("waiting", "source")]: "1x30", [mirror("problem")]: "0x4 1x20" },
       { [mirrorState("copying")]: "1x30", [mirror("received_records")]: "0 500x30" },
-    ].map((series) => ({ series, notYet: "9m", at: "12m", labels: OF_MIRROR })),
+    ].map((series) => ({ series, notYet: "9m", at: "12m", labels: MIRROR_LABELS })),
     quiet: [
       // An idle mirror, with one isolated member.
       {
@@ -542,7 +544,7 @@ const CASES: Readonly<Record<string, Case>> = {
       series: { [mirrorState(state)]: "1x10" },
       notYet: "4m",
       at: "6m",
-      labels: { ...OF_MIRROR, state },
+      labels: { ...MIRROR_LABELS, state },
     })),
     quiet: [{ [mirrorState("promoting")]: "1x2 stale", [mirrorState("active")]: "_x3 1x100" }],
   },
@@ -552,7 +554,7 @@ const CASES: Readonly<Record<string, Case>> = {
         series: { [mirror("retained_bytes")]: "81x10", [mirror("retained_limit_bytes")]: "100x10" },
         notYet: "4m",
         at: "6m",
-        labels: OF_MIRROR,
+        labels: MIRROR_LABELS,
       },
     ],
     quiet: [{ [mirror("retained_bytes")]: "79x100", [mirror("retained_limit_bytes")]: "100x100" }],
@@ -566,7 +568,7 @@ const CASES: Readonly<Record<string, Case>> = {
         },
         notYet: "9m",
         at: "11m",
-        labels: OF_MIRROR,
+        labels: MIRROR_LABELS,
       },
     ],
     quiet: [
@@ -658,11 +660,11 @@ function withRecordings(rules: readonly Rule[]): readonly Rule[] {
 
 /** Runs promtool on the tests of one alert. Loading all alerts would take minutes. */
 function run(alert: string, tests: readonly object[]): { status: number | null; output: string } {
-  const alone = join(folder, "alert.yml");
+  const ruleFile = join(folder, "alert.yml");
   const rules = withRecordings(ALERTS.filter((rule) => rule.alert === alert));
-  writeFileSync(alone, stringify({ groups: [{ name: "alone", rules }] }));
+  writeFileSync(ruleFile, stringify({ groups: [{ name: "alone", rules }] }));
   const file = join(folder, "tests.yml");
-  writeFileSync(file, stringify({ rule_files: [alone], evaluation_interval: "1m", tests }));
+  writeFileSync(file, stringify({ rule_files: [ruleFile], evaluation_interval: "1m", tests }));
   return promtool("test", "rules", file);
 }
 
@@ -692,7 +694,7 @@ describe.skipIf(!needs("promtool"))("alerts evaluated by promtool", () => {
       series: { [`up{${NODE}}`]: "1x20" },
       notYet: "1m",
       at: "10m",
-      labels: OF_NODE,
+      labels: NODE_LABELS,
     };
     expect(run("KvNodeDown", [firingTest("KvNodeDown", healthy)])).toMatchObject({ status: 1 });
   });

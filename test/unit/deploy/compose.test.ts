@@ -67,16 +67,16 @@ function configOf(service: Service): Config {
 /** Parses a duration such as `10s` or `2500ms`. */
 function milliseconds(text: string): number {
   const match = /^(\d+)(ms|s)$/.exec(text);
-  if (match === null) throw new Error(`'${text}' is no time`);
+  if (match === null) throw new Error(`'${text}' is not a duration`);
   return Number(match[1]) * (match[2] === "s" ? 1_000 : 1);
 }
 
-function allOf(pattern: RegExp, text: string): readonly string[] {
+function allMatches(pattern: RegExp, text: string): readonly string[] {
   return [...text.matchAll(pattern)].map((match) => match[1] ?? "");
 }
 
-function oneOf(pattern: RegExp, text: string): string {
-  const [only, ...others] = allOf(new RegExp(pattern, "gm"), text);
+function onlyMatch(pattern: RegExp, text: string): string {
+  const [only, ...others] = allMatches(new RegExp(pattern, "gm"), text);
   if (only === undefined || others.length > 0) throw new Error(`${pattern} should match once`);
   return only;
 }
@@ -97,7 +97,7 @@ describe("docker-compose.yml", () => {
 
   test("passes every node option and every documented OTEL_ variable through to the nodes", () => {
     const page = read("docs/operate/tracing.md").replace(/Nodes read no other variables[^.]+/, "");
-    const tracing = allOf(/\b(OTEL_\w+[A-Z])\b/g, page);
+    const tracing = allMatches(/\b(OTEL_\w+[A-Z])\b/g, page);
     const variables = [...OPTION_NAMES.map(variableOf), "KV_CONFIG", ...tracing];
     for (const [, { environment = {} }] of NODES) {
       const missing = variables.filter((name) => !(name in environment));
@@ -146,9 +146,9 @@ describe("docker-compose.yml", () => {
   });
 
   test("each stop grace period exceeds the service's drain time", () => {
-    const readTimeouts = allOf(/proxy_read_timeout (\w+);/g, NGINX_CONF).map(milliseconds);
+    const readTimeouts = allMatches(/proxy_read_timeout (\w+);/g, NGINX_CONF).map(milliseconds);
     const grace = milliseconds(serviceNamed("nginx").stop_grace_period);
-    const shutdown = milliseconds(oneOf(/^worker_shutdown_timeout (\w+);/, NGINX_CONF));
+    const shutdown = milliseconds(onlyMatch(/^worker_shutdown_timeout (\w+);/, NGINX_CONF));
     expect(shutdown).toBeGreaterThan(Math.max(...readTimeouts));
     expect(grace).toBeGreaterThan(shutdown);
     for (const [, service] of NODES) {
@@ -239,7 +239,7 @@ describe("the k6 load generator", () => {
     const script = command?.at(-1) ?? "";
     expect(script.startsWith(`${mounted}/`)).toBe(true);
     expect(existsSync(join(ROOT, folder ?? "", script.slice(`${mounted}/`.length)))).toBe(true);
-    const port = oneOf(/^ +listen (\d+);/, NGINX_CONF);
+    const port = onlyMatch(/^ +listen (\d+);/, NGINX_CONF);
     expect(environment?.["KV_URL"]).toBe(`http://nginx:${port}`);
   });
 });
@@ -267,7 +267,7 @@ describe("nginx.conf", () => {
   });
 
   test("the published port and the health check are those that nginx listens on", () => {
-    const port = oneOf(/^ +listen (\d+);/, NGINX_CONF);
+    const port = onlyMatch(/^ +listen (\d+);/, NGINX_CONF);
     const nginx = serviceNamed("nginx");
     expect(nginx.ports).toEqual([`127.0.0.1:${port}:${port}`]);
     expect(nginx.healthcheck.test.at(-1)).toBe(`http://127.0.0.1:${port}/healthz`);
@@ -275,9 +275,9 @@ describe("nginx.conf", () => {
   });
 
   test("nginx's read timeouts exceed the nodes' request timeouts", () => {
-    const usual = milliseconds(oneOf(/^ {4}proxy_read_timeout (\w+);/, NGINX_CONF));
-    expect(usual).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
-    const long = allOf(/^ {12}proxy_read_timeout (\w+);/gm, NGINX_CONF).map(milliseconds);
+    const defaultMs = milliseconds(onlyMatch(/^ {4}proxy_read_timeout (\w+);/, NGINX_CONF));
+    expect(defaultMs).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
+    const long = allMatches(/^ {12}proxy_read_timeout (\w+);/gm, NGINX_CONF).map(milliseconds);
     expect(Math.min(...long)).toBeGreaterThan(OPTIONS.requestTimeoutMaxMs.default ?? Infinity);
   });
 });
@@ -290,45 +290,45 @@ describe("haproxy.cfg", () => {
 
   test("checks the readiness of every Compose node, and routes reads and writes to all of them", () => {
     const addresses = NODES.map(([host], at) => `${host} "$KV_NODE_${at + 1}"`);
-    expect(allOf(/^ {4}server (\S+ [^@\s]+)$/gm, HAPROXY_CFG)).toEqual([
+    expect(allMatches(/^ {4}server (\S+ [^@\s]+)$/gm, HAPROXY_CFG)).toEqual([
       ...addresses,
       ...addresses,
     ]);
-    const ofWrites = NODES.map(([name]) => `${name} unix@${name}.sock track read/${name}`);
+    const writeServers = NODES.map(([name]) => `${name} unix@${name}.sock track read/${name}`);
     const whileNoneIsReady = NODES.map(([name]) => `${name} unix@${name}.sock`);
-    expect(allOf(/^ {4}server (\S+ unix@.+)$/gm, HAPROXY_CFG)).toEqual([
-      ...ofWrites,
+    expect(allMatches(/^ {4}server (\S+ unix@.+)$/gm, HAPROXY_CFG)).toEqual([
+      ...writeServers,
       ...whileNoneIsReady,
-      ...ofWrites,
+      ...writeServers,
       ...NODES.map(([name], at) => `any${at + 1} unix@${name}.sock backup`),
     ]);
-    expect(allOf(/^ {4}option httpchk (.+)$/gm, HAPROXY_CFG)).toEqual(["GET /readyz"]);
+    expect(allMatches(/^ {4}option httpchk (.+)$/gm, HAPROXY_CFG)).toEqual(["GET /readyz"]);
   });
 
   // A write passes through HAProxy twice: an outer hop that picks a node, and an inner hop to that node.
   test("HAProxy's timeouts exceed the nodes', and a write's outer hop times out before its inner hop", () => {
-    const usual = milliseconds(oneOf(/^ {4}setenv KV_READ_TIMEOUT (\w+)/, HAPROXY_CFG));
-    expect(usual).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
-    const long = allOf(/set-timeout server (\w+)/g, HAPROXY_CFG).map(milliseconds);
+    const defaultMs = milliseconds(onlyMatch(/^ {4}setenv KV_READ_TIMEOUT (\w+)/, HAPROXY_CFG));
+    expect(defaultMs).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
+    const long = allMatches(/set-timeout server (\w+)/g, HAPROXY_CFG).map(milliseconds);
     expect(long).toHaveLength(4);
     expect(Math.min(...long)).toBeGreaterThan(OPTIONS.requestTimeoutMaxMs.default ?? Infinity);
-    const inner = milliseconds(oneOf(/^ {4}timeout server (\w+) # "write"/, HAPROXY_CFG));
+    const inner = milliseconds(onlyMatch(/^ {4}timeout server (\w+) # "write"/, HAPROXY_CFG));
     expect(inner).toBeGreaterThan(Math.max(...long));
-    const stopping = milliseconds(oneOf(/hard-stop-after (\w+)/, HAPROXY_CFG));
+    const stopping = milliseconds(onlyMatch(/hard-stop-after (\w+)/, HAPROXY_CFG));
     expect(stopping).toBeGreaterThan(Math.max(...long));
   });
 
   test("the idle timeout exceeds the nodes', and the request body timeout equals theirs", () => {
-    const idle = allOf(/^ {4}timeout (?:client|http-keep-alive) (\w+)$/gm, HAPROXY_CFG);
-    const promisedMs = OPTIONS.clientIdleTimeoutMs.default ?? Infinity;
-    expect(Math.min(...idle.slice(0, 2).map(milliseconds))).toBeGreaterThan(promisedMs);
-    const body = milliseconds(oneOf(/wait-for-body time (\w+)$/, HAPROXY_CFG));
+    const idle = allMatches(/^ {4}timeout (?:client|http-keep-alive) (\w+)$/gm, HAPROXY_CFG);
+    const nodeIdleMs = OPTIONS.clientIdleTimeoutMs.default ?? Infinity;
+    expect(Math.min(...idle.slice(0, 2).map(milliseconds))).toBeGreaterThan(nodeIdleMs);
+    const body = milliseconds(onlyMatch(/wait-for-body time (\w+)$/, HAPROXY_CFG));
     expect(body).toBe(OPTIONS.clientRequestTimeoutMs.default);
   });
 
   test("a buffer holds the largest value and the largest headers", () => {
-    const buffer = Number(oneOf(/tune\.bufsize (\d+)/, HAPROXY_CFG));
-    const value = Number(oneOf(/acl large req\.body_size gt (\d+)/, HAPROXY_CFG));
+    const buffer = Number(onlyMatch(/tune\.bufsize (\d+)/, HAPROXY_CFG));
+    const value = Number(onlyMatch(/acl large req\.body_size gt (\d+)/, HAPROXY_CFG));
     expect(value).toBe(VALUE_BYTES_MAX);
     expect(buffer - value).toBeGreaterThanOrEqual(64 * 1024);
   });
@@ -342,14 +342,14 @@ describe("Dockerfile", () => {
   };
 
   test("starts the built program with the same path and flags as the kv launcher", () => {
-    const entrypoint = JSON.parse(oneOf(/^ENTRYPOINT (.*)$/, DOCKERFILE)) as string[];
+    const entrypoint = JSON.parse(onlyMatch(/^ENTRYPOINT (.*)$/, DOCKERFILE)) as string[];
     const launcher = read("kv");
-    const flags = oneOf(/^exec node (.*) "\$main" "\$@"$/, launcher).split(" ");
-    expect(entrypoint).toEqual(["node", ...flags, oneOf(/^main=\$root\/(.*)$/, launcher)]);
-    const steps = oneOf(/ then npx (.*); fi$/, DOCKERFILE);
+    const flags = onlyMatch(/^exec node (.*) "\$main" "\$@"$/, launcher).split(" ");
+    expect(entrypoint).toEqual(["node", ...flags, onlyMatch(/^main=\$root\/(.*)$/, launcher)]);
+    const steps = onlyMatch(/ then npx (.*); fi$/, DOCKERFILE);
     expect(packageJson.scripts["build"]?.startsWith(`${steps} && `)).toBe(true);
-    const arenas = oneOf(/^export MALLOC_ARENA_MAX="\$\{MALLOC_ARENA_MAX:-(\d+)\}"$/, launcher);
-    expect(oneOf(/^ENV .*MALLOC_ARENA_MAX=(\d+)$/, DOCKERFILE)).toBe(arenas);
+    const arenas = onlyMatch(/^export MALLOC_ARENA_MAX="\$\{MALLOC_ARENA_MAX:-(\d+)\}"$/, launcher);
+    expect(onlyMatch(/^ENV .*MALLOC_ARENA_MAX=(\d+)$/, DOCKERFILE)).toBe(arenas);
     for (const [, { command, image }] of NODES) {
       expect(command).toEqual(["serve"]);
       expect(image).toBe(`quorate:${packageJson.version}`);
@@ -358,15 +358,15 @@ describe("Dockerfile", () => {
 
   test("puts kv on the PATH, so that runbook commands work inside a container", () => {
     const image = DOCKERFILE.slice(DOCKERFILE.lastIndexOf("FROM"));
-    const folder = oneOf(/^WORKDIR (\S+)$/, image);
-    expect(oneOf(/^COPY (?!--from)(.+) \.\/$/, image).split(" ")).toContain("kv");
-    expect(oneOf(/^RUN ln -s (\S+) \/usr\/local\/bin\/kv$/, image)).toBe(`${folder}/kv`);
+    const folder = onlyMatch(/^WORKDIR (\S+)$/, image);
+    expect(onlyMatch(/^COPY (?!--from)(.+) \.\/$/, image).split(" ")).toContain("kv");
+    expect(onlyMatch(/^RUN ln -s (\S+) \/usr\/local\/bin\/kv$/, image)).toBe(`${folder}/kv`);
   });
 
   test("its stages share one exact Node version, inside package.json's engines", () => {
-    const [image = "", ...others] = new Set(allOf(/^FROM (\S+)/gm, DOCKERFILE));
+    const [image = "", ...others] = new Set(allMatches(/^FROM (\S+)/gm, DOCKERFILE));
     expect(others).toEqual([]);
-    const version = oneOf(/^node:(\d+\.\d+\.\d+)-bookworm-slim$/, image);
+    const version = onlyMatch(/^node:(\d+\.\d+\.\d+)-bookworm-slim$/, image);
     const [, least = "", below = ""] = /^>=(\S+) <(\S+)$/.exec(packageJson.engines.node) ?? [];
     const byNumber = new Intl.Collator("en", { numeric: true });
     expect(byNumber.compare(version, least)).toBeGreaterThanOrEqual(0);
@@ -374,12 +374,12 @@ describe("Dockerfile", () => {
   });
 
   test("runs as a user who is not root", () => {
-    expect(oneOf(/^USER (\w+)$/, DOCKERFILE)).toBe("node");
+    expect(onlyMatch(/^USER (\w+)$/, DOCKERFILE)).toBe("node");
   });
 
   test(".dockerignore admits only files that exist, and keeps out data and secrets", () => {
-    const [nothing, ...admitted] = allOf(/^([^#\n].*)$/gm, read(".dockerignore"));
-    expect(nothing).toBe("*");
+    const [ignoreAll, ...admitted] = allMatches(/^([^#\n].*)$/gm, read(".dockerignore"));
+    expect(ignoreAll).toBe("*");
     expect(admitted.filter((line) => !existsSync(join(ROOT, line.replace(/^!/, ""))))).toEqual([]);
     expect(admitted.filter((line) => /^!(\.env|data|node_modules)/.test(line))).toEqual([]);
   });

@@ -66,18 +66,21 @@ describe("alerts", () => {
 });
 
 describe("runbooks", () => {
-  test.each(RUNBOOK_PAGES)("%s has the three standard sections and a command, and names only existing metrics", (page) => {
-    const text = read("docs", "runbooks", `${page}.md`);
-    const headings = text.split("\n").filter((line) => line.startsWith("#"));
-    expect(headings).toEqual([
-      `# ${page}`,
-      "## What it means",
-      "## How to see it",
-      "## What to do",
-    ]);
-    expect(text).toMatch(/kv status|curl /);
-    expect(unknownSeries(text)).toEqual([]);
-  });
+  test.each(RUNBOOK_PAGES)(
+    "%s has the three standard sections and a command, and names only existing metrics",
+    (page) => {
+      const text = read("docs", "runbooks", `${page}.md`);
+      const headings = text.split("\n").filter((line) => line.startsWith("#"));
+      expect(headings).toEqual([
+        `# ${page}`,
+        "## What it means",
+        "## How to see it",
+        "## What to do",
+      ]);
+      expect(text).toMatch(/kv status|curl /);
+      expect(unknownSeries(text)).toEqual([]);
+    },
+  );
 
   test("KvBoundExceeded has advice for every limit that nodes count", () => {
     const bounds = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })

@@ -72,13 +72,21 @@ function pathsNamedIn(file: string): readonly string[] {
 test("paths and wildcards in comments, configuration files and pages match an existing file", () => {
   const listing = files.map((file) => `/${file}`).join("\n");
   const exists = (path: string): boolean => {
-    const pattern = path.replaceAll(".", String.raw`\.`).replace(/\*\*\/?|\*/g, (stars) => (stars === "*" ? "[^/\n]*" : ".*"));
+    const pattern = path
+      .replaceAll(".", String.raw`\.`)
+      .replace(/\*\*\/?|\*/g, (stars) => (stars === "*" ? "[^/\n]*" : ".*"));
     return new RegExp(`/${pattern}$`, "m").test(listing);
   };
   const missing = [...files, ".ci/run"]
-    .filter((file) => /\.(?:tsx?|mjs|md|ya?ml|conf|cfg|sh|py)$|^(?:Dockerfile|kv|\.ci\/run)$/.test(file))
+    .filter((file) =>
+      /\.(?:tsx?|mjs|md|ya?ml|conf|cfg|sh|py)$|^(?:Dockerfile|kv|\.ci\/run)$/.test(file),
+    )
     // These describe earlier releases.
     .filter((file) => file !== "CHANGELOG.md" && !file.startsWith("test/released/"))
-    .flatMap((file) => pathsNamedIn(file).filter((path) => !exists(path)).map((path) => `${file}: ${path}`));
+    .flatMap((file) =>
+      pathsNamedIn(file)
+        .filter((path) => !exists(path))
+        .map((path) => `${file}: ${path}`),
+    );
   expect(missing).toEqual([]);
 });

@@ -12,11 +12,14 @@ const MiB = 1024 * 1024;
 test("the memory limit in docs/operate/sizing.md and docker-compose.yml covers all of a node's buffers and queues", () => {
   const page = readFileSync("docs/operate/sizing.md", "utf8");
   const allowed = Number(/Allow (\d+) GiB per node/.exec(page)?.[1]) * 1024 * MiB;
-  const usual = Number(/uses about (\d+) MB/.exec(page)?.[1]) * 1e6;
-  const of = ({ default: bytes = Infinity }: { readonly default: number | undefined }) => bytes;
-  const waiting = of(OPTIONS.clientBytesMax) + of(OPTIONS.commitQueueBytesMax);
-  const buffers = of(OPTIONS.storageMemoryBytes) - of(OPTIONS.recordCacheBytes);
-  expect(allowed).toBeGreaterThan(usual + buffers + waiting + 2 * of(OPTIONS.peerQueueBytesMax));
+  const baseline = Number(/uses about (\d+) MB/.exec(page)?.[1]) * 1e6;
+  const defaultOf = ({ default: bytes = Infinity }: { readonly default: number | undefined }) =>
+    bytes;
+  const queues = defaultOf(OPTIONS.clientBytesMax) + defaultOf(OPTIONS.commitQueueBytesMax);
+  const buffers = defaultOf(OPTIONS.storageMemoryBytes) - defaultOf(OPTIONS.recordCacheBytes);
+  expect(allowed).toBeGreaterThan(
+    baseline + buffers + queues + 2 * defaultOf(OPTIONS.peerQueueBytesMax),
+  );
   const compose = parse(readFileSync("docker-compose.yml", "utf8"), { merge: true }) as {
     readonly services: { readonly kv1: { readonly mem_limit: string } };
   };

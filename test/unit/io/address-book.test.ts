@@ -5,7 +5,7 @@ import { addressText, parseAddress } from "../../../src/core/address.ts";
 import { AddressBook } from "../../../src/node/io/peer/address-book.ts";
 
 const [OLD, NEW, NEWER] = ["10.0.0.1:7180", "10.0.0.2:7180", "10.0.0.3:7180"].map(parseAddress);
-const listed = [OLD, NEW].flatMap((address) => address ?? []);
+const configured = [OLD, NEW].flatMap((address) => address ?? []);
 
 /** The addresses that are dialled if every attempt fails. */
 function dialled(addressBook: AddressBook, count: number): readonly string[] {
@@ -17,7 +17,7 @@ function dialled(addressBook: AddressBook, count: number): readonly string[] {
 }
 
 test("tries all addresses in turn, starting with the most recently learned", () => {
-  const addressBook = new AddressBook(listed);
+  const addressBook = new AddressBook(configured);
   expect(dialled(addressBook, 3)).toEqual(["10.0.0.1:7180", "10.0.0.2:7180", "10.0.0.1:7180"]);
   addressBook.advertise(NEWER);
   expect(dialled(addressBook, 3)).toEqual(["10.0.0.3:7180", "10.0.0.1:7180", "10.0.0.2:7180"]);
@@ -27,7 +27,7 @@ test("tries all addresses in turn, starting with the most recently learned", () 
 });
 
 test("an address learned during a dial is tried next if that dial fails", () => {
-  const addressBook = new AddressBook(listed);
+  const addressBook = new AddressBook(configured);
   const { next } = addressBook;
   addressBook.advertise(NEWER);
   addressBook.missed(next, { isUnreachable: true });
@@ -35,11 +35,11 @@ test("an address learned during a dial is tried next if that dial fails", () => 
 });
 
 test("prefers the last working address if the peer advertises nothing new", () => {
-  const addressBook = new AddressBook(listed);
+  const addressBook = new AddressBook(configured);
   // The peer is reachable at a different address than it advertises.
   addressBook.advertise(NEWER);
-  const [old] = listed;
-  if (old === undefined) throw new Error("there is an address");
+  const [old] = configured;
+  if (old === undefined) throw new Error("expected an address");
   addressBook.found(old);
   addressBook.missed(old, { isUnreachable: true });
   addressBook.advertise(NEWER);
@@ -47,9 +47,9 @@ test("prefers the last working address if the peer advertises nothing new", () =
 });
 
 test("a peer counts as terminated only if its last working address is unreachable", () => {
-  const addressBook = new AddressBook(listed);
-  const [old, moved] = listed;
-  if (old === undefined || moved === undefined) throw new Error("there are two addresses");
+  const addressBook = new AddressBook(configured);
+  const [old, moved] = configured;
+  if (old === undefined || moved === undefined) throw new Error("expected two addresses");
   addressBook.missed(old, { isUnreachable: true });
   expect(addressBook.hasEnded).toBe(false);
   addressBook.found(moved);
@@ -62,7 +62,7 @@ test("a peer counts as terminated only if its last working address is unreachabl
 });
 
 test("a peer does not count as terminated just because its advertised address is unreachable", () => {
-  const addressBook = new AddressBook(listed);
+  const addressBook = new AddressBook(configured);
   const { next } = addressBook;
   addressBook.found(next);
   addressBook.advertise(NEWER);

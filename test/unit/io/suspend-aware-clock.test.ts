@@ -3,21 +3,21 @@ import { suspendAwareClock } from "../../../src/node/io/suspend-aware-clock.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 
 test("counts time spent in suspend, but ignores small or backward wall-clock steps", () => {
-  const shown = { now: 100, wallMs: 1_000_000 };
+  const system = { now: 100, wallMs: 1_000_000 };
   const clock = suspendAwareClock({
     ...systemClock,
-    now: () => shown.now,
-    wallMs: () => shown.wallMs,
+    now: () => system.now,
+    wallMs: () => system.wallMs,
   });
-  const pass = (ms: number, wallMs = ms): number => {
-    shown.now += ms;
-    shown.wallMs += wallMs;
+  const advance = (ms: number, wallMs = ms): number => {
+    system.now += ms;
+    system.wallMs += wallMs;
     return clock.now();
   };
-  expect(pass(50)).toBe(150);
+  expect(advance(50)).toBe(150);
   // The machine was suspended for a minute.
-  expect(pass(10, 60_010)).toBe(60_160);
-  expect(pass(10, 500)).toBe(60_170);
-  expect(pass(10, -5_000)).toBe(60_180);
-  expect(pass(10)).toBe(60_190);
+  expect(advance(10, 60_010)).toBe(60_160);
+  expect(advance(10, 500)).toBe(60_170);
+  expect(advance(10, -5_000)).toBe(60_180);
+  expect(advance(10)).toBe(60_190);
 });

@@ -50,12 +50,12 @@ test("logging to a full disk does not throw", () => {
 
 test("concurrent scrapes share one collection of the metrics", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
-  let shown = 0;
-  telemetry.onScrape(() => (shown += 1));
+  let collections = 0;
+  telemetry.onScrape(() => (collections += 1));
   await Promise.all(Array.from({ length: 100 }, () => telemetry.scrape()));
-  expect(shown).toBe(1);
+  expect(collections).toBe(1);
   await telemetry.scrape();
-  expect(shown).toBe(2);
+  expect(collections).toBe(2);
 });
 
 test("byte arrays are logged only as their length", () => {

@@ -10,6 +10,7 @@ test("exports the 100 largest of 1,000 buckets and one series for the rest, and 
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const series = async (): Promise<readonly string[]> =>
     (await telemetry.scrape()).body.match(/^kv_(bucket|stored)_keys.*/gm) ?? [];
+  // The node stores half of the 256 partitions, so a bucket's estimate is twice the local count.
   const half = { keys: 1, tombstones: 0, partitions: 128, sampled: false };
   const buckets = Array.from({ length: 1_000 }, (_, i) => ({ ...half, name: `b${i}`, bytes: i }));
   const usage = { buckets, ageMs: 0, partial: false };

@@ -22,18 +22,21 @@ function reachableSenders(
 }
 
 describe("network partitions of 3 to 9 nodes", () => {
-  test.each(GRUDGE_NAMES)("the partition '%s' cuts links, without duplicates or self-links", (name) => {
-    fc.assert(
-      fc.property(clusters, ({ ids, rng }) => {
-        const { links } = GRUDGES[name](ids, rng);
-        const texts = links.map(({ from, to }) => `${from} ${to}`);
-        // In a ring of three, every node is adjacent to both others, so no link is cut.
-        expect(links.length > 0).toBe(name !== "majorities-ring" || ids.length > 3);
-        expect(new Set(texts).size).toBe(texts.length);
-        expect(links.every(({ from, to }) => from !== to && ids.includes(from))).toBe(true);
-      }),
-    );
-  });
+  test.each(GRUDGE_NAMES)(
+    "the partition '%s' cuts links, without duplicates or self-links",
+    (name) => {
+      fc.assert(
+        fc.property(clusters, ({ ids, rng }) => {
+          const { links } = GRUDGES[name](ids, rng);
+          const texts = links.map(({ from, to }) => `${from} ${to}`);
+          // In a ring of three, every node is adjacent to both others, so no link is cut.
+          expect(links.length > 0).toBe(name !== "majorities-ring" || ids.length > 3);
+          expect(new Set(texts).size).toBe(texts.length);
+          expect(links.every(({ from, to }) => from !== to && ids.includes(from))).toBe(true);
+        }),
+      );
+    },
+  );
 
   test.each(["one", "halves", "bridge", "majorities-ring"] as const)(
     "the partition '%s' cuts each link in both directions",

@@ -5,8 +5,8 @@ import { refused } from "../checker/support/operations.ts";
 import { checkRunFiles, OPERATIONS, SECOND } from "./support/run-folder.ts";
 import type { RunFiles } from "./support/run-folder.ts";
 
-function violated(left: RunFiles): readonly string[] {
-  const { results, findings } = checkRunFiles(left);
+function failingCheckers(files: RunFiles): readonly string[] {
+  const { results, findings } = checkRunFiles(files);
   const broken = findings.filter(({ verdict }) => verdict === "false");
   expect(results.verdict === "false").toBe(broken.length > 0);
   return broken.map(({ checker }) => checker);
@@ -19,36 +19,36 @@ describe("the verdict on a run", () => {
 
   test("reports a liveness violation if an operation fails after all faults have healed", () => {
     const operations = [...OPERATIONS, refused("b", 61 * SECOND, 62 * SECOND)];
-    expect(violated({ operations })).toEqual(["liveness"]);
+    expect(failingCheckers({ operations })).toEqual(["liveness"]);
     const calm = { from: 62 * SECOND, to: 65 * SECOND };
-    expect(violated({ operations, facts: { calm } })).toEqual([]);
+    expect(failingCheckers({ operations, facts: { calm } })).toEqual([]);
   });
 
   test("checks a failed condition for linearizability instead of counting it as unavailability", () => {
     const condition = { version: undefined, timestamp: undefined };
-    const compared = refused("b", 61 * SECOND, 62 * SECOND);
-    const unmet = { ...compared, condition, error: "condition-unmet" };
+    const rejected = refused("b", 61 * SECOND, 62 * SECOND);
+    const unmet = { ...rejected, condition, error: "condition-unmet" };
     const finding = (version: string, timestamp: number): readonly string[] =>
-      violated({ operations: [...OPERATIONS, { ...unmet, found: { version, timestamp } }] });
+      failingCheckers({ operations: [...OPERATIONS, { ...unmet, found: { version, timestamp } }] });
     expect(finding("a", 1)).toEqual([]);
     expect(finding("b", 2)).toContain("linearizable-register");
   });
 
   test("reports an unexpected process exit", () => {
     const exit = { node: "n2", at: 5 * SECOND, how: "code 1", expected: false };
-    expect(violated({ facts: { exits: [exit] } })).toEqual(["process-health"]);
-    expect(violated({ facts: { exits: [{ ...exit, expected: true }] } })).toEqual([]);
+    expect(failingCheckers({ facts: { exits: [exit] } })).toEqual(["process-health"]);
+    expect(failingCheckers({ facts: { exits: [{ ...exit, expected: true }] } })).toEqual([]);
     const { nodes } = checkRunFiles({ facts: { exits: [exit] } }).results;
     expect(nodes.map(({ exits }) => exits)).toEqual([[], ["code 1 at 5.0 s, unexpectedly"], []]);
   });
 
   test("fails if the cluster does not recover, and is unknown without a fault-free period", () => {
-    expect(violated({ facts: { recovered: false, calm: null } })).toEqual(["recovery"]);
+    expect(failingCheckers({ facts: { recovered: false, calm: null } })).toEqual(["recovery"]);
     expect(checkRunFiles({ facts: { calm: null } }).results.verdict).toBe("unknown");
   });
 
   test("reports a recovery violation if a key is unreadable after all faults have healed", () => {
-    expect(violated({ facts: { unread: ["k through n1"] } })).toEqual(["recovery"]);
+    expect(failingCheckers({ facts: { unread: ["k through n1"] } })).toEqual(["recovery"]);
   });
 
   test("is unknown if no fault was injected", () => {

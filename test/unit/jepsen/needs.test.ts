@@ -52,8 +52,8 @@ describe("the host requirements of a run", () => {
       WITH_NAMESPACES,
       ["namespaces"],
     ],
-  ] as const)("%s", (_, faults, links, doctor, expected) => {
-    expect([...needsOf({ faults, links }, doctor)]).toEqual(expected);
+  ] as const)("%s", (_, faults, links, host, expected) => {
+    expect([...needsOf({ faults, links }, host)]).toEqual(expected);
   });
 
   test("--join cannot use proxies, and mixed releases need the git history", () => {

@@ -7,12 +7,12 @@ import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 test("the nemesis restarts a node that has not joined yet without waiting for its readiness", async () => {
-  const done: string[] = [];
+  const events: string[] = [];
   const nodeOf = (id: string): ClusterNode =>
     ({
       stop: () => Promise.resolve(),
-      start: () => done.push(`${id} was started`),
-      restart: () => Promise.resolve(done.push(`${id} was waited for`)),
+      start: () => events.push(`${id} was started`),
+      restart: () => Promise.resolve(events.push(`${id} was waited for`)),
     }) as unknown as ClusterNode;
   const [member, joiner] = [nodeOf("n1"), nodeOf("n4")];
   const context = { rng: new SeededRng("1"), unjoinedNodes: new Set([joiner]) };
@@ -22,14 +22,14 @@ test("the nemesis restarts a node that has not joined yet without waiting for it
       doc: "",
       needs: [],
       begin() {
-        resolve(begun);
+        resolve(started);
         return { what: "both", down: [member, joiner], end() {} };
       },
     };
     const folder = temporaryFolder();
     const modules = { recorder: new Recorder(folder), folder };
-    const begun: Nemesis = new Nemesis([kill], context as unknown as FaultContext, modules);
+    const started: Nemesis = new Nemesis([kill], context as unknown as FaultContext, modules);
   });
   await nemesis.stop();
-  expect(done).toEqual(["n1 was waited for", "n4 was started"]);
+  expect(events).toEqual(["n1 was waited for", "n4 was started"]);
 });

@@ -11,7 +11,7 @@ const contextOf = (nodes: readonly object[]): FaultContext =>
   ({ nodes, rng: new SeededRng("swap") }) as unknown as FaultContext;
 
 /** A stub node that either becomes ready or exits after it starts. */
-async function startedOn(folder: string, { id, ready }: { id: string; ready: boolean }) {
+async function stubNode(folder: string, { id, ready }: { id: string; ready: boolean }) {
   const data = join(folder, id);
   await mkdir(data);
   await writeFile(join(data, `of-${id}`), "");
@@ -37,14 +37,14 @@ describe("the fault that swaps data directories", () => {
 
   test("tolerates a node that crashes on the wrong directory, and fails if one serves it", async () => {
     const folder = temporaryFolder();
-    const ended = await startedOn(folder, { id: "n1", ready: false });
-    const alsoEnded = await startedOn(folder, { id: "n2", ready: false });
-    const serving = await startedOn(folder, { id: "n3", ready: true });
-    const active = await swap?.begin(contextOf([ended, alsoEnded]));
-    expect(await readdir(ended.data)).toEqual(["of-n2"]);
+    const crashing = await stubNode(folder, { id: "n1", ready: false });
+    const alsoCrashing = await stubNode(folder, { id: "n2", ready: false });
+    const serving = await stubNode(folder, { id: "n3", ready: true });
+    const active = await swap?.begin(contextOf([crashing, alsoCrashing]));
+    expect(await readdir(crashing.data)).toEqual(["of-n2"]);
     await active?.end();
-    expect(await readdir(ended.data)).toEqual(["of-n1"]);
-    await expect(swap?.begin(contextOf([ended, serving]))).rejects.toThrow(
+    expect(await readdir(crashing.data)).toEqual(["of-n1"]);
+    await expect(swap?.begin(contextOf([crashing, serving]))).rejects.toThrow(
       "n3 serves another node's directory\nits log",
     );
   });

@@ -10,21 +10,21 @@ const FORWARD = { from: "n1", to: "n2" };
 const REVERSE = { from: "n2", to: "n1" };
 
 /** One end of a connection, and all that has arrived there. */
-class End {
+class Connection {
   readonly socket: Socket;
   text = "";
-  isOver = false;
+  hasEnded = false;
   error: string | undefined;
 
   constructor(socket: Socket) {
     this.socket = socket;
     socket.setEncoding("utf8");
     socket.on("data", (text: string) => (this.text += text));
-    socket.on("end", () => (this.isOver = true));
+    socket.on("end", () => (this.hasEnded = true));
     socket.on("error", (error: NodeJS.ErrnoException) => (this.error = error.code));
   }
 
-  async hears(text: string): Promise<void> {
+  async waitForText(text: string): Promise<void> {
     await waitFor(`'${text}' at one end`, () => (this.text === text ? true : undefined));
   }
 }
@@ -32,12 +32,14 @@ class End {
 let proxies: Proxies;
 let close: (() => Promise<unknown> | void)[] = [];
 /** What n2 has accepted, in order. */
-let accepted: End[] = [];
+let accepted: Connection[] = [];
 let port = 0;
 
 beforeEach(async () => {
   accepted = [];
-  const server = createServer({ allowHalfOpen: true }, (socket) => accepted.push(new End(socket)));
+  const server = createServer({ allowHalfOpen: true }, (socket) =>
+    accepted.push(new Connection(socket)),
+  );
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   proxies = await Proxies.start(["n1", "n2", "n3"]);
@@ -55,31 +57,35 @@ afterEach(async () => {
   for (const step of close.toReversed()) await step();
 });
 
-function dial(): End {
-  const end = new End(connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
+function dial(): Connection {
+  const end = new Connection(connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
   close.push(() => void end.socket.destroy());
   return end;
 }
 
-async function connected(): Promise<readonly [End, End]> {
+async function connected(): Promise<readonly [Connection, Connection]> {
   const before = accepted.length;
-  const near = dial();
-  const far = await waitFor("a connection at n2", () => accepted[before]);
-  return [near, far];
+  const clientSide = dial();
+  const serverSide = await waitFor("a connection at n2", () => accepted[before]);
+  return [clientSide, serverSide];
 }
 
 describe("a proxied link", () => {
   test("forwards all bytes and then the half-close, in both directions", async () => {
-    const [near, far] = await connected();
-    const much = "x".repeat(3 * 1024 * 1024);
-    near.socket.end(much);
-    await far.hears(much);
-    await waitFor("the end at n2", () => (far.isOver ? true : undefined));
-    expect(near.isOver).toBe(false);
-    far.socket.end("bye");
-    await near.hears("bye");
-    await waitFor("the end at n1", () => (near.isOver ? true : undefined));
-    expect([near.text, near.error, far.error]).toEqual(["bye", undefined, undefined]);
+    const [clientSide, serverSide] = await connected();
+    const payload = "x".repeat(3 * 1024 * 1024);
+    clientSide.socket.end(payload);
+    await serverSide.waitForText(payload);
+    await waitFor("the end at n2", () => (serverSide.hasEnded ? true : undefined));
+    expect(clientSide.hasEnded).toBe(false);
+    serverSide.socket.end("bye");
+    await clientSide.waitForText("bye");
+    await waitFor("the end at n1", () => (clientSide.hasEnded ? true : undefined));
+    expect([clientSide.text, clientSide.error, serverSide.error]).toEqual([
+      "bye",
+      undefined,
+      undefined,
+    ]);
   });
 
   test.each([
@@ -87,19 +93,19 @@ describe("a proxied link", () => {
     ["reverse", REVERSE, 1],
   ] as const)(
     "a cut in the %s direction buffers that direction's data until it is restored",
-    async (_, cut, mute) => {
+    async (_, cut, blockedIndex) => {
       const ends = await connected();
-      const [silenced, heard] = [ends[mute], ends[1 - mute]];
-      if (silenced === undefined || heard === undefined) throw new Error("there are two ends");
+      const [blocked, unblocked] = [ends[blockedIndex], ends[1 - blockedIndex]];
+      if (blocked === undefined || unblocked === undefined) throw new Error("expected two ends");
       proxies.cut(cut);
-      silenced.socket.write("one ");
-      silenced.socket.write("two");
-      heard.socket.write("hello");
-      await silenced.hears("hello");
-      expect(heard.text).toBe("");
+      blocked.socket.write("one ");
+      blocked.socket.write("two");
+      unblocked.socket.write("hello");
+      await blocked.waitForText("hello");
+      expect(unblocked.text).toBe("");
       proxies.restore(cut);
-      await heard.hears("one two");
-      expect(silenced.text).toBe("hello");
+      await unblocked.waitForText("one two");
+      expect(blocked.text).toBe("hello");
     },
   );
 
@@ -116,64 +122,68 @@ describe("a proxied link", () => {
     expect(accepted).toHaveLength(1);
     proxies.heal();
     const second = await waitFor("the second connection", () => accepted[1]);
-    await second.hears("late");
+    await second.waitForText("late");
   });
 
   test("blocking connects affects neither the other direction nor open connections", async () => {
     proxies.cut(REVERSE, "connects");
-    const [near, far] = await connected();
+    const [clientSide, serverSide] = await connected();
     proxies.cut(FORWARD, "connects");
-    near.socket.write("still there");
-    await far.hears("still there");
+    clientSide.socket.write("still there");
+    await serverSide.waitForText("still there");
     expect(accepted).toHaveLength(1);
   });
 
   test("is unaffected by cuts between other nodes", async () => {
     proxies.cut({ from: "n1", to: "n3" });
     proxies.cut({ from: "n3", to: "n1" });
-    const [near, far] = await connected();
-    near.socket.write("hello");
-    await far.hears("hello");
-    expect(far.text).toBe("hello");
+    const [clientSide, serverSide] = await connected();
+    clientSide.socket.write("hello");
+    await serverSide.waitForText("hello");
+    expect(serverSide.text).toBe("hello");
   });
 
   test("resets a connection from a third node that has learned its address", async () => {
     const [own] = await connected();
     own.socket.write("GET / HTTP/1.1\r\nkv-peer-from: n1\r\n\r\n");
-    const [strange, far] = await connected();
-    strange.socket.write("GET / HTTP/1.1\r\nkv-peer-from: n3\r\n\r\n");
-    await waitFor("both ends to hear", () => (strange.error && far.error ? true : undefined));
-    expect([far.text, own.error]).toEqual(["", undefined]);
+    const [thirdNode, serverSide] = await connected();
+    thirdNode.socket.write("GET / HTTP/1.1\r\nkv-peer-from: n3\r\n\r\n");
+    await waitFor("a reset at both ends", () =>
+      thirdNode.error && serverSide.error ? true : undefined,
+    );
+    expect([serverSide.text, own.error]).toEqual(["", undefined]);
   });
 
   test("delays data by the configured time and preserves its order", async () => {
-    const [near, far] = await connected();
+    const [clientSide, serverSide] = await connected();
     proxies.delay(FORWARD, 50);
     const sent = performance.now();
-    near.socket.write("slow ");
-    await waitFor("the proxy to have it", () =>
-      near.socket.writableLength === 0 ? true : undefined,
+    clientSide.socket.write("slow ");
+    await waitFor("the write to be flushed", () =>
+      clientSide.socket.writableLength === 0 ? true : undefined,
     );
-    await far.hears("slow ");
+    await serverSide.waitForText("slow ");
     expect(performance.now() - sent).toBeGreaterThanOrEqual(50);
     proxies.delay(FORWARD, 0);
-    near.socket.write("fast");
-    await far.hears("slow fast");
+    clientSide.socket.write("fast");
+    await serverSide.waitForText("slow fast");
   });
 
   test("a reset reaches both ends, and new connections still work", async () => {
-    const [near, far] = await connected();
+    const [clientSide, serverSide] = await connected();
     proxies.reset(REVERSE);
-    await waitFor("both ends to hear", () => (near.error && far.error ? true : undefined));
-    expect([near.error, far.error]).toEqual(["ECONNRESET", "ECONNRESET"]);
+    await waitFor("a reset at both ends", () =>
+      clientSide.error && serverSide.error ? true : undefined,
+    );
+    expect([clientSide.error, serverSide.error]).toEqual(["ECONNRESET", "ECONNRESET"]);
     await connected();
   });
 
   test("resets the connection if the target is not listening", async () => {
     proxies.placement.dial?.("n1", "n2", "127.0.0.1:1");
-    const near = dial();
-    await waitFor("an error", () => near.error);
-    expect(near.error).toBe("ECONNRESET");
+    const clientSide = dial();
+    await waitFor("an error", () => clientSide.error);
+    expect(clientSide.error).toBe("ECONNRESET");
   });
 
   test("cutting a link to an unknown node throws", () => {

@@ -19,8 +19,8 @@ test("members start on the previous release, and the same seed gives the same up
   });
   expect(one).toEqual(other);
   for (const id of OPTIONS.members) expect(one?.starts.get(id)?.[0]).toBe("former");
-  for (const ran of one?.starts.values() ?? []) {
-    expect(new Set(ran)).toEqual(new Set(["former", "present"]));
+  for (const sequence of one?.starts.values() ?? []) {
+    expect(new Set(sequence)).toEqual(new Set(["former", "present"]));
   }
   expect(one?.changes.upgrades).toBeGreaterThan(0);
   expect(one?.changes.downgrades).toBeGreaterThan(0);

@@ -19,7 +19,7 @@ const LAYOUT = new Layout({
   number: 1,
   members: parsePeers(IDS.map((id, i) => `${id}=127.0.0.1:${7180 + i}`).join(",")),
 });
-const DUMPED = { bucket: "default", keys: ["k", "never"], n: 3, layout: LAYOUT };
+const DUMP_OPTIONS = { bucket: "default", keys: ["k", "never"], n: 3, layout: LAYOUT };
 
 let folder = "";
 beforeEach(async () => {
@@ -46,7 +46,9 @@ function replicasOf(key: string): readonly string[] {
 
 describe("the dump of five nodes with N=3", () => {
   test("marks the key absent on replicas that lack it, and omits it on non-replicas", async () => {
-    const states = await Promise.all(IDS.map((id) => dumpReplica(id, join(folder, id), DUMPED)));
+    const states = await Promise.all(
+      IDS.map((id) => dumpReplica(id, join(folder, id), DUMP_OPTIONS)),
+    );
     const [holder = "", ...lacking] = replicasOf("k");
     const digests = new Map<string, unknown>(lacking.map((id) => [id, "absent"]));
     digests.set(holder, expect.stringMatching(/^[0-9a-f]{16}$/));
@@ -70,7 +72,9 @@ describe("the dumped digest of a key's Paxos state", () => {
     for (const [i, state] of states.entries()) {
       await writeDatabase(ids[i] ?? "", encodeStrong(addressOf("k"), state));
     }
-    const dumps = await Promise.all(ids.map((id) => dumpReplica(id, join(folder, id), DUMPED)));
+    const dumps = await Promise.all(
+      ids.map((id) => dumpReplica(id, join(folder, id), DUMP_OPTIONS)),
+    );
     return withoutAbsent(dumps).map(({ records }) => records.get("k")?.digest);
   }
 

@@ -6,8 +6,8 @@ import { junitXml } from "../../../src/harness/report/junit.ts";
 import { get, put } from "../checker/support/operations.ts";
 import { checkRunFiles, SECOND } from "./support/run-folder.ts";
 
-const CUT = { fault: "partition", what: "n1 | n2 n3", begin: 3 * SECOND, end: 6 * SECOND };
-const LATER = { fault: "kill", what: "kill -9, one: n1", begin: 9 * SECOND, end: null };
+const PARTITION = { fault: "partition", what: "n1 | n2 n3", begin: 3 * SECOND, end: 6 * SECOND };
+const LATER_KILL = { fault: "kill", what: "kill -9, one: n1", begin: 9 * SECOND, end: null };
 const WRITES = [
   put("a", 1 * SECOND, 2 * SECOND, { timestamp: 1, client: 1 }),
   put("b", 3 * SECOND, 4 * SECOND, { timestamp: 2, client: 2 }),
@@ -18,14 +18,14 @@ const staleRead = (at: number) =>
 describe("the report of a run", () => {
   test("draws a stale read on a timeline with the writes that it should have seen and the active fault", () => {
     const operations = [...WRITES, staleRead(5)];
-    const page = reportPage(checkRunFiles({ operations, faults: [CUT, LATER] }));
+    const page = reportPage(checkRunFiles({ operations, faults: [PARTITION, LATER_KILL] }));
     expect(page).toContain("<h1>register-kill-r2w2-seed1: violated</h1>");
     expect(page).toContain("by client 5 [5.0000 s, 5.0000 s");
     const [, evidence = ""] =
       />Stale reads<\/h3>.*?<table class="evidence">(.*?)<\/table>/s.exec(page) ?? [];
     const bars = [...evidence.matchAll(/<span>([^<]*)<\/span><\/b><i class="([^"]*)"/g)];
     expect(bars.map(([, label, classes]) => [label, classes])).toEqual([
-      [CUT.what, "fault"],
+      [PARTITION.what, "fault"],
       ["put a", "ok source"],
       ["put b", "ok"],
       ["✗ get → a", "ok offender"],

@@ -16,7 +16,7 @@ test("disposing of a subscriber aborts its change feed", () => {
   };
   const endpoints = [{ node: "n1", client } as unknown as Endpoint];
   {
-    using _follower = new Subscriber({ bucket: "b", endpoints, rng: new SeededRng("1") });
+    using _subscriber = new Subscriber({ bucket: "b", endpoints, rng: new SeededRng("1") });
     expect(signals.map(({ aborted }) => aborted)).toEqual([false]);
   }
   expect(signals.map(({ aborted }) => aborted)).toEqual([true]);

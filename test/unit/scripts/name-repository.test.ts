@@ -14,7 +14,7 @@ beforeEach(() => {
 });
 
 /** The repository field of package.json after the script has run in a clone of `origin`. */
-function named(origin: string, manifest: object = {}): unknown {
+function repositoryAfterScript(origin: string, manifest: object = {}): unknown {
   writeFileSync(join(folder, "package.json"), JSON.stringify(manifest));
   run("git", "-C", folder, "remote", "add", "origin", origin);
   run("sh", "-c", `cd '${folder}' && '${process.execPath}' '${SCRIPT}'`);
@@ -26,11 +26,16 @@ test.each([
   "https://user:secret@git.example/team/quorate.git",
   "git@git.example:team/quorate.git",
 ])("sets the package's repository from the origin %s, without credentials", (origin) => {
-  expect(named(origin)).toEqual({ type: "git", url: "git+https://git.example/team/quorate.git" });
+  expect(repositoryAfterScript(origin)).toEqual({
+    type: "git",
+    url: "git+https://git.example/team/quorate.git",
+  });
 });
 
 test("keeps an existing repository field, and ignores an origin that is a local path", () => {
-  expect(named("https://git.example/fork.git", { repository: "github:a/b" })).toBe("github:a/b");
+  expect(repositoryAfterScript("https://git.example/fork.git", { repository: "github:a/b" })).toBe(
+    "github:a/b",
+  );
   run("git", "-C", folder, "remote", "remove", "origin");
-  expect(named("/srv/git/quorate")).toBeUndefined();
+  expect(repositoryAfterScript("/srv/git/quorate")).toBeUndefined();
 });

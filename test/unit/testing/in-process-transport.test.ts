@@ -15,57 +15,57 @@ import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import type { VirtualClock } from "../../../src/testing/virtual-clock.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 
-const ONE = parseNodeId("n1");
-const TWO = parseNodeId("n2");
+const N1 = parseNodeId("n1");
+const N2 = parseNodeId("n2");
 const OPTIONS = { peerInFlightMax: 10, peerSilenceMs: 1_000, peerReconnectDelayMs: 50 };
 
 /** n1 sends requests and n2 echoes them. Each message takes 5 ms by default. */
-class World {
+class TwoNodes {
   readonly time = new VirtualTime({ drain });
   readonly network: InProcessNetwork;
   readonly telemetry = new RecordingTelemetry();
-  readonly seen: string[] = [];
-  one!: Transport;
-  two!: Transport;
+  readonly handled: string[] = [];
+  n1!: Transport;
+  n2!: Transport;
   /** The node that rejects its peer's connections. */
-  refuser: NodeId | undefined;
-  oneClock!: VirtualClock;
-  twoClock!: VirtualClock;
+  rejectingNode: NodeId | undefined;
+  n1Clock!: VirtualClock;
+  n2Clock!: VirtualClock;
 
   constructor(deliveryPolicy: DeliveryPolicy = () => [5]) {
     this.network = new InProcessNetwork({ deliveryPolicy });
   }
 
-  static async open(deliveryPolicy?: DeliveryPolicy): Promise<World> {
-    const world = new World(deliveryPolicy);
-    world.startOne();
-    world.two = world.startTwo();
-    await world.connected();
-    return world;
+  static async open(deliveryPolicy?: DeliveryPolicy): Promise<TwoNodes> {
+    const nodes = new TwoNodes(deliveryPolicy);
+    nodes.startN1();
+    nodes.n2 = nodes.startN2();
+    await nodes.connected();
+    return nodes;
   }
 
-  startOne(): void {
-    this.oneClock = this.time.clock();
-    this.one = this.#start(ONE, this.oneClock, () => {});
+  startN1(): void {
+    this.n1Clock = this.time.clock();
+    this.n1 = this.#start(N1, this.n1Clock, () => {});
   }
 
-  startTwo(handler: RequestHandler = this.echo): Transport {
-    this.twoClock = this.time.clock();
-    return this.#start(TWO, this.twoClock, handler);
+  startN2(handler: RequestHandler = this.echo): Transport {
+    this.n2Clock = this.time.clock();
+    return this.#start(N2, this.n2Clock, handler);
   }
 
   readonly echo: RequestHandler = (payload, respond) => {
-    this.seen.push(utf8Text(payload) ?? "");
+    this.handled.push(utf8Text(payload) ?? "");
     respond((writer) => writer.bytes(payload));
   };
 
   connected(): Promise<void> {
-    return this.time.runUntil(() => this.one.peerState(TWO).kind === "connected");
+    return this.time.runUntil(() => this.n1.peerState(N2).kind === "connected");
   }
 
   request(text: string, deadlineMs = 10_000): Reply[] {
     const replies: Reply[] = [];
-    this.one.send(TWO, {
+    this.n1.send(N2, {
       deadline: this.time.now() + deadlineMs,
       encode: (writer) => writer.bytes(utf8(text)),
       onReply: (reply) => replies.push(reply),
@@ -82,15 +82,15 @@ class World {
       layout,
       nodeInfo: () => ({ release: `${node}.0.0`, features: [], since: 0, identity: undefined }),
       refusalOfPeer: (_peer, handshake) =>
-        node === this.refuser ? `no connection to ${handshake?.release}` : undefined,
+        node === this.rejectingNode ? `no connection to ${handshake?.release}` : undefined,
     });
     return transport;
   }
 }
 
 const LAYOUT = new Layout({ number: 1, members: parsePeers("n1=n1:1,n2=n2:1") });
-const LOST: readonly Reply[] = [{ kind: "unknown", reason: "connection-lost" }];
-const LATE: readonly Reply[] = [{ kind: "unknown", reason: "deadline" }];
+const CONNECTION_LOST: readonly Reply[] = [{ kind: "unknown", reason: "connection-lost" }];
+const TIMED_OUT: readonly Reply[] = [{ kind: "unknown", reason: "deadline" }];
 
 function payloads(replies: readonly Reply[]): readonly (string | undefined)[] {
   return replies.map((reply) => (reply.kind === "payload" ? utf8Text(reply.payload) : undefined));
@@ -98,243 +98,243 @@ function payloads(replies: readonly Reply[]): readonly (string | undefined)[] {
 
 describe("delays", () => {
   test("the delay applies to both the request and the response", async () => {
-    const world = await World.open();
-    const startedAt = world.time.now();
-    const replies = world.request("hello");
-    await world.time.runUntil(() => replies.length > 0);
-    expect(world.time.now() - startedAt).toBe(10);
+    const nodes = await TwoNodes.open();
+    const startedAt = nodes.time.now();
+    const replies = nodes.request("hello");
+    await nodes.time.runUntil(() => replies.length > 0);
+    expect(nodes.time.now() - startedAt).toBe(10);
   });
 
   test("setFate overrides the delay in one direction until it is cleared", async () => {
-    const world = await World.open();
-    world.network.setDeliveryPolicy(TWO, ONE, () => [100]);
-    const startedAt = world.time.now();
-    const replies = world.request("hello");
-    await world.time.runUntil(() => replies.length > 0);
-    expect(world.time.now() - startedAt).toBe(105);
-    world.network.setDeliveryPolicy(TWO, ONE, undefined);
-    const again = world.request("hello");
-    await world.time.runUntil(() => again.length > 0);
-    expect(world.time.now() - startedAt).toBe(115);
+    const nodes = await TwoNodes.open();
+    nodes.network.setDeliveryPolicy(N2, N1, () => [100]);
+    const startedAt = nodes.time.now();
+    const replies = nodes.request("hello");
+    await nodes.time.runUntil(() => replies.length > 0);
+    expect(nodes.time.now() - startedAt).toBe(105);
+    nodes.network.setDeliveryPolicy(N2, N1, undefined);
+    const again = nodes.request("hello");
+    await nodes.time.runUntil(() => again.length > 0);
+    expect(nodes.time.now() - startedAt).toBe(115);
   });
 
   test("messages with different delays are reordered", async () => {
-    const world = await World.open();
+    const nodes = await TwoNodes.open();
     const delays = [30, 20, 10];
-    world.network.deliveryPolicy = ({ leg }) => [leg === "request" ? (delays.shift() ?? 0) : 0];
-    for (const text of ["a", "b", "c"]) world.request(text);
-    await world.time.runUntil(() => world.seen.length === 3);
-    expect(world.seen).toEqual(["c", "b", "a"]);
+    nodes.network.deliveryPolicy = ({ leg }) => [leg === "request" ? (delays.shift() ?? 0) : 0];
+    for (const text of ["a", "b", "c"]) nodes.request(text);
+    await nodes.time.runUntil(() => nodes.handled.length === 3);
+    expect(nodes.handled).toEqual(["c", "b", "a"]);
   });
 
   test("the delivery policy receives the sender, receiver, leg and payload", async () => {
-    const world = await World.open();
+    const nodes = await TwoNodes.open();
     const observed: string[] = [];
-    world.network.deliveryPolicy = ({ from, to, leg, payload }) => {
+    nodes.network.deliveryPolicy = ({ from, to, leg, payload }) => {
       observed.push(`${from}>${to} ${leg} ${utf8Text(payload)}`);
       return [1];
     };
-    const replies = world.request("hello");
-    await world.time.runUntil(() => replies.length > 0);
+    const replies = nodes.request("hello");
+    await nodes.time.runUntil(() => replies.length > 0);
     expect(observed).toEqual(["n1>n2 request hello", "n2>n1 answer hello"]);
   });
 });
 
 describe("lost and duplicated messages", () => {
   test("a dropped request is never handled, and ends as unknown at its deadline", async () => {
-    const world = await World.open();
-    world.network.setDeliveryPolicy(ONE, TWO, IS_LOST);
-    const replies = world.request("hello", 300);
-    await world.time.runUntil(() => replies.length > 0);
-    expect(replies).toEqual(LATE);
-    expect(world.seen).toEqual([]);
-    expect(world.one.peerState(TWO).kind).toBe("connected");
+    const nodes = await TwoNodes.open();
+    nodes.network.setDeliveryPolicy(N1, N2, IS_LOST);
+    const replies = nodes.request("hello", 300);
+    await nodes.time.runUntil(() => replies.length > 0);
+    expect(replies).toEqual(TIMED_OUT);
+    expect(nodes.handled).toEqual([]);
+    expect(nodes.n1.peerState(N2).kind).toBe("connected");
   });
 
   test("a request whose response is dropped is handled, but ends as unknown", async () => {
-    const world = await World.open();
-    world.network.deliveryPolicy = ({ leg }) => (leg === "response" ? [] : [5]);
-    const replies = world.request("hello", 300);
-    await world.time.runUntil(() => replies.length > 0);
-    expect(replies).toEqual(LATE);
-    expect(world.seen).toEqual(["hello"]);
+    const nodes = await TwoNodes.open();
+    nodes.network.deliveryPolicy = ({ leg }) => (leg === "response" ? [] : [5]);
+    const replies = nodes.request("hello", 300);
+    await nodes.time.runUntil(() => replies.length > 0);
+    expect(replies).toEqual(TIMED_OUT);
+    expect(nodes.handled).toEqual(["hello"]);
   });
 
   test("a duplicated request is handled twice, but the sender gets one reply", async () => {
-    const world = await World.open();
-    world.network.deliveryPolicy = ({ leg }) => (leg === "request" ? [1, 40] : [1, 1]);
-    const replies = world.request("hello");
-    await world.time.advance(100);
-    expect(world.seen).toEqual(["hello", "hello"]);
+    const nodes = await TwoNodes.open();
+    nodes.network.deliveryPolicy = ({ leg }) => (leg === "request" ? [1, 40] : [1, 1]);
+    const replies = nodes.request("hello");
+    await nodes.time.advance(100);
+    expect(nodes.handled).toEqual(["hello", "hello"]);
     expect(payloads(replies)).toEqual(["hello"]);
   });
 
   test("a silent connection is closed, and is re-established when messages get through again", async () => {
-    const world = await World.open();
-    world.network.setDeliveryPolicy(ONE, TWO, IS_LOST);
-    const replies = world.request("hello");
-    await world.time.runUntil(() => replies.length > 0);
-    expect(replies).toEqual(LOST);
-    expect(world.one.peerState(TWO)).toEqual({
+    const nodes = await TwoNodes.open();
+    nodes.network.setDeliveryPolicy(N1, N2, IS_LOST);
+    const replies = nodes.request("hello");
+    await nodes.time.runUntil(() => replies.length > 0);
+    expect(replies).toEqual(CONNECTION_LOST);
+    expect(nodes.n1.peerState(N2)).toEqual({
       kind: "unreachable",
       hasEnded: false,
       reason: "silent for 1000 ms with requests unanswered",
     });
-    await world.time.advance(500);
-    expect(world.one.peerState(TWO).kind).toBe("unreachable");
-    expect(world.request("hello")).toEqual([{ kind: "not-sent" }]);
-    world.network.setDeliveryPolicy(ONE, TWO, undefined);
-    await world.connected();
-    expect(world.telemetry.count("peerConnections", TWO, "lost")).toBe(1);
+    await nodes.time.advance(500);
+    expect(nodes.n1.peerState(N2).kind).toBe("unreachable");
+    expect(nodes.request("hello")).toEqual([{ kind: "not-sent" }]);
+    nodes.network.setDeliveryPolicy(N1, N2, undefined);
+    await nodes.connected();
+    expect(nodes.telemetry.count("peerConnections", N2, "lost")).toBe(1);
   });
 });
 
 describe("network partitions", () => {
   test("cut() fails pending requests immediately and new ones as not-sent, until heal()", async () => {
-    const world = await World.open();
-    const replies = world.request("hello");
-    world.network.cut(ONE, TWO);
-    expect(replies).toEqual(LOST);
-    expect(world.request("again")).toEqual([{ kind: "not-sent" }]);
-    await world.time.advance(1_000);
-    expect(world.seen).toEqual([]);
-    expect(world.one.peerState(TWO)).toEqual({
+    const nodes = await TwoNodes.open();
+    const replies = nodes.request("hello");
+    nodes.network.cut(N1, N2);
+    expect(replies).toEqual(CONNECTION_LOST);
+    expect(nodes.request("again")).toEqual([{ kind: "not-sent" }]);
+    await nodes.time.advance(1_000);
+    expect(nodes.handled).toEqual([]);
+    expect(nodes.n1.peerState(N2)).toEqual({
       kind: "unreachable",
       hasEnded: false,
       reason: "the connection was reset",
     });
-    world.network.heal(ONE, TWO);
-    await world.connected();
-    const after = world.request("after");
-    await world.time.runUntil(() => after.length > 0);
+    nodes.network.heal(N1, N2);
+    await nodes.connected();
+    const after = nodes.request("after");
+    await nodes.time.runUntil(() => after.length > 0);
     expect(payloads(after)).toEqual(["after"]);
   });
 
   test("cutting one direction leaves the opposite connection up", async () => {
-    const world = new World();
-    world.startOne();
-    const two = world.startTwo();
+    const nodes = new TwoNodes();
+    nodes.startN1();
+    const n2 = nodes.startN2();
     const bothUp = () =>
-      world.one.peerState(TWO).kind === "connected" && two.peerState(ONE).kind === "connected";
-    await world.time.runUntil(bothUp);
-    world.network.cut(ONE, TWO);
-    await world.time.advance(100);
-    expect(world.one.peerState(TWO).kind).toBe("unreachable");
-    expect(two.peerState(ONE).kind).toBe("connected");
+      nodes.n1.peerState(N2).kind === "connected" && n2.peerState(N1).kind === "connected";
+    await nodes.time.runUntil(bothUp);
+    nodes.network.cut(N1, N2);
+    await nodes.time.advance(100);
+    expect(nodes.n1.peerState(N2).kind).toBe("unreachable");
+    expect(n2.peerState(N1).kind).toBe("connected");
   });
 
   test("a request in flight can still arrive after a brief network partition", async () => {
-    const world = await World.open(({ leg }) => [leg === "request" ? 200 : 1]);
-    const replies = world.request("late");
-    world.network.cut(ONE, TWO);
-    world.network.heal(ONE, TWO);
-    await world.time.advance(300);
-    expect(world.seen).toEqual(["late"]);
-    expect(replies).toEqual(LOST);
+    const nodes = await TwoNodes.open(({ leg }) => [leg === "request" ? 200 : 1]);
+    const replies = nodes.request("late");
+    nodes.network.cut(N1, N2);
+    nodes.network.heal(N1, N2);
+    await nodes.time.advance(300);
+    expect(nodes.handled).toEqual(["late"]);
+    expect(replies).toEqual(CONNECTION_LOST);
   });
 });
 
 describe("crashes, restarts and pauses", () => {
   test("killing a node resets its connections, and earlier requests do not reach it after a restart", async () => {
-    const world = await World.open(({ leg }) => [leg === "request" ? 200 : 1]);
-    const replies = world.request("for the first life");
-    world.network.leave(TWO);
-    world.twoClock.stop();
-    expect(replies).toEqual(LOST);
-    world.two = world.startTwo();
-    await world.connected();
-    await world.time.advance(500);
-    expect(world.seen).toEqual([]);
+    const nodes = await TwoNodes.open(({ leg }) => [leg === "request" ? 200 : 1]);
+    const replies = nodes.request("before the restart");
+    nodes.network.leave(N2);
+    nodes.n2Clock.stop();
+    expect(replies).toEqual(CONNECTION_LOST);
+    nodes.n2 = nodes.startN2();
+    await nodes.connected();
+    await nodes.time.advance(500);
+    expect(nodes.handled).toEqual([]);
   });
 
   test("a power loss causes a timeout rather than a connection reset", async () => {
-    const world = await World.open();
-    const replies = world.request("hello");
-    world.twoClock.stop();
-    await world.time.advance(900);
+    const nodes = await TwoNodes.open();
+    const replies = nodes.request("hello");
+    nodes.n2Clock.stop();
+    await nodes.time.advance(900);
     expect(replies).toEqual([]);
-    expect(world.one.peerState(TWO).kind).toBe("connected");
-    await world.time.advance(600);
-    expect(replies).toEqual(LOST);
-    world.network.leave(TWO);
-    world.two = world.startTwo();
-    await world.connected();
-    expect(world.seen).toEqual([]);
+    expect(nodes.n1.peerState(N2).kind).toBe("connected");
+    await nodes.time.advance(600);
+    expect(replies).toEqual(CONNECTION_LOST);
+    nodes.network.leave(N2);
+    nodes.n2 = nodes.startN2();
+    await nodes.connected();
+    expect(nodes.handled).toEqual([]);
   });
 
   test("a response in flight to a crashed sender is dropped, although correlation ids restart", async () => {
-    const world = await World.open(({ leg }) => [leg === "response" ? 100 : 1]);
-    const dead = world.request("dead");
-    await world.time.runUntil(() => world.seen.length === 1);
-    world.network.leave(ONE);
-    world.oneClock.stop();
-    world.startOne();
-    await world.connected();
-    const alive = world.request("alive");
-    await world.time.advance(500);
-    expect(dead).toEqual([]);
-    expect(payloads(alive)).toEqual(["alive"]);
+    const nodes = await TwoNodes.open(({ leg }) => [leg === "response" ? 100 : 1]);
+    const beforeRestart = nodes.request("dead");
+    await nodes.time.runUntil(() => nodes.handled.length === 1);
+    nodes.network.leave(N1);
+    nodes.n1Clock.stop();
+    nodes.startN1();
+    await nodes.connected();
+    const afterRestart = nodes.request("alive");
+    await nodes.time.advance(500);
+    expect(beforeRestart).toEqual([]);
+    expect(payloads(afterRestart)).toEqual(["alive"]);
   });
 
   test("a response to a request from before the sender's restart is dropped", async () => {
-    const world = new World();
-    world.startOne();
-    const held: (() => void)[] = [];
-    world.startTwo((payload, respond) => {
-      held.push(() => respond((writer) => writer.bytes(payload)));
+    const nodes = new TwoNodes();
+    nodes.startN1();
+    const pendingResponses: (() => void)[] = [];
+    nodes.startN2((payload, respond) => {
+      pendingResponses.push(() => respond((writer) => writer.bytes(payload)));
     });
-    await world.connected();
-    const dead = world.request("dead");
-    await world.time.runUntil(() => held.length === 1);
-    world.network.leave(ONE);
-    world.oneClock.stop();
-    world.startOne();
-    await world.connected();
-    const alive = world.request("alive");
-    held[0]?.();
-    await world.time.advance(100);
-    expect([dead, alive]).toEqual([[], []]);
-    held[1]?.();
-    await world.time.advance(100);
-    expect([dead, payloads(alive)]).toEqual([[], ["alive"]]);
+    await nodes.connected();
+    const beforeRestart = nodes.request("dead");
+    await nodes.time.runUntil(() => pendingResponses.length === 1);
+    nodes.network.leave(N1);
+    nodes.n1Clock.stop();
+    nodes.startN1();
+    await nodes.connected();
+    const afterRestart = nodes.request("alive");
+    pendingResponses[0]?.();
+    await nodes.time.advance(100);
+    expect([beforeRestart, afterRestart]).toEqual([[], []]);
+    pendingResponses[1]?.();
+    await nodes.time.advance(100);
+    expect([beforeRestart, payloads(afterRestart)]).toEqual([[], ["alive"]]);
   });
 
   test("a briefly paused node keeps its connections, and responds when it resumes", async () => {
-    const world = await World.open();
-    world.twoClock.pause();
-    const replies = world.request("hello");
-    await world.time.advance(500);
+    const nodes = await TwoNodes.open();
+    nodes.n2Clock.pause();
+    const replies = nodes.request("hello");
+    await nodes.time.advance(500);
     expect(replies).toEqual([]);
-    world.twoClock.resume();
-    await world.time.runUntil(() => replies.length > 0);
+    nodes.n2Clock.resume();
+    await nodes.time.runUntil(() => replies.length > 0);
     expect(payloads(replies)).toEqual(["hello"]);
   });
 
   test("a node does not count its own pause as silence from its peers", async () => {
-    const world = await World.open();
-    const replies = world.request("hello", 60_000);
-    world.oneClock.pause();
-    await world.time.advance(5_000);
-    world.oneClock.resume();
-    await world.time.runUntil(() => replies.length > 0);
+    const nodes = await TwoNodes.open();
+    const replies = nodes.request("hello", 60_000);
+    nodes.n1Clock.pause();
+    await nodes.time.advance(5_000);
+    nodes.n1Clock.resume();
+    await nodes.time.runUntil(() => replies.length > 0);
     expect(payloads(replies)).toEqual(["hello"]);
-    expect(world.one.peerState(TWO).kind).toBe("connected");
+    expect(nodes.n1.peerState(N2).kind).toBe("connected");
   });
 });
 
-test.each([ONE, TWO])(
+test.each([N1, N2])(
   "when %s rejects its peer, both sides disconnect and report the reason",
-  async (refuser) => {
-    const world = await World.open();
-    const { two } = world;
-    world.refuser = refuser;
-    (refuser === ONE ? world.one : two).reach(LAYOUT.members);
-    const refused = refuser === ONE ? "no connection to n2.0.0" : "no connection to n1.0.0";
-    await world.time.runUntil(() =>
-      [world.one.peerState(TWO), two.peerState(ONE)].every(
+  async (rejectingNode) => {
+    const nodes = await TwoNodes.open();
+    const { n2 } = nodes;
+    nodes.rejectingNode = rejectingNode;
+    (rejectingNode === N1 ? nodes.n1 : n2).reach(LAYOUT.members);
+    const refused = rejectingNode === N1 ? "no connection to n2.0.0" : "no connection to n1.0.0";
+    await nodes.time.runUntil(() =>
+      [nodes.n1.peerState(N2), n2.peerState(N1)].every(
         (state) => state.kind === "unreachable" && state.reason === refused,
       ),
     );
-    expect(world.one.nodeInfoOf(TWO)).toBeUndefined();
+    expect(nodes.n1.nodeInfoOf(N2)).toBeUndefined();
   },
 );

@@ -16,14 +16,17 @@ import { add, get, history, put, read } from "../support/operations.ts";
 const OPERATIONS_MAX = 7;
 const sizes = { n: 3, r: 2, w: 2 };
 
-const times = fc.record({ call: fc.nat(12), lasts: fc.nat(4) });
+const times = fc.record({ call: fc.nat(12), duration: fc.nat(4) });
 const outcome = fc.constantFrom<Addition["outcome"]>("ok", "ok", "unknown", "not-applied");
 
 function additions<T extends string | number>(value: fc.Arbitrary<T>): fc.Arbitrary<Addition> {
   return fc
     .tuple(value, times, outcome)
-    .map(([added, { call, lasts }, how]) =>
-      add(added, call, how === "unknown" ? undefined : call + lasts, { sizes, outcome: how }),
+    .map(([added, { call, duration }, status]) =>
+      add(added, call, status === "unknown" ? undefined : call + duration, {
+        sizes,
+        outcome: status,
+      }),
     );
 }
 
@@ -32,42 +35,47 @@ function reads<T extends readonly string[] | number>(
 ): fc.Arbitrary<CollectionRead> {
   return fc
     .tuple(value, times)
-    .map(([seen, { call, lasts }]) => read(seen, call, call + lasts, { sizes }));
+    .map(([readValue, { call, duration }]) => read(readValue, call, call + duration, { sizes }));
 }
 
 /** The set oracle: models each element as a register that is written at most once. */
-function isSet(operations: readonly CollectionOperation[]): boolean {
+function isLegalSet(operations: readonly CollectionOperation[]): boolean {
   const elements = ["x", "y", "z"];
   return elements.every((element) =>
-    isLinearizable(operations.flatMap((it) => register(it, element))),
+    isLinearizable(operations.flatMap((it) => asRegisterOperations(it, element))),
   );
 }
 
-function register(operation: CollectionOperation, element: string): readonly Operation[] {
+function asRegisterOperations(
+  operation: CollectionOperation,
+  element: string,
+): readonly Operation[] {
   const { kind, value, call, end = Infinity } = operation;
   if (kind === "add") {
-    const { outcome: how } = operation;
-    return value === element ? [{ ...put(element, call, operation.end), outcome: how }] : [];
+    const { outcome: status } = operation;
+    return value === element ? [{ ...put(element, call, operation.end), outcome: status }] : [];
   }
-  const shows = typeof value === "object" && value.includes(element);
-  return [get(shows ? element : undefined, call, end)];
+  const hasElement = typeof value === "object" && value.includes(element);
+  return [get(hasElement ? element : undefined, call, end)];
 }
 
 /**
  * The counter oracle: each read is the sum of a subset of the additions that includes all those acknowledged
  * before it.
  */
-function isCounter(operations: readonly CollectionOperation[]): boolean {
+function isLegalCounter(operations: readonly CollectionOperation[]): boolean {
   const added = operations.filter(({ kind }) => kind === "add");
   return operations.every((it) => {
     if (it.kind === "add") return true;
-    const may = added.filter(
-      ({ outcome: how, call }) => how !== "not-applied" && call <= (it.end ?? Infinity),
+    const possible = added.filter(
+      ({ outcome: status, call }) => status !== "not-applied" && call <= (it.end ?? Infinity),
     );
-    return subsets(may).some((counted) => {
-      const must = may.filter(({ outcome: how, end = Infinity }) => how === "ok" && end < it.call);
+    return subsets(possible).some((counted) => {
+      const required = possible.filter(
+        ({ outcome: status, end = Infinity }) => status === "ok" && end < it.call,
+      );
       const sum = counted.reduce((total, { value }) => total + Number(value), 0);
-      return sum === it.value && must.every((one) => counted.includes(one));
+      return sum === it.value && required.every((one) => counted.includes(one));
     });
   });
 }
@@ -87,9 +95,9 @@ test("the set checker agrees with a register per element (R + W > N, up to 7 ope
     [fc.array(operation, { minLength: 2, maxLength: OPERATIONS_MAX, size: "max" })],
     (collections) => {
       const { verdict } = setFull({ ...history([]), collections });
-      const isRight = isSet(collections);
-      verdictCounts.set(isRight, (verdictCounts.get(isRight) ?? 0) + 1);
-      expect(verdict !== "false").toBe(isRight);
+      const isLegal = isLegalSet(collections);
+      verdictCounts.set(isLegal, (verdictCounts.get(isLegal) ?? 0) + 1);
+      expect(verdict !== "false").toBe(isLegal);
     },
     1_000,
   );
@@ -104,9 +112,9 @@ test("the counter checker agrees with brute force over subsets of additions (R +
     [fc.array(operation, { minLength: 2, maxLength: OPERATIONS_MAX, size: "max" })],
     (collections) => {
       const { verdict } = counter({ ...history([]), collections });
-      const isRight = isCounter(collections);
-      verdictCounts.set(isRight, (verdictCounts.get(isRight) ?? 0) + 1);
-      expect(verdict).toBe(isRight ? "true" : "false");
+      const isLegal = isLegalCounter(collections);
+      verdictCounts.set(isLegal, (verdictCounts.get(isLegal) ?? 0) + 1);
+      expect(verdict).toBe(isLegal ? "true" : "false");
     },
     1_000,
   );

@@ -33,81 +33,81 @@ function read(value: readonly string[] | number, call: number, end: number): Col
   return { client: 1, key: "k", kind: "read", value, call, end, outcome: "ok", sizes: QUORUM };
 }
 
-function of(...collections: readonly CollectionOperation[]): History {
+function historyOf(...collections: readonly CollectionOperation[]): History {
   return { operations: [], replicas: [], collections };
 }
 
 interface Case {
   readonly name: string;
-  readonly seen: History;
+  readonly input: History;
   readonly verdict: "true" | "false" | "unknown";
-  readonly says?: string;
+  readonly message?: string;
 }
 
 describe("the set checker's verdict", () => {
   const cases: readonly Case[] = [
     {
       name: "an element that every later read shows",
-      seen: of(add("a", 0, 1), read(["a"], 2, 3), read(["a"], 4, 5)),
+      input: historyOf(add("a", 0, 1), read(["a"], 2, 3), read(["a"], 4, 5)),
       verdict: "true",
     },
     {
       name: "an acknowledged element that the last read lacks",
-      seen: of(add("a", 0, 1), read(["a"], 2, 3), read([], 4, 5)),
+      input: historyOf(add("a", 0, 1), read(["a"], 2, 3), read([], 4, 5)),
       verdict: "false",
-      says: '"a" is lost',
+      message: '"a" is lost',
     },
     {
       name: "an element that a read in between did not show",
-      seen: of(add("a", 0, 1), read([], 2, 3), read(["a"], 4, 5)),
+      input: historyOf(add("a", 0, 1), read([], 2, 3), read(["a"], 4, 5)),
       verdict: "false",
-      says: '"a" was temporarily missing',
+      message: '"a" was temporarily missing',
     },
     {
       name: "an addition of unknown outcome that was never seen",
-      seen: of(add("a", 0, 1, "unknown"), add("b", 0, 1), read(["b"], 2, 3)),
+      input: historyOf(add("a", 0, 1, "unknown"), add("b", 0, 1), read(["b"], 2, 3)),
       verdict: "true",
     },
     {
-      name: "an addition of unknown outcome that was seen, and then not",
-      seen: of(add("a", 0, 1, "unknown"), read(["a"], 2, 3), read([], 4, 5)),
+      name: "an addition of unknown outcome that is read and then disappears",
+      input: historyOf(add("a", 0, 1, "unknown"), read(["a"], 2, 3), read([], 4, 5)),
       verdict: "false",
-      says: '"a" is lost',
+      message: '"a" is lost',
     },
     {
       name: "a rejected addition that a read returns",
-      seen: of(add("a", 0, 1, "not-applied"), read(["a"], 2, 3)),
+      input: historyOf(add("a", 0, 1, "not-applied"), read(["a"], 2, 3)),
       verdict: "false",
-      says: "its addition had no effect",
+      message: "its addition had no effect",
     },
     {
       name: "an element that nobody added",
-      seen: of(add("a", 0, 1), read(["a", "b"], 2, 3)),
+      input: historyOf(add("a", 0, 1), read(["a", "b"], 2, 3)),
       verdict: "false",
-      says: "no client added it",
+      message: "no client added it",
     },
     {
-      name: "an element from the future",
-      seen: of(read(["a"], 0, 1), add("a", 2, 3), read(["a"], 4, 5)),
+      name: "an element that is read before it is added",
+      input: historyOf(read(["a"], 0, 1), add("a", 2, 3), read(["a"], 4, 5)),
       verdict: "false",
-      says: "its addition was called later",
+      message: "its addition was called later",
     },
     {
       name: "a duplicate element in one read",
-      seen: of(add("a", 0, 1), read(["a", "a"], 2, 3)),
+      input: historyOf(add("a", 0, 1), read(["a", "a"], 2, 3)),
       verdict: "false",
-      says: "more than once",
+      message: "more than once",
     },
     {
       name: "an acknowledged element and no read",
-      seen: of(add("a", 0, 1)),
+      input: historyOf(add("a", 0, 1)),
       verdict: "unknown",
     },
   ];
-  test.each(cases)("for $name is $verdict", ({ seen, verdict, says = "" }) => {
-    const found = setFull(seen);
+  test.each(cases)("for $name is $verdict", ({ input, verdict, message = "" }) => {
+    const found = setFull(input);
     expect(found.verdict).toBe(verdict);
-    expect(found.violations.map(({ sentence }) => sentence).join()).toContain(says);
+    expect(found.violations.map(({ sentence }) => sentence).join()).toContain(message);
   });
 
   test("with R + W ≤ N is true for a stale read, and unknown if the last read lacks an element", () => {
@@ -116,59 +116,59 @@ describe("the set checker's verdict", () => {
       sizes: { n: 3, r: 1, w: 1 },
     });
     const stale = [add("a", 0, 1), read([], 2, 3), read(["a"], 4, 5)].map(weak);
-    expect(setFull(of(...stale))).toMatchObject({ verdict: "true" });
-    expect(setFull(of(...stale)).note).toContain("of which initially stale 1");
+    expect(setFull(historyOf(...stale))).toMatchObject({ verdict: "true" });
+    expect(setFull(historyOf(...stale)).note).toContain("of which initially stale 1");
     const lost = [add("a", 0, 1), read([], 2, 3)].map(weak);
-    expect(setFull(of(...lost)).verdict).toBe("unknown");
+    expect(setFull(historyOf(...lost)).verdict).toBe("unknown");
   });
 });
 
 describe("the counter checker's verdict", () => {
   const cases: readonly Case[] = [
     {
-      name: "the sum of what was acknowledged",
-      seen: of(add(2, 0, 1), add(3, 2, 3), read(5, 4, 5)),
+      name: "a read of the sum of all acknowledged additions",
+      input: historyOf(add(2, 0, 1), add(3, 2, 3), read(5, 4, 5)),
       verdict: "true",
     },
     {
       name: "reads with and without a concurrent addition",
-      seen: of(add(2, 0, 1), add(3, 2, 9), read(2, 4, 5), read(5, 6, 7)),
+      input: historyOf(add(2, 0, 1), add(3, 2, 9), read(2, 4, 5), read(5, 6, 7)),
       verdict: "true",
     },
     {
-      name: "an acknowledged addition is missing",
-      seen: of(add(2, 0, 1), add(3, 2, 3), read(2, 4, 5)),
+      name: "a read that misses an acknowledged addition",
+      input: historyOf(add(2, 0, 1), add(3, 2, 3), read(2, 4, 5)),
       verdict: "false",
-      says: "between 5 and 5",
+      message: "between 5 and 5",
     },
     {
-      name: "an addition counts twice, by a retry say",
-      seen: of(add(2, 0, 1), read(4, 2, 3)),
+      name: "an addition that is counted twice",
+      input: historyOf(add(2, 0, 1), read(4, 2, 3)),
       verdict: "false",
-      says: "between 2 and 2",
+      message: "between 2 and 2",
     },
     {
-      name: "a read includes a rejected addition",
-      seen: of(add(2, 0, 1), add(3, 2, 3, "not-applied"), read(5, 4, 5)),
+      name: "a read that includes a rejected addition",
+      input: historyOf(add(2, 0, 1), add(3, 2, 3, "not-applied"), read(5, 4, 5)),
       verdict: "false",
-      says: "between 2 and 2",
+      message: "between 2 and 2",
     },
     {
-      name: "a read includes only half of an addition of unknown outcome",
-      seen: of(add(4, 0, 1, "unknown"), read(4, 2, 3), read(0, 4, 5), read(2, 6, 7)),
+      name: "a read that includes only half of an addition of unknown outcome",
+      input: historyOf(add(4, 0, 1, "unknown"), read(4, 2, 3), read(0, 4, 5), read(2, 6, 7)),
       verdict: "false",
-      says: "between 0 and 4",
+      message: "between 0 and 4",
     },
   ];
-  test.each(cases)("for $name is $verdict", ({ seen, verdict, says = "" }) => {
-    const found = counter(seen);
+  test.each(cases)("for $name is $verdict", ({ input, verdict, message = "" }) => {
+    const found = counter(input);
     expect(found.verdict).toBe(verdict);
-    expect(found.violations.map(({ sentence }) => sentence).join()).toContain(says);
+    expect(found.violations.map(({ sentence }) => sentence).join()).toContain(message);
   });
 });
 
 /** Sequential or concurrent additions and reads on an atomic collection. Each takes effect at most once. */
-const atomic = fc
+const atomicSteps = fc
   .array(
     fc.record({
       isAdd: fc.boolean(),
@@ -186,7 +186,7 @@ const atomic = fc
 describe("a random history of an atomic set or counter", () => {
   test("passes, and fails once its last read is corrupted", () => {
     fc.assert(
-      fc.property(atomic, (steps) => {
+      fc.property(atomicSteps, (steps) => {
         const elements: string[] = [];
         const sets: CollectionOperation[] = [];
         const counts: CollectionOperation[] = [];
@@ -212,12 +212,12 @@ describe("a random history of an atomic set or counter", () => {
         const last = [...elements, "e-last"];
         sets.push(add("e-last", later, later + 1), read(last, later + 2, later + 3));
         counts.push(add(7, later, later + 1), read(sum + 7, later + 2, later + 3));
-        expect(setFull(of(...sets)).verdict).toBe("true");
-        expect(counter(of(...counts)).verdict).toBe("true");
+        expect(setFull(historyOf(...sets)).verdict).toBe("true");
+        expect(counter(historyOf(...counts)).verdict).toBe("true");
         const wrongSet = [...sets.slice(0, -1), read(elements, later + 2, later + 3)];
         const wrongCount = [...counts.slice(0, -1), read(sum + 1_000, later + 2, later + 3)];
-        expect(setFull(of(...wrongSet)).verdict).toBe("false");
-        expect(counter(of(...wrongCount)).verdict).toBe("false");
+        expect(setFull(historyOf(...wrongSet)).verdict).toBe("false");
+        expect(counter(historyOf(...wrongCount)).verdict).toBe("false");
       }),
     );
   });
@@ -226,7 +226,7 @@ describe("a random history of an atomic set or counter", () => {
 test("an element whose addition is in flight may appear and disappear with R=1 W=3, but not with R=W=2", () => {
   const sizes = { n: 3, r: 1, w: 3 };
   const operations = [add("a", 0, 9), read(["a"], 1, 2), read([], 3, 4), read(["a"], 10, 11)];
-  const seen = of(...operations.map((it) => ({ ...it, sizes })));
-  expect(setFull(seen).verdict).toBe("true");
-  expect(setFull(of(...operations)).verdict).toBe("false");
+  const input = historyOf(...operations.map((it) => ({ ...it, sizes })));
+  expect(setFull(input).verdict).toBe("true");
+  expect(setFull(historyOf(...operations)).verdict).toBe("false");
 });

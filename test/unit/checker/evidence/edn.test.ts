@@ -17,18 +17,22 @@ const exported = (operations: readonly Operation[], plainValues = false): string
   jepsenLines(history(operations), { plainValues }).join("\n");
 const entry = (process: number, type: string, f: string, value: string): string =>
   `{:process ${process}, :type :${type}, :f :${f}, :value ${value}}`;
-const done = (f: string, value: string, type = "ok"): readonly string[] => [
+const invokeAndComplete = (f: string, value: string, type = "ok"): readonly string[] => [
   entry(0, "invoke", f, value),
   entry(0, type, f, value),
 ];
-const STALE = [...done("write", "1"), ...done("cas", "[1 2]"), ...done("read", "1")];
+const STALE_READ = [
+  ...invokeAndComplete("write", "1"),
+  ...invokeAndComplete("cas", "[1 2]"),
+  ...invokeAndComplete("read", "1"),
+];
 
 describe("importing a Jepsen EDN history", () => {
   test.each([
-    ["one map per line", STALE.join("\n")],
-    ["a vector with a comment", `; a comment ]\n[${STALE.join("\n ")}]`],
-    ["a list", `(${STALE.join(" ")})`],
-    ["tagged records", STALE.map((it) => `#jepsen.history.Op${it}`).join("\n")],
+    ["one map per line", STALE_READ.join("\n")],
+    ["a vector with a comment", `; a comment ]\n[${STALE_READ.join("\n ")}]`],
+    ["a list", `(${STALE_READ.join(" ")})`],
+    ["tagged records", STALE_READ.map((it) => `#jepsen.history.Op${it}`).join("\n")],
   ])("parses %s", (_, text) => {
     const { history: read, untimed } = parseJepsenHistory(text);
     expect(read.operations).toMatchObject([
@@ -40,19 +44,21 @@ describe("importing a Jepsen EDN history", () => {
   });
 
   test("treats a repeated value as a new write that must take effect, not as a retry", () => {
-    const writes = ["1", "2", "1"].flatMap((it) => done("write", it));
-    expect(verdictOf([...writes, ...done("read", "2")].join("\n"))).toBe("false");
-    expect(verdictOf([...writes, ...done("read", "1")].join("\n"))).toBe("true");
+    const writes = ["1", "2", "1"].flatMap((it) => invokeAndComplete("write", it));
+    expect(verdictOf([...writes, ...invokeAndComplete("read", "2")].join("\n"))).toBe("false");
+    expect(verdictOf([...writes, ...invokeAndComplete("read", "1")].join("\n"))).toBe("true");
   });
 
   test("reads tuples as [key value], and distinguishes numbers from strings", () => {
     const keyed = [
-      ...done("write", "[:a 1]"),
-      ...done("write", "[:b 2]"),
-      ...done("cas", "[:a [1 3]]"),
+      ...invokeAndComplete("write", "[:a 1]"),
+      ...invokeAndComplete("write", "[:b 2]"),
+      ...invokeAndComplete("cas", "[:a [1 3]]"),
     ];
-    expect(verdictOf([...keyed, ...done("read", "[:b 2]")].join("\n"))).toBe("true");
-    expect(verdictOf([...keyed, ...done("read", '[:b "2"]')].join("\n"))).toBe("false");
+    expect(verdictOf([...keyed, ...invokeAndComplete("read", "[:b 2]")].join("\n"))).toBe("true");
+    expect(verdictOf([...keyed, ...invokeAndComplete("read", '[:b "2"]')].join("\n"))).toBe(
+      "false",
+    );
   });
 
   test("orders entries by position rather than :time, and imports nemesis entries as faults", () => {
@@ -61,7 +67,7 @@ describe("importing a Jepsen EDN history", () => {
     const lines = [
       nemesis("start", "nil"),
       nemesis("start", '"n1 | n2"'),
-      ...STALE,
+      ...STALE_READ,
       nemesis("stop", "nil"),
     ];
     const text = lines.map((it) => it.replace("{", "{:time 100 ")).join("\n");
@@ -72,19 +78,19 @@ describe("importing a Jepsen EDN history", () => {
   });
 
   test.each([
-    [STALE.join("\n").slice(0, -1), "not valid EDN, probably from line 6 on"],
-    [`[${STALE.join("\n")}`, "not valid EDN"],
-    [`${STALE[0]}]\n${STALE[1]}`, "not valid EDN"],
+    [STALE_READ.join("\n").slice(0, -1), "not valid EDN, probably from line 6 on"],
+    [`[${STALE_READ.join("\n")}`, "not valid EDN"],
+    [`${STALE_READ[0]}]\n${STALE_READ[1]}`, "not valid EDN"],
     [
       "{:type :invoke :value 1}\n{:type :ok}",
       "missing :process (entry 1 and 1 more), :f (entry 1 and 1 more)",
     ],
-    [`${STALE[0]} 7`, "entry 2 is not a map"],
-    [`${STALE[1]}`, "entry 1: process 0 has no :invoke to complete"],
-    [`${STALE[0]}${STALE[0]}`, "entry 2: process 0 has not completed entry 1"],
-    [done("add", "1").join(""), "entry 1: :f is :add"],
-    [done("cas", "1").join(""), "entry 1: :value must be [old new]"],
-    [done("write", "9007199254740993").join(""), "beyond 2^53"],
+    [`${STALE_READ[0]} 7`, "entry 2 is not a map"],
+    [`${STALE_READ[1]}`, "entry 1: process 0 has no :invoke to complete"],
+    [`${STALE_READ[0]}${STALE_READ[0]}`, "entry 2: process 0 has not completed entry 1"],
+    [invokeAndComplete("add", "1").join(""), "entry 1: :f is :add"],
+    [invokeAndComplete("cas", "1").join(""), "entry 1: :value must be [old new]"],
+    [invokeAndComplete("write", "9007199254740993").join(""), "beyond 2^53"],
   ])("rejects %j with the error %j", (text, message) => {
     expect(() => parseJepsenHistory(text)).toThrow(message);
   });

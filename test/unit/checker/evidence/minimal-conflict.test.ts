@@ -13,7 +13,7 @@ import {
 } from "../../../../src/checker/linearizable/minimal-conflict.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import { isLinearizable } from "../support/brute-force.ts";
-import { conditionalHistory, withOneAnswerChanged } from "../support/conditional-histories.ts";
+import { conditionalHistory, withOneResponseChanged } from "../support/conditional-histories.ts";
 import { get, history, put } from "../support/operations.ts";
 import { anyHistory, withOneReadChanged } from "../support/register-histories.ts";
 import { isRegisterOfValues, plainHistory } from "../support/plain-values.ts";
@@ -21,23 +21,26 @@ import { closeUnknown } from "../../../../src/checker/linearizable/close-unknown
 import { Subhistories } from "../../../../src/checker/linearizable/subhistories.ts";
 import { linearize } from "../../../../src/checker/linearizable/wgl.ts";
 
-const on = (version: string | undefined) => ({ condition: { version, timestamp: undefined } });
-const setsOf = ({ violations }: Finding) =>
+const ifVersion = (version: string | undefined) => ({
+  condition: { version, timestamp: undefined },
+});
+const conflictSets = ({ violations }: Finding) =>
   violations.map(({ operations }) => operations as readonly Operation[]);
-const seenBy = (it: Operation) => (it.kind === "get" ? it : (it.found ?? it.condition))?.version;
+const observedVersion = (it: Operation) =>
+  (it.kind === "get" ? it : (it.found ?? it.condition))?.version;
 
 /** Drops the reads and conditions whose write is in the history, but not in the set. */
 function selfContained(set: readonly Operation[], all: readonly Operation[]): readonly Operation[] {
   const writes = (operations: readonly Operation[], version: string | undefined): boolean =>
     operations.some((it) => it.kind !== "get" && it.version === version);
   return set.flatMap((it) => {
-    if (writes(set, seenBy(it)) || !writes(all, seenBy(it))) return [it];
+    if (writes(set, observedVersion(it)) || !writes(all, observedVersion(it))) return [it];
     return it.kind === "get" || it.found !== undefined ? [] : [{ ...it, condition: undefined }];
   });
 }
 
 function expectMinimal(all: readonly Operation[]): number {
-  const sets = setsOf(linearizableRegister(history(all)));
+  const sets = conflictSets(linearizableRegister(history(all)));
   for (const set of sets) {
     expect(isLinearizable(selfContained(set, all))).toBe(false);
     expect(selfContained(set, all), "every read comes with its write").toHaveLength(set.length);
@@ -70,7 +73,7 @@ describe("a reported conflict is minimal: it is not linearizable, but becomes so
     forAll([withOneReadChanged({ operationsMax: 30, keys: 1 })], ({ operations }) => {
       // One conditional write makes the checker search.
       sets += expectMinimal(
-        [put("first", -2, -1, on(undefined)), ...operations].map((it) => ({
+        [put("first", -2, -1, ifVersion(undefined)), ...operations].map((it) => ({
           ...it,
           timestamp: undefined,
         })),
@@ -109,23 +112,24 @@ describe("every subhistory of a linearizable history is linearizable", () => {
 });
 
 test("brute force confirms the conflicts reported for conditional writes and for repeated values", () => {
-  forAll([withOneAnswerChanged(6)], (seen) => {
-    for (const set of setsOf(linearizableRegister(seen))) expect(isLinearizable(set)).toBe(false);
+  forAll([withOneResponseChanged(6)], (recorded) => {
+    for (const set of conflictSets(linearizableRegister(recorded)))
+      expect(isLinearizable(set)).toBe(false);
   });
   forAll([plainHistory(12, { wrongReads: true })], (all) => {
-    for (const set of setsOf(linearizableValues(history(all))))
+    for (const set of conflictSets(linearizableValues(history(all))))
       expect(isRegisterOfValues(set)).toBe(false);
   });
 });
 
 describe("a stale read after a chain of 300 conditional writes", () => {
   const chain = Array.from({ length: 300 }, (_, i) =>
-    put(`v${i}`, 2 * i, 2 * i + 1, on(i === 0 ? undefined : `v${i - 1}`)),
+    put(`v${i}`, 2 * i, 2 * i + 1, ifVersion(i === 0 ? undefined : `v${i - 1}`)),
   );
   const all = [...chain, get("v298", 600, 601)];
 
   test("is shown with the write that it read and the one that replaced it", () => {
-    const [set = []] = setsOf(linearizableRegister(history(all)));
+    const [set = []] = conflictSets(linearizableRegister(history(all)));
     expect(set.map(({ kind, version }) => `${kind} ${version}`)).toEqual([
       "put v298",
       "put v299",
@@ -146,5 +150,5 @@ describe("a stale read after a chain of 300 conditional writes", () => {
 
 test("with repeated values, the evidence shows the last write of the stale value", () => {
   const all = [put("1", 0, 1), put("2", 2, 3), put("1", 4, 5), put("2", 6, 7), get("1", 8, 9)];
-  expect(setsOf(linearizableValues(history(all)))).toEqual([all.slice(2)]);
+  expect(conflictSets(linearizableValues(history(all)))).toEqual([all.slice(2)]);
 });

@@ -17,74 +17,94 @@ const BEHIND: ClockRange = { least: -500, greatest: 0 };
 
 /** Checks these gets against a version that expires at 1000. */
 function verdict(clocks: readonly ClockRange[], ...gets: readonly Operation[]): string {
-  const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), ...gets]);
-  return expiry(clocks)(seen).verdict;
+  const recorded = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), ...gets]);
+  return expiry(clocks)(recorded).verdict;
 }
 
-function alive(call: number, r = 2): Operation {
+function liveRead(call: number, r = 2): Operation {
   return get("a", call, call + 10, { timestamp: 1, expiresAt: 1_000, r });
 }
 
-function gone(call: number): Operation {
+function expiredRead(call: number): Operation {
   return get("a", call, call + 10, { timestamp: 1, expired: true });
 }
 
 describe("expiry: a version is absent after its expiry time, allowing for clock skew", () => {
-  const three = [ACCURATE, ACCURATE, ACCURATE];
+  const accurateClocks = [ACCURATE, ACCURATE, ACCURATE];
 
   test("accepts a version that is live before its expiry time and expired after it", () => {
-    expect(verdict(three, alive(900), gone(1_000))).toBe("true");
+    expect(verdict(accurateClocks, liveRead(900), expiredRead(1_000))).toBe("true");
     // The version expires while the gets are in flight.
-    expect(verdict(three, gone(995), alive(995))).toBe("true");
+    expect(verdict(accurateClocks, expiredRead(995), liveRead(995))).toBe("true");
   });
 
   test("reports two expiry times for one version, unless two attempts may share its timestamp", () => {
     const other = get("a", 20, 30, { timestamp: 1, expiresAt: 1_001 });
-    expect(verdict(three, other)).toBe("false");
-    expect(verdict(three, put("a", 11, 12, { timestamp: 1 }), other)).toBe("true");
+    expect(verdict(accurateClocks, other)).toBe("false");
+    expect(verdict(accurateClocks, put("a", 11, 12, { timestamp: 1 }), other)).toBe("true");
   });
 
   test("reports an early expiry, unless a fast clock explains it", () => {
-    expect(verdict(three, gone(900))).toBe("false");
-    expect(verdict([ACCURATE, ACCURATE, AHEAD], gone(900))).toBe("true");
-    expect(verdict([ACCURATE, ACCURATE, AHEAD], gone(400))).toBe("false");
+    expect(verdict(accurateClocks, expiredRead(900))).toBe("false");
+    expect(verdict([ACCURATE, ACCURATE, AHEAD], expiredRead(900))).toBe("true");
+    expect(verdict([ACCURATE, ACCURATE, AHEAD], expiredRead(400))).toBe("false");
   });
 
   // A lease may outlive its expiry time (1000) by a margin, or until the nodes' lease timers end (second column).
   test.each([
-    ["within its margin", 0, [alive(1_990)], "true"],
-    ["after its margin", 0, [alive(2_001)], "false"],
-    ["while a timer runs", 3_000, [alive(2_999)], "true"],
-    ["after its last timer", 3_000, [alive(3_000)], "false"],
-    ["after it was reported as expired", 3_000, [gone(1_100), alive(1_200)], "false"],
+    ["accepts a read of an expired lease within the margin", 0, [liveRead(1_990)], "true"],
+    ["reports a read of an expired lease after the margin", 0, [liveRead(2_001)], "false"],
+    [
+      "accepts a read of an expired lease while a node's timer runs",
+      3_000,
+      [liveRead(2_999)],
+      "true",
+    ],
+    [
+      "reports a read of an expired lease after all timers have ended",
+      3_000,
+      [liveRead(3_000)],
+      "false",
+    ],
+    [
+      "reports a lease that is live again after it was read as expired",
+      3_000,
+      [expiredRead(1_100), liveRead(1_200)],
+      "false",
+    ],
   ])("%s", (_, timersEndAt, gets, expected) => {
-    const checker = expiry(three, { leaseLimitsOf: () => ({ marginMs: 1_000, timersEndAt }) });
-    const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), ...gets]);
-    expect(checker(seen).verdict).toBe(expected);
+    const checker = expiry(accurateClocks, {
+      leaseLimitsOf: () => ({ marginMs: 1_000, timersEndAt }),
+    });
+    const recorded = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), ...gets]);
+    expect(checker(recorded).verdict).toBe(expected);
   });
 
   test("reports a version that is returned after its expiry time", () => {
-    expect(verdict(three, alive(1_100))).toBe("false");
+    expect(verdict(accurateClocks, liveRead(1_100))).toBe("false");
   });
 
   test("at R=2, a read after expiry is explained by two slow clocks, but not by one", () => {
-    expect(verdict([BEHIND, ACCURATE, ACCURATE], alive(1_100))).toBe("false");
-    expect(verdict([BEHIND, ACCURATE, ACCURATE], alive(1_100, 1))).toBe("true");
-    expect(verdict([BEHIND, BEHIND, ACCURATE], alive(1_100))).toBe("true");
-    expect(verdict([BEHIND, BEHIND, ACCURATE], alive(1_502))).toBe("false");
+    expect(verdict([BEHIND, ACCURATE, ACCURATE], liveRead(1_100))).toBe("false");
+    expect(verdict([BEHIND, ACCURATE, ACCURATE], liveRead(1_100, 1))).toBe("true");
+    expect(verdict([BEHIND, BEHIND, ACCURATE], liveRead(1_100))).toBe("true");
+    expect(verdict([BEHIND, BEHIND, ACCURATE], liveRead(1_502))).toBe("false");
   });
 
   test("one slow clock explains a read after expiry if it lags by more than the maximum clock offset can correct", () => {
-    const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), alive(1_300)]);
+    const recorded = history([
+      put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }),
+      liveRead(1_300),
+    ]);
     const verdictWith = (clockOffsetMaxMs: number): string =>
-      expiry([BEHIND, ACCURATE, ACCURATE], { clockOffsetMaxMs })(seen).verdict;
+      expiry([BEHIND, ACCURATE, ACCURATE], { clockOffsetMaxMs })(recorded).verdict;
     expect([100, 400].map(verdictWith)).toEqual(["true", "false"]);
   });
 
   test("a non-replica coordinator decides expiry by its own clock and those of R replicas", () => {
-    const seen = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), alive(900)]);
+    const recorded = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), liveRead(900)]);
     const verdictWith = (coordinator: ClockRange, ...replicas: readonly ClockRange[]): string =>
-      expiry([], { decidingOn: () => ({ coordinator, replicas }) })(seen).verdict;
+      expiry([], { decidingOn: () => ({ coordinator, replicas }) })(recorded).verdict;
     const alwaysAhead: ClockRange = { least: 500, greatest: 500 };
     expect(verdictWith(ACCURATE, ACCURATE, ACCURATE, alwaysAhead)).toBe("true");
     expect(verdictWith(BEHIND, ACCURATE, alwaysAhead, alwaysAhead)).toBe("false");
@@ -93,7 +113,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
 
   test("reports an expired version that is live again beyond the clock skew, even if its expiry time is unknown", () => {
     const read = { timestamp: 1 };
-    const seen = (call: number): string =>
+    const verdictOfReadAt = (call: number): string =>
       expiry([BEHIND, BEHIND, ACCURATE])(
         history([
           put("a", 0, 10, { expires: true }),
@@ -101,31 +121,31 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
           get("a", call, call + 1, read),
         ]),
       ).verdict;
-    expect(seen(500)).toBe("true");
-    expect(seen(540)).toBe("false");
+    expect(verdictOfReadAt(500)).toBe("true");
+    expect(verdictOfReadAt(540)).toBe("false");
   });
 
   test("reports the expiry of a version written without a TTL", () => {
     const gets = [get("a", 20, 30, { timestamp: 1, expired: true })];
-    expect(expiry(three)(history([put("a", 0, 10), ...gets])).verdict).toBe("false");
-    expect(expiry(three)(history([put("a", 0, 10, { expires: true }), ...gets])).verdict).toBe(
-      "true",
-    );
+    expect(expiry(accurateClocks)(history([put("a", 0, 10), ...gets])).verdict).toBe("false");
+    expect(
+      expiry(accurateClocks)(history([put("a", 0, 10, { expires: true }), ...gets])).verdict,
+    ).toBe("true");
   });
 
   test("requires one expiry time per version, but lets a rewrite have its own", () => {
     const other = get("a", 20, 30, { timestamp: 1, expiresAt: 1_001 });
-    expect(verdict(three, alive(20), other)).toBe("false");
+    expect(verdict(accurateClocks, liveRead(20), other)).toBe("false");
     // A second write creates a new version with its own expiry time.
     const again = put("a", 40, 50, { timestamp: 2, expiresAt: 2_000 });
-    expect(verdict(three, again, get("a", 1_500, 1_510, { timestamp: 2, expiresAt: 2_000 }))).toBe(
-      "true",
-    );
+    expect(
+      verdict(accurateClocks, again, get("a", 1_500, 1_510, { timestamp: 2, expiresAt: 2_000 })),
+    ).toBe("true");
   });
 
   test("does not examine versions without a TTL", () => {
-    const seen = history([put("a", 0, 1, { timestamp: 1 }), get("a", 2, 3, { timestamp: 1 })]);
-    expect(expiry(three)(seen)).toMatchObject({ verdict: "true", examined: 0 });
+    const recorded = history([put("a", 0, 1, { timestamp: 1 }), get("a", 2, 3, { timestamp: 1 })]);
+    expect(expiry(accurateClocks)(recorded)).toMatchObject({ verdict: "true", examined: 0 });
   });
 });
 
@@ -133,22 +153,25 @@ test("a get that reports a version as expired counts as a read of that version",
   const [first, second] = [put("a", 0, 1, { timestamp: 1 }), put("b", 2, 3, { timestamp: 2 })];
   const stale = history([first, second, get("a", 4, 5, { timestamp: 1, expired: true })]);
   expect(regular(stale).verdict).toBe("false");
-  const back = [get("b", 4, 5, { timestamp: 2, expired: true }), get("a", 6, 7, { timestamp: 1 })];
-  expect(monotonicReads(history([first, second, ...back])).verdict).toBe("false");
+  const newThenOld = [
+    get("b", 4, 5, { timestamp: 2, expired: true }),
+    get("a", 6, 7, { timestamp: 1 }),
+  ];
+  expect(monotonicReads(history([first, second, ...newThenOld])).verdict).toBe("false");
   const fresh = history([first, second, get("b", 4, 5, { timestamp: 2, expired: true })]);
   expect(regular(fresh).verdict).toBe("true");
 });
 
 test("a get may find nothing after a version's expiry time, but not before", () => {
-  const seen = (...gets: readonly Operation[]): readonly string[] =>
+  const verdicts = (...gets: readonly Operation[]): readonly string[] =>
     checkAll(history([put("a", 0, 10, { expiresAt: 1_000 }), ...gets]), [
       regular,
       monotonicReads,
       linearizableRegister,
     ]).map(({ verdict: result }) => result);
   const [before, after] = [get(undefined, 900, 910), get(undefined, 1_000, 1_010)];
-  expect(seen(get("a", 20, 30), after)).toEqual(["true", "true", "true"]);
-  expect(seen(get("a", 20, 30), before)).toEqual(["false", "false", "false"]);
+  expect(verdicts(get("a", 20, 30), after)).toEqual(["true", "true", "true"]);
+  expect(verdicts(get("a", 20, 30), before)).toEqual(["false", "false", "false"]);
 });
 
 test("an earlier expiry explains an empty get, unless the history reports expired versions explicitly", () => {
@@ -163,13 +186,13 @@ test("an earlier expiry explains an empty get, unless the history reports expire
 
 test("a lock cannot be acquired again within its TTL, unless clock skew or a release explains it", () => {
   const free = { version: undefined, timestamp: undefined };
-  const taken = (clockAhead: number, ...between: readonly Operation[]): string => {
+  const verdictOfSecondAcquire = (clockAhead: number, ...between: readonly Operation[]): string => {
     const first = put("a", 0, 5, { expires: true, expiresAt: 3_000, condition: free });
     const second = put("b", 10, 15, { expires: true, expiresAt: 3_010, condition: free });
     return linearizableRegister(history([first, ...between, second]), { clockAhead }).verdict;
   };
-  expect(taken(0)).toBe("false");
-  expect(taken(3_000)).toBe("true");
+  expect(verdictOfSecondAcquire(0)).toBe("false");
+  expect(verdictOfSecondAcquire(3_000)).toBe("true");
   // A delete of unknown outcome may have released the lock.
-  expect(taken(0, remove("d", 7))).toBe("true");
+  expect(verdictOfSecondAcquire(0, remove("d", 7))).toBe("true");
 });

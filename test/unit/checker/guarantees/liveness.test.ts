@@ -28,11 +28,11 @@ describe("liveness while no fault is active", () => {
       { ...refused("a", 100, 101), error: "write-unavailable" },
       "failed (write-unavailable)",
     ],
-  ])("reports an operation that %s", (_how, operation, says) => {
+  ])("reports an operation that %s", (_how, operation, message) => {
     const { verdict, violations } = liveness([operation], FAULT_FREE);
     expect(verdict).toBe("false");
     expect(violations[0]?.operations).toEqual([operation]);
-    expect(violations[0]?.sentence).toContain(says);
+    expect(violations[0]?.sentence).toContain(message);
   });
 
   test("accepts an excused error code, but only within the response limit", () => {
@@ -44,8 +44,8 @@ describe("liveness while no fault is active", () => {
 });
 
 test("ignores operations called during a fault, or less than the response limit before one", () => {
-  const seen = [put("a", 99), put("b", 191), put("c", 300)];
-  expect(liveness(seen, FAULT_FREE)).toMatchObject({ verdict: "true", examined: 0 });
+  const recorded = [put("a", 99), put("b", 191), put("c", 300)];
+  expect(liveness(recorded, FAULT_FREE)).toMatchObject({ verdict: "true", examined: 0 });
 });
 
 test("the verdict is unknown without a fault-free period", () => {
@@ -57,19 +57,21 @@ test("agrees with the naive definition on random operations and fault-free perio
   const operations = fc.array(
     fc
       .tuple(time, fc.option(fc.nat(8), { nil: undefined }))
-      .map(([call, lasts]) => put("a", call, lasts === undefined ? undefined : call + lasts)),
+      .map(([call, duration]) =>
+        put("a", call, duration === undefined ? undefined : call + duration),
+      ),
     { maxLength: 7 },
   );
   const faultFreePeriods = fc.array(
-    time.chain((from) => fc.nat(20).map((lasts) => ({ from, to: from + lasts }))),
+    time.chain((from) => fc.nat(20).map((duration) => ({ from, to: from + duration }))),
     { minLength: 1, maxLength: 3 },
   );
   const responseLimit = 5;
-  forAll([operations, faultFreePeriods], (seen, quiescent) => {
+  forAll([operations, faultFreePeriods], (recorded, quiescent) => {
     const isStuck = (it: Operation): boolean =>
       quiescent.some(({ from, to }) => it.call >= from && it.call + responseLimit <= to) &&
       !(it.end !== undefined && it.end - it.call <= responseLimit);
-    const expected = seen.some(isStuck) ? "false" : "true";
-    expect(liveness(seen, { responseLimit, quiescent }).verdict).toBe(expected);
+    const expected = recorded.some(isStuck) ? "false" : "true";
+    expect(liveness(recorded, { responseLimit, quiescent }).verdict).toBe(expected);
   });
 });

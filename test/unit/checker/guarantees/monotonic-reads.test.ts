@@ -15,24 +15,24 @@ import {
   withoutTimestamps,
 } from "../support/register-histories.ts";
 
-const TINY = { operationsMax: 7, keys: 1 };
+const SMALL_HISTORY = { operationsMax: 7, keys: 1 };
 
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   monotonicReads(history(operations)).verdict;
 
 describe("monotonic reads without timestamps, compared with brute force", () => {
   test("reports a violation only if no order of the versions explains the reads", () => {
-    let caught = 0;
+    let violationCount = 0;
     forAll(
-      [fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))],
-      (seen) => {
-        if (monotonicReads(withoutTimestamps(seen)).verdict === "true") return;
-        caught += 1;
-        expect(isMonotonic(seen.operations)).toBe(false);
+      [fc.oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))],
+      (recorded) => {
+        if (monotonicReads(withoutTimestamps(recorded)).verdict === "true") return;
+        violationCount += 1;
+        expect(isMonotonic(recorded.operations)).toBe(false);
       },
       500,
     );
-    expect(caught).toBeGreaterThan(10);
+    expect(violationCount).toBeGreaterThan(10);
   });
 
   test("agrees with brute force if no write was acknowledged", () => {
@@ -40,9 +40,9 @@ describe("monotonic reads without timestamps, compared with brute force", () => 
     const unacknowledged = (it: Operation): Operation =>
       it.kind === "get" ? it : { ...it, outcome: "unknown" };
     forAll(
-      [anyHistory(TINY)],
-      (seen) => {
-        const operations = withoutTimestamps(seen).operations.map(unacknowledged);
+      [anyHistory(SMALL_HISTORY)],
+      (recorded) => {
+        const operations = withoutTimestamps(recorded).operations.map(unacknowledged);
         const monotonic = isMonotonic(operations);
         verdictCounts.set(monotonic, (verdictCounts.get(monotonic) ?? 0) + 1);
         expect(verdictOf(...operations)).toBe(monotonic ? "true" : "false");
@@ -65,11 +65,14 @@ test("reports a get that returns a lower timestamp than an earlier get", () => {
   const verdictCounts = new Map<boolean, number>();
   forAll(
     [shuffledTimestamps({ operationsMax: 14, keys: 2 })],
-    (seen) => {
-      const byTimes = monotonicReads(withoutTimestamps(seen)).verdict === "false";
-      const back = goesBack(seen);
-      verdictCounts.set(back, (verdictCounts.get(back) ?? 0) + 1);
-      expect(monotonicReads(seen).verdict).toBe(byTimes || back ? "false" : "true");
+    (recorded) => {
+      const failsWithoutTimestamps =
+        monotonicReads(withoutTimestamps(recorded)).verdict === "false";
+      const hasOlderRead = goesBack(recorded);
+      verdictCounts.set(hasOlderRead, (verdictCounts.get(hasOlderRead) ?? 0) + 1);
+      expect(monotonicReads(recorded).verdict).toBe(
+        failsWithoutTimestamps || hasOlderRead ? "false" : "true",
+      );
     },
     500,
   );
@@ -93,10 +96,14 @@ describe("a get that returns an older version than an earlier get", () => {
   );
 
   test("is reported without timestamps only if R > N/2", () => {
-    const unread = (n: number, r: number): Verdict =>
+    const verdictOfVanishedValue = (n: number, r: number): Verdict =>
       verdictOf(put("a", 0), get("a", 1, 2, { n, r }), get(undefined, 3, 4, { n, r }));
-    expect([unread(3, 1), unread(3, 2), unread(3, 3)]).toEqual(["true", "false", "false"]);
-    expect([unread(4, 2), unread(4, 3)]).toEqual(["true", "false"]);
+    expect([
+      verdictOfVanishedValue(3, 1),
+      verdictOfVanishedValue(3, 2),
+      verdictOfVanishedValue(3, 3),
+    ]).toEqual(["true", "false", "false"]);
+    expect([verdictOfVanishedValue(4, 2), verdictOfVanishedValue(4, 3)]).toEqual(["true", "false"]);
   });
 
   test("is reported at R=1 followed by R=3 only if timestamps are known", () => {

@@ -15,7 +15,7 @@ import {
   withoutTimestamps,
 } from "../support/register-histories.ts";
 
-const TINY = { operationsMax: 7, keys: 1 };
+const SMALL_HISTORY = { operationsMax: 7, keys: 1 };
 
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   noResurrection(history(operations)).verdict;
@@ -24,38 +24,38 @@ const verdictOf = (...operations: readonly Operation[]): Verdict =>
 function hasResurrection({ operations }: History): boolean {
   const gets = operations.filter((it) => it.kind === "get" && it.outcome === "ok");
   const writes = operations.filter((it) => it.kind !== "get" && it.outcome !== "not-applied");
-  const of = (version: string | undefined): readonly Operation[] =>
+  const writesOf = (version: string | undefined): readonly Operation[] =>
     version === undefined ? [] : writes.filter((it) => it.version === version);
-  return gets.some((back) =>
-    of(back.version).some((old) =>
-      gets.some((gone) => {
+  return gets.some((resurrectingGet) =>
+    writesOf(resurrectingGet.version).some((old) =>
+      gets.some((getWithoutIt) => {
         const wasThere = [old, ...gets.filter((it) => it.version === old.version)];
         const isGone =
-          gone.version === undefined
-            ? wasThere.some((it) => isBefore(it, gone))
-            : of(gone.version).some((newer) => isBefore(old, newer));
-        const removed = writes.some((it) => isBefore(old, it) && isBefore(it, back));
-        return isGone && removed && isBefore(gone, back);
+          getWithoutIt.version === undefined
+            ? wasThere.some((it) => isBefore(it, getWithoutIt))
+            : writesOf(getWithoutIt.version).some((newer) => isBefore(old, newer));
+        const removed = writes.some((it) => isBefore(old, it) && isBefore(it, resurrectingGet));
+        return isGone && removed && isBefore(getWithoutIt, resurrectingGet);
       }),
     ),
   );
 }
 
 test("a correct register passes, with and without timestamps", () => {
-  forAll([atomicHistory({ operationsMax: 60, keys: 2 })], (seen) => {
-    expect(noResurrection(seen).verdict).toBe("true");
-    expect(noResurrection(withoutTimestamps(seen)).verdict).toBe("true");
+  forAll([atomicHistory({ operationsMax: 60, keys: 2 })], (recorded) => {
+    expect(noResurrection(recorded).verdict).toBe("true");
+    expect(noResurrection(withoutTimestamps(recorded)).verdict).toBe("true");
   });
 });
 
 test("agrees with the naive definition on up to 7 operations without timestamps", () => {
   const verdictCounts = new Map<boolean, number>();
   forAll(
-    [fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))],
-    (seen) => {
-      const broken = hasResurrection(seen);
+    [fc.oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))],
+    (recorded) => {
+      const broken = hasResurrection(recorded);
       verdictCounts.set(broken, (verdictCounts.get(broken) ?? 0) + 1);
-      const { verdict } = noResurrection(withoutTimestamps({ ...seen, replicas: [] }));
+      const { verdict } = noResurrection(withoutTimestamps({ ...recorded, replicas: [] }));
       expect(verdict).toBe(broken ? "false" : "true");
     },
     4_000,
@@ -86,19 +86,21 @@ describe("a deleted value, N=3 R=W=2", () => {
 
   test("is reported if it reappears and only timestamps order it before the delete", () => {
     const concurrent = [put("a", 0, 3, { timestamp: 1 }), remove("b", 0, 3, { timestamp: 2 })];
-    const seen = [get("b", 4, 5, { timestamp: 2 }), get("a", 6, 7, { timestamp: 1 })];
-    expect(verdictOf(...concurrent, ...seen)).toBe("false");
+    const recorded = [get("b", 4, 5, { timestamp: 2 }), get("a", 6, 7, { timestamp: 1 })];
+    expect(verdictOf(...concurrent, ...recorded)).toBe("false");
   });
 
   test("is reported if a replica still stores it at the end, after a get saw the delete", () => {
-    const left = replicasHolding(["b", 2], ["b", 2], ["a", 1]);
-    const { verdict, violations } = noResurrection(history([...deleted, get("b", 4, 5)], left));
+    const finalReplicas = replicasHolding(["b", 2], ["b", 2], ["a", 1]);
+    const { verdict, violations } = noResurrection(
+      history([...deleted, get("b", 4, 5)], finalReplicas),
+    );
     expect(verdict).toBe("false");
     expect(violations[0]?.sentence).toBe(
       'Replica n3 holds "a" at the end: delete of "b" by client 0 [2, 3] overwrote it and was acknowledged, and get ' +
         'of "b" by client 0 [4, 5] no longer saw it.',
     );
-    expect(noResurrection(history(deleted, left)).verdict).toBe("true");
+    expect(noResurrection(history(deleted, finalReplicas)).verdict).toBe("true");
   });
 });
 

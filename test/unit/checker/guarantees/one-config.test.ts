@@ -17,13 +17,13 @@ import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 
-const FIRST = clusterConfigOf(["a", "b", "c"].map(parseNodeId));
+const INITIAL_CONFIG = clusterConfigOf(["a", "b", "c"].map(parseNodeId));
 
 function put(properties: Partial<BucketProperties>): BucketChange {
   return { kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" };
 }
 
-function seen(node: string, at: number, clusterConfig: ClusterConfig): SeenConfig {
+function configAt(node: string, at: number, clusterConfig: ClusterConfig): SeenConfig {
   return { node, at, clusterConfig };
 }
 
@@ -39,51 +39,72 @@ function verdict(documents: Partial<ConfigHistory>): string {
 
 describe("the cluster configuration checker", () => {
   const [raiseR, setTtl] = [put({ r: 3 }), put({ ttlSeconds: 7 })];
-  const second = changedConfig(FIRST, raiseR);
+  const second = changedConfig(INITIAL_CONFIG, raiseR);
   const third = changedConfig(second, setTtl);
 
   test("accepts sequential changes only if every member ends with the last one", () => {
     const requests = [acked(10, raiseR, second), acked(30, setTtl, third)];
-    const all = [seen("a", 0, FIRST), seen("a", 11, second), seen("b", 12, second)];
-    const last = ["a", "b"].map((node) => seen(node, 31, third));
-    expect(verdict({ seen: [...all, ...last], requests, last })).toBe("true");
+    const observations = [
+      configAt("a", 0, INITIAL_CONFIG),
+      configAt("a", 11, second),
+      configAt("b", 12, second),
+    ];
+    const last = ["a", "b"].map((node) => configAt(node, 31, third));
+    expect(verdict({ seen: [...observations, ...last], requests, last })).toBe("true");
     // Member b missed the last change.
     expect(
-      verdict({ seen: all, requests, last: [seen("a", 31, third), seen("b", 12, second)] }),
+      verdict({
+        seen: observations,
+        requests,
+        last: [configAt("a", 31, third), configAt("b", 12, second)],
+      }),
     ).toBe("false");
     // No member has the last change, although it was acknowledged.
-    expect(verdict({ seen: all, requests, last: [seen("a", 12, second)] })).toBe("false");
+    expect(verdict({ seen: observations, requests, last: [configAt("a", 12, second)] })).toBe(
+      "false",
+    );
   });
 
   test("reports two different configurations with the same version", () => {
-    const other = changedConfig(FIRST, setTtl);
+    const other = changedConfig(INITIAL_CONFIG, setTtl);
     const requests = [raiseR, setTtl].map((change): RequestedChange => ({
       change,
       call: 1,
       outcome: "unknown",
       clusterConfig: undefined,
     }));
-    expect(verdict({ seen: [seen("a", 2, second), seen("b", 9, second)], requests })).toBe("true");
-    expect(verdict({ seen: [seen("a", 2, second), seen("b", 9, other)], requests })).toBe("false");
-    expect(verdict({ seen: [seen("a", 2, second)], requests: [acked(1, setTtl, other)] })).toBe(
+    expect(verdict({ seen: [configAt("a", 2, second), configAt("b", 9, second)], requests })).toBe(
+      "true",
+    );
+    expect(verdict({ seen: [configAt("a", 2, second), configAt("b", 9, other)], requests })).toBe(
+      "false",
+    );
+    expect(verdict({ seen: [configAt("a", 2, second)], requests: [acked(1, setTtl, other)] })).toBe(
       "false",
     );
   });
 
   test("reports a response that lacks the change that it acknowledges", () => {
-    expect(verdict({ requests: [acked(1, raiseR, FIRST)] })).toBe("false");
+    expect(verdict({ requests: [acked(1, raiseR, INITIAL_CONFIG)] })).toBe("false");
   });
 
   test("reports a version that reverts a change, unless a client requested the revert", () => {
-    const made = { ...changedConfig(FIRST, setTtl), version: 3 };
-    const all = [seen("a", 0, FIRST), seen("a", 11, second), seen("a", 31, made)];
-    const requests = [acked(10, raiseR, second), acked(30, setTtl, made)];
-    expect(verdict({ seen: all, requests })).toBe("false");
+    const withoutRaisedR = { ...changedConfig(INITIAL_CONFIG, setTtl), version: 3 };
+    const observations = [
+      configAt("a", 0, INITIAL_CONFIG),
+      configAt("a", 11, second),
+      configAt("a", 31, withoutRaisedR),
+    ];
+    const requests = [acked(10, raiseR, second), acked(30, setTtl, withoutRaisedR)];
+    expect(verdict({ seen: observations, requests })).toBe("false");
     // Reverting to R=2 is legal only if an earlier request for it may have been applied.
-    const back: RequestedChange = { ...acked(20, put({ r: 2 }), FIRST), clusterConfig: undefined };
-    const both = { ...changedConfig(second, put({ r: 2 })), version: 3 };
-    const steps = [seen("a", 11, second), seen("a", 31, both)];
-    const inDoubt = { ...back, outcome: "unknown" } as const;
+    const revert: RequestedChange = {
+      ...acked(20, put({ r: 2 }), INITIAL_CONFIG),
+      clusterConfig: undefined,
+    };
+    const reverted = { ...changedConfig(second, put({ r: 2 })), version: 3 };
+    const steps = [configAt("a", 11, second), configAt("a", 31, reverted)];
+    const inDoubt = { ...revert, outcome: "unknown" } as const;
     expect(verdict({ seen: steps, requests: [inDoubt] })).toBe("true");
     expect(verdict({ seen: steps, requests: [{ ...inDoubt, outcome: "not-applied" }] })).toBe(
       "false",

@@ -11,15 +11,15 @@ import { get, history, replicasHolding, put } from "../support/operations.ts";
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   oneEffect(history(operations)).verdict;
 
-const FIRST = put("a", 0, 1, { timestamp: 100 });
+const FIRST_ATTEMPT = put("a", 0, 1, { timestamp: 100 });
 
 describe("a retry after the acknowledgement", () => {
   test("must be acknowledged with the original timestamp", () => {
-    expect(oneEffect(history([FIRST, put("a", 2, 3, { timestamp: 100 })]))).toMatchObject({
+    expect(oneEffect(history([FIRST_ATTEMPT, put("a", 2, 3, { timestamp: 100 })]))).toMatchObject({
       verdict: "true",
       examined: 1,
     });
-    const again = oneEffect(history([FIRST, put("a", 2, 3, { timestamp: 101 })]));
+    const again = oneEffect(history([FIRST_ATTEMPT, put("a", 2, 3, { timestamp: 101 })]));
     expect(again.violations[0]?.sentence).toBe(
       '"a" took effect again, with timestamp 101, by put of "a" by client 0 [2, 3, timestamp 101], although it had been ' +
         'acknowledged: put of "a" by client 0 [0, 1, timestamp 100], put of "a" by client 0 [2, 3, timestamp 101].',
@@ -28,76 +28,86 @@ describe("a retry after the acknowledgement", () => {
 
   test("must not create a second version, even if its outcome is unknown", () => {
     const lost = put("a", 2);
-    expect(verdictOf(FIRST, lost)).toBe("true");
-    expect(verdictOf(FIRST, lost, get("a", 4, 5, { timestamp: 100 }))).toBe("true");
-    expect(verdictOf(FIRST, lost, get("a", 4, 5, { timestamp: 101 }))).toBe("false");
-    expect(oneEffect(history([FIRST, lost], replicasHolding(["a", 101]))).verdict).toBe("false");
+    expect(verdictOf(FIRST_ATTEMPT, lost)).toBe("true");
+    expect(verdictOf(FIRST_ATTEMPT, lost, get("a", 4, 5, { timestamp: 100 }))).toBe("true");
+    expect(verdictOf(FIRST_ATTEMPT, lost, get("a", 4, 5, { timestamp: 101 }))).toBe("false");
+    expect(oneEffect(history([FIRST_ATTEMPT, lost], replicasHolding(["a", 101]))).verdict).toBe(
+      "false",
+    );
   });
 
   test("may see a second version if another attempt began before the acknowledgement", () => {
     const early = put("a", 0);
-    expect(verdictOf(early, FIRST, put("a", 2), get("a", 4, 5, { timestamp: 101 }))).toBe("true");
-    expect(verdictOf(early, FIRST, put("a", 2, 3, { timestamp: 101 }))).toBe("true");
+    expect(verdictOf(early, FIRST_ATTEMPT, put("a", 2), get("a", 4, 5, { timestamp: 101 }))).toBe(
+      "true",
+    );
+    expect(verdictOf(early, FIRST_ATTEMPT, put("a", 2, 3, { timestamp: 101 }))).toBe("true");
   });
 
   test("may return the timestamp of either of two concurrent attempts", () => {
     const second = put("a", 0, 1, { timestamp: 105 });
-    expect(verdictOf(FIRST, second, put("a", 2, 3, { timestamp: 105 }))).toBe("true");
+    expect(verdictOf(FIRST_ATTEMPT, second, put("a", 2, 3, { timestamp: 105 }))).toBe("true");
   });
 });
 
 describe("deduplication of retries", () => {
   test.each([
-    { what: "concurrent with the first attempt", retry: { call: 1 }, judged: false },
-    { what: "called after the first attempt ended", retry: { call: 2 }, judged: true },
+    { what: "concurrent with the first attempt", retry: { call: 1 }, isRequired: false },
+    { what: "called after the first attempt ended", retry: { call: 2 }, isRequired: true },
     {
       what: "whose timestamp query may miss the first attempt",
       retry: { call: 2, r: 1, w: 2 },
-      judged: false,
+      isRequired: false,
     },
-    { what: "of an async write", first: "async", judged: false },
-    { what: "of a write that one replica acknowledged", w: 1, judged: false },
+    { what: "of an async write", first: "async", isRequired: false },
+    { what: "of a write that one replica acknowledged", w: 1, isRequired: false },
   ] as const)(
     "a retry $what must be deduplicated: $isRequired",
-    ({ retry, first, w = 2, judged }) => {
-      const acknowledged: Operation = { ...FIRST, durability: first ?? "sync", w };
+    ({ retry, first, w = 2, isRequired }) => {
+      const acknowledged: Operation = { ...FIRST_ATTEMPT, durability: first ?? "sync", w };
       const again = put("a", 2, 3, { timestamp: 101, ...retry });
-      expect(verdictOf(acknowledged, again)).toBe(judged ? "false" : "true");
+      expect(verdictOf(acknowledged, again)).toBe(isRequired ? "false" : "true");
     },
   );
 
   /** Other writes between the first attempt and the retry. */
-  const others = (count: number, details: Partial<Operation> = {}): readonly Operation[] =>
+  const otherWrites = (count: number, details: Partial<Operation> = {}): readonly Operation[] =>
     Array.from({ length: count }, (_, i) =>
       put(`other ${i}`, 2, 3, { timestamp: 200 + i, ...details }),
     );
   const RETRY = put("a", 4, 5, { timestamp: 999 });
 
   test("a retry must be deduplicated after 15 newer writes, but not after 16", () => {
-    expect(verdictOf(FIRST, ...others(15), RETRY)).toBe("false");
-    expect(verdictOf(FIRST, ...others(16), RETRY)).toBe("true");
+    expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(15), RETRY)).toBe("false");
+    expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16), RETRY)).toBe("true");
   });
 
   test("writes with an equal timestamp count towards the limit of 16", () => {
-    expect(verdictOf(FIRST, ...others(15, { timestamp: FIRST.timestamp }), RETRY)).toBe("false");
-    expect(verdictOf(FIRST, ...others(16, { timestamp: FIRST.timestamp }), RETRY)).toBe("true");
+    expect(
+      verdictOf(FIRST_ATTEMPT, ...otherWrites(15, { timestamp: FIRST_ATTEMPT.timestamp }), RETRY),
+    ).toBe("false");
+    expect(
+      verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { timestamp: FIRST_ATTEMPT.timestamp }), RETRY),
+    ).toBe("true");
   });
 
   test("writes of unknown outcome count towards the limit; older, later, rejected and other keys' writes do not", () => {
-    expect(verdictOf(FIRST, ...others(16, { timestamp: 99 }), RETRY)).toBe("false");
-    expect(verdictOf(FIRST, ...others(16, { call: 6, end: 7 }), RETRY)).toBe("false");
+    expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { timestamp: 99 }), RETRY)).toBe("false");
+    expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { call: 6, end: 7 }), RETRY)).toBe("false");
     const unknown = { timestamp: undefined, end: undefined, outcome: "unknown" } as const;
-    expect(verdictOf(FIRST, ...others(16, unknown), RETRY)).toBe("true");
-    expect(verdictOf(FIRST, ...others(16, { outcome: "not-applied" }), RETRY)).toBe("false");
-    expect(verdictOf(FIRST, ...others(16, { key: "elsewhere" }), RETRY)).toBe("false");
+    expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, unknown), RETRY)).toBe("true");
+    expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { outcome: "not-applied" }), RETRY)).toBe(
+      "false",
+    );
+    expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { key: "elsewhere" }), RETRY)).toBe("false");
   });
 
   // An HLC timestamp has 2,048 ticks per millisecond.
   test("a retry must be deduplicated until the key has a timestamp more than 10 minutes newer", () => {
     const minutes = (count: number): number => 100 + count * 60_000 * 2_048;
     const newest = (timestamp: number): Operation => put("newest", 2, 3, { timestamp });
-    expect(verdictOf(FIRST, newest(minutes(10)), RETRY)).toBe("false");
-    expect(verdictOf(FIRST, newest(minutes(10) + 1), RETRY)).toBe("true");
+    expect(verdictOf(FIRST_ATTEMPT, newest(minutes(10)), RETRY)).toBe("false");
+    expect(verdictOf(FIRST_ATTEMPT, newest(minutes(10) + 1), RETRY)).toBe("true");
   });
 });
 

@@ -17,19 +17,19 @@ import {
   withoutTimestamps,
 } from "../support/register-histories.ts";
 
-const TINY = { operationsMax: 7, keys: 1 };
+const SMALL_HISTORY = { operationsMax: 7, keys: 1 };
 
 const verdictOf = (...operations: readonly Operation[]): Verdict =>
   regular(history(operations)).verdict;
 
 test("without timestamps, the checkers for stale, unwritten and rejected values together agree with brute force", () => {
   const verdictCounts = new Map<boolean, number>();
-  forAll([fc.oneof(anyHistory(TINY), withOneReadChanged(TINY))], (seen) => {
-    const withoutTimestamp = withoutTimestamps(seen);
+  forAll([fc.oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))], (recorded) => {
+    const withoutTimestamp = withoutTimestamps(recorded);
     const findings = [unwritten, outcomeHonesty, regular].map((checker) =>
       checker(withoutTimestamp),
     );
-    const isRegular = isWeaklyRegular(seen.operations);
+    const isRegular = isWeaklyRegular(recorded.operations);
     verdictCounts.set(isRegular, (verdictCounts.get(isRegular) ?? 0) + 1);
     expect(findings.every(({ verdict }) => verdict === "true")).toBe(isRegular);
   });
@@ -37,7 +37,7 @@ test("without timestamps, the checkers for stale, unwritten and rejected values 
 });
 
 test("reports a get whose timestamp is below that of an earlier acknowledged write", () => {
-  const isBelow = ({ operations }: History): boolean =>
+  const hasStaleTimestamp = ({ operations }: History): boolean =>
     operations.some(
       (it) =>
         it.kind === "get" &&
@@ -50,9 +50,11 @@ test("reports a get whose timestamp is below that of an earlier acknowledged wri
             (it.version === undefined || (it.timestamp ?? NaN) < (write.timestamp ?? NaN)),
         ),
     );
-  forAll([shuffledTimestamps({ operationsMax: 12, keys: 2 })], (seen) => {
-    const byTimes = regular(withoutTimestamps(seen)).verdict === "false";
-    expect(regular(seen).verdict).toBe(byTimes || isBelow(seen) ? "false" : "true");
+  forAll([shuffledTimestamps({ operationsMax: 12, keys: 2 })], (recorded) => {
+    const failsWithoutTimestamps = regular(withoutTimestamps(recorded)).verdict === "false";
+    expect(regular(recorded).verdict).toBe(
+      failsWithoutTimestamps || hasStaleTimestamp(recorded) ? "false" : "true",
+    );
   });
 });
 

@@ -11,39 +11,56 @@ import { oneDot } from "../../../../src/checker/guarantees/one-dot.ts";
 import { siblingLimit } from "../../../../src/checker/guarantees/sibling-limit.ts";
 import { summary } from "../../../../src/checker/summary.ts";
 import { forAll } from "../../core/support/for-all.ts";
-import * as usual from "../support/operations.ts";
+import * as register from "../support/operations.ts";
 import { sibling, siblingsHistory } from "../support/siblings-store.ts";
 import type { SiblingsHistory } from "../support/siblings-store.ts";
 
-type Facts = Partial<Causality> & Partial<Operation>;
+type Overrides = Partial<Causality> & Partial<Operation>;
 
-function causalityOf(facts: Facts): Causality {
-  const { blindWrites = "overwrite", siblingsMax = 32, sent, context, siblings = [] } = facts;
+function causalityOf(overrides: Overrides): Causality {
+  const { blindWrites = "overwrite", siblingsMax = 32, sent, context, siblings = [] } = overrides;
   return { blindWrites, siblingsMax, sent, context, siblings };
 }
 
 /** The version's name gives its timestamp: `v7` has timestamp 7. */
-function put(version: string, call: number, end?: number, facts: Facts = {}): Operation {
-  const { w = 2, durability = "sync", outcome = end === undefined ? "unknown" : "ok" } = facts;
+function put(version: string, call: number, end?: number, overrides: Overrides = {}): Operation {
+  const { w = 2, durability = "sync", outcome = end === undefined ? "unknown" : "ok" } = overrides;
   const timestamp = outcome === "not-applied" ? undefined : Number(version.slice(1));
-  const { expiresAt } = facts;
-  const causality = causalityOf(facts);
-  return usual.put(version, call, end, { w, durability, outcome, timestamp, expiresAt, causality });
+  const { expiresAt } = overrides;
+  const causality = causalityOf(overrides);
+  return register.put(version, call, end, {
+    w,
+    durability,
+    outcome,
+    timestamp,
+    expiresAt,
+    causality,
+  });
 }
 
-function get(versions: readonly string[], call: number, end: number, facts: Facts = {}): Operation {
-  const { r = 2 } = facts;
+function get(
+  versions: readonly string[],
+  call: number,
+  end: number,
+  overrides: Overrides = {},
+): Operation {
+  const { r = 2 } = overrides;
   const siblings = versions.map(sibling);
-  return usual.get(undefined, call, end, { r, causality: causalityOf({ siblings, ...facts }) });
+  return register.get(undefined, call, end, {
+    r,
+    causality: causalityOf({ siblings, ...overrides }),
+  });
 }
 
-function held(siblings: readonly SeenSibling[]): ReturnType<typeof usual.replicasHolding> {
+function replicasWith(
+  siblings: readonly SeenSibling[],
+): ReturnType<typeof register.replicasHolding> {
   const record = { version: "", timestamp: 0, tombstone: false, digest: "", siblings };
   return ["n1", "n2", "n3"].map((node) => ({ node, records: new Map([["k", record]]) }));
 }
 
 /** Replaces the siblings that the last get returns. */
-function lastGetShowing(
+function withLastGetReturning(
   { history }: SiblingsHistory,
   versions: readonly string[],
 ): readonly Operation[] {
@@ -57,7 +74,7 @@ function lastGetShowing(
   );
 }
 
-function lastShown({ history }: SiblingsHistory): readonly string[] {
+function versionsOfLastGet({ history }: SiblingsHistory): readonly string[] {
   const last = history.operations.at(-1)?.causality?.siblings ?? [];
   return last.map(({ version }) => version);
 }
@@ -74,9 +91,9 @@ describe("against a model store that tracks the full causal history", () => {
 
   test("lost-siblings reports any sibling that is removed from the last get", () => {
     forAll([siblingsHistory], (model) => {
-      const shown = lastShown(model);
+      const shown = versionsOfLastGet(model);
       for (const lost of shown) {
-        const operations = lastGetShowing(
+        const operations = withLastGetReturning(
           model,
           shown.filter((version) => version !== lost),
         );
@@ -90,15 +107,18 @@ describe("against a model store that tracks the full causal history", () => {
 
   test("false-siblings reports any superseded version that is added to the last get", () => {
     forAll([siblingsHistory], (model) => {
-      const shown = lastShown(model);
+      const shown = versionsOfLastGet(model);
       for (const old of model.seenBy.keys()) {
         if (shown.includes(old) || !shown.some((it) => model.seenBy.get(it)?.has(old))) continue;
         // Drop the last get's context, so that the superseded version does not become part of it.
-        const operations = lastGetShowing(model, [...shown, old]).slice(0, -1);
-        const last = lastGetShowing(model, [...shown, old]).at(-1);
+        const operations = withLastGetReturning(model, [...shown, old]).slice(0, -1);
+        const last = withLastGetReturning(model, [...shown, old]).at(-1);
         if (last?.causality === undefined) throw new Error("the last one is a get");
-        const unnamed = { ...last, causality: { ...last.causality, context: undefined } };
-        const finding = falseSiblings({ operations: [...operations, unnamed], replicas: [] });
+        const withoutContext = { ...last, causality: { ...last.causality, context: undefined } };
+        const finding = falseSiblings({
+          operations: [...operations, withoutContext],
+          replicas: [],
+        });
         expect(finding.verdict).toBe("false");
       }
     });
@@ -109,7 +129,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
   const verdict = (operations: readonly Operation[], siblings?: readonly string[]): string =>
     lostSiblings({
       operations,
-      replicas: held(
+      replicas: replicasWith(
         (siblings ?? operations.at(-1)?.causality?.siblings.map((it) => it.version) ?? []).map(
           sibling,
         ),
@@ -117,12 +137,12 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
     }).verdict;
 
   test("a write supersedes only the versions in its context", () => {
-    const begin = [put("v1", 0, 5), get(["v1"], 10, 15, { context: "c1" })];
+    const setup = [put("v1", 0, 5), get(["v1"], 10, 15, { context: "c1" })];
     const concurrent = put("v2", 20, 25, { sent: "c1" });
     const other = put("v3", 30, 35, { sent: "c1" });
-    expect(verdict([...begin, concurrent, other, get(["v2", "v3"], 40, 45)])).toBe("true");
-    expect(verdict([...begin, concurrent, other, get(["v3"], 40, 45)])).toBe("false");
-    expect(verdict([...begin, concurrent, get([], 40, 45)])).toBe("false");
+    expect(verdict([...setup, concurrent, other, get(["v2", "v3"], 40, 45)])).toBe("true");
+    expect(verdict([...setup, concurrent, other, get(["v3"], 40, 45)])).toBe("false");
+    expect(verdict([...setup, concurrent, get([], 40, 45)])).toBe("false");
   });
 
   test("a context from another key supersedes nothing", () => {
@@ -132,10 +152,10 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
   });
 
   test("a blind write of unknown outcome cannot supersede writes made after it was read or superseded", () => {
-    const begin = [put("v1", 0), put("v2", 10, 20), get(["v2"], 30, 35, { context: "c2" })];
+    const setup = [put("v1", 0), put("v2", 10, 20), get(["v2"], 30, 35, { context: "c2" })];
     const later = put("v3", 40, 45, { sent: "c2" });
-    expect(verdict([...begin, later, get(["v3"], 50, 55)])).toBe("true");
-    expect(verdict([...begin, later, get(["v2"], 50, 55)])).toBe("false");
+    expect(verdict([...setup, later, get(["v3"], 50, 55)])).toBe("true");
+    expect(verdict([...setup, later, get(["v2"], 50, 55)])).toBe("false");
     const shown = [put("v1", 0), get(["v1"], 30, 35), put("v2", 40, 45)];
     expect(verdict([...shown, get(["v1"], 50, 55)])).toBe("false");
     // If v1 is first read only now, it may be newer than v2.
@@ -228,7 +248,10 @@ test("if one attempt creates two versions, neither is attributed to a rejected r
   const refused = put("v1", 10, 15, { outcome: "not-applied" });
   const secondVersion = { ...sibling("v1"), timestamp: 9, dot: "another" };
   const operations = [put("v1", 0, 5), refused, get([], 20, 25, { siblings: [secondVersion] })];
-  const findings = checkAll({ operations, replicas: held([secondVersion]) }, SIBLINGS_CHECKERS);
+  const findings = checkAll(
+    { operations, replicas: replicasWith([secondVersion]) },
+    SIBLINGS_CHECKERS,
+  );
   expect(summary(findings)).toMatch(/^passed$/m);
 });
 
@@ -237,11 +260,11 @@ describe("the false-siblings checker (a superseded version is still returned)", 
     falseSiblings({ operations, replicas: [] }).verdict;
 
   test("reports a version returned alongside a write whose context included it", () => {
-    const begin = [put("v1", 0, 5), get(["v1"], 10, 15, { context: "c1" })];
-    expect(verdict(...begin, put("v2", 20, 25, { sent: "c1" }), get(["v1", "v2"], 30, 35))).toBe(
+    const setup = [put("v1", 0, 5), get(["v1"], 10, 15, { context: "c1" })];
+    expect(verdict(...setup, put("v2", 20, 25, { sent: "c1" }), get(["v1", "v2"], 30, 35))).toBe(
       "false",
     );
-    expect(verdict(...begin, put("v2", 20, 25, { sent: "c0" }), get(["v1", "v2"], 30, 35))).toBe(
+    expect(verdict(...setup, put("v2", 20, 25, { sent: "c0" }), get(["v1", "v2"], 30, 35))).toBe(
       "true",
     );
   });
@@ -279,13 +302,13 @@ describe("the false-siblings checker (a superseded version is still returned)", 
   });
 
   test("reports a superseded version in a replica's final state", () => {
-    const begin = [
+    const setup = [
       put("v1", 0, 5),
       get(["v1"], 10, 15, { context: "c1" }),
       put("v2", 20, 25, { sent: "c1" }),
     ];
-    const replicas = held([sibling("v1"), sibling("v2")]);
-    expect(falseSiblings({ operations: begin, replicas }).verdict).toBe("false");
+    const replicas = replicasWith([sibling("v1"), sibling("v2")]);
+    expect(falseSiblings({ operations: setup, replicas }).verdict).toBe("false");
   });
 });
 
@@ -313,7 +336,7 @@ test("reports siblings that were never written or whose write was rejected", () 
   const refused = put("v2", 0, 5, { outcome: "not-applied" });
   const ops = [put("v1", 0, 5), refused, get(["v1", "v2", "v3"], 10, 15)];
   const findings = checkAll(
-    { operations: ops, replicas: held([sibling("v1")]) },
+    { operations: ops, replicas: replicasWith([sibling("v1")]) },
     SIBLINGS_CHECKERS,
   );
   expect(passed(findings)).toBe(false);

@@ -18,24 +18,24 @@ const writesOf = ({ operations }: History): readonly Operation[] =>
 describe("write order, compared with a check of every pair of writes", () => {
   test("reports exactly the histories whose timestamps or final state contradict real-time order", () => {
     const verdictCounts = new Map<boolean, number>();
-    forAll([shuffledTimestamps({ operationsMax: 10, keys: 2 })], (seen) => {
+    forAll([shuffledTimestamps({ operationsMax: 10, keys: 2 })], (recorded) => {
       const observations = [
-        ...seen.operations,
-        ...seen.replicas.flatMap(({ records }) => [...records.values()]),
+        ...recorded.operations,
+        ...recorded.replicas.flatMap(({ records }) => [...records.values()]),
       ];
       const timestampOf = (write: Operation): number =>
         observations.find((it) => it.version === write.version && it.timestamp !== undefined)
           ?.timestamp ?? NaN;
       const isFinal = (write: Operation): boolean =>
-        seen.replicas[0]?.records.get(write.key)?.version === write.version;
-      const isDisordered = pairs(writesOf(seen)).some(
+        recorded.replicas[0]?.records.get(write.key)?.version === write.version;
+      const isDisordered = pairs(writesOf(recorded)).some(
         ([a, b]) =>
           a.key === b.key &&
           isBefore(a, b) &&
           (timestampOf(a) >= timestampOf(b) || (b.outcome === "ok" && isFinal(a))),
       );
       verdictCounts.set(isDisordered, (verdictCounts.get(isDisordered) ?? 0) + 1);
-      expect(writeOrder(seen).verdict).toBe(isDisordered ? "false" : "true");
+      expect(writeOrder(recorded).verdict).toBe(isDisordered ? "false" : "true");
     });
     expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(
       10,
@@ -43,41 +43,43 @@ describe("write order, compared with a check of every pair of writes", () => {
   });
 
   test("reports two sequential writes whose timestamps are swapped", () => {
-    let caught = 0;
-    forAll([atomicHistory({ operationsMax: 12, keys: 1 })], (seen) => {
-      const ordered = pairs(writesOf(seen)).find(([a, b]) => isBefore(a, b) && b.outcome === "ok");
+    let violationCount = 0;
+    forAll([atomicHistory({ operationsMax: 12, keys: 1 })], (recorded) => {
+      const ordered = pairs(writesOf(recorded)).find(
+        ([a, b]) => isBefore(a, b) && b.outcome === "ok",
+      );
       if (ordered === undefined) return;
       const [a, b] = ordered;
       const swap = (it: Operation): Operation => ({
         ...it,
         timestamp: it === a ? b.timestamp : it === b ? a.timestamp : it.timestamp,
       });
-      caught += 1;
-      expect(verdictOf(...seen.operations.map(swap))).toBe("false");
+      violationCount += 1;
+      expect(verdictOf(...recorded.operations.map(swap))).toBe("false");
     });
-    expect(caught).toBeGreaterThan(10);
+    expect(violationCount).toBeGreaterThan(10);
   });
 });
 
 describe("timestamps of sequential writes", () => {
   // Those with L + W > N, where L = max(R, N + 1 − R) is from the later write and W from the earlier one.
   test.each([
-    { earlier: 1, r: 2, w: 2, judged: false },
-    { earlier: 2, r: 2, w: 2, judged: true },
-    { earlier: 3, r: 2, w: 2, judged: true },
-    { earlier: 1, r: 1, w: 3, judged: true },
-    { earlier: 1, r: 3, w: 1, judged: true },
-    { earlier: 1, r: 3, w: 3, judged: true },
-    { earlier: 3, r: 1, w: 1, judged: false },
-    { earlier: 3, r: 2, w: 1, judged: false },
+    { earlier: 1, r: 2, w: 2, isRequired: false },
+    { earlier: 2, r: 2, w: 2, isRequired: true },
+    { earlier: 3, r: 2, w: 2, isRequired: true },
+    { earlier: 1, r: 1, w: 3, isRequired: true },
+    { earlier: 1, r: 3, w: 1, isRequired: true },
+    { earlier: 1, r: 3, w: 3, isRequired: true },
+    { earlier: 3, r: 1, w: 1, isRequired: false },
+    { earlier: 3, r: 2, w: 1, isRequired: false },
   ])(
     "must increase for W=$earlier followed by R=$r W=$w (N=3): $isRequired",
-    ({ earlier, r, w, judged }) => {
+    ({ earlier, r, w, isRequired }) => {
       const verdict = verdictOf(
         put("a", 0, 1, { timestamp: 9, w: earlier }),
         put("b", 2, 3, { timestamp: 5, r, w }),
       );
-      expect(verdict).toBe(judged ? "false" : "true");
+      expect(verdict).toBe(isRequired ? "false" : "true");
     },
   );
 
@@ -102,8 +104,11 @@ describe("timestamps of sequential writes", () => {
 });
 
 test("reports a version whose stored timestamp differs from the acknowledged one", () => {
-  const seen = history([put("a", 0, 1, { timestamp: 9 })], replicasHolding(["a", 9], ["a", 10]));
-  expect(writeOrder(seen).violations[0]?.sentence).toBe(
+  const recorded = history(
+    [put("a", 0, 1, { timestamp: 9 })],
+    replicasHolding(["a", 9], ["a", 10]),
+  );
+  expect(writeOrder(recorded).violations[0]?.sentence).toBe(
     '"a" has two timestamps: 9 (put of "a" by client 0 [0, 1, timestamp 9]) and 10 at replica n2.',
   );
 });

@@ -19,27 +19,27 @@ function isViolation(...operations: readonly Operation[]): boolean {
 
 describe("in one session", () => {
   test("a get must not return an older version than the client wrote or read, even with R=W=1", () => {
-    const wrote = put("a", 0, 1, inSession(5));
-    expect(isViolation(wrote, get("z", 2, 3, inSession(4)))).toBe(true);
-    expect(isViolation(wrote, get(undefined, 2, 3, inSession(undefined)))).toBe(true);
-    expect(isViolation(wrote, get("a", 2, 3, inSession(5)))).toBe(false);
+    const ownWrite = put("a", 0, 1, inSession(5));
+    expect(isViolation(ownWrite, get("z", 2, 3, inSession(4)))).toBe(true);
+    expect(isViolation(ownWrite, get(undefined, 2, 3, inSession(undefined)))).toBe(true);
+    expect(isViolation(ownWrite, get("a", 2, 3, inSession(5)))).toBe(false);
     const read = get("b", 2, 3, inSession(9));
-    expect(isViolation(wrote, read, get("a", 4, 5, inSession(5)))).toBe(true);
+    expect(isViolation(ownWrite, read, get("a", 4, 5, inSession(5)))).toBe(true);
   });
 
   test("a write must be newer than every version of the key that the client read or attempted", () => {
     const read = get("b", 0, 1, inSession(9));
-    const tried = put("t", 2, undefined, inSession(12));
+    const unacknowledgedWrite = put("t", 2, undefined, inSession(12));
     const next = (timestamp: number) => put("w", 4, 5, inSession(timestamp));
     expect(isViolation(read, next(9))).toBe(true);
     expect(isViolation(read, next(10))).toBe(false);
-    expect(isViolation(read, tried, next(11))).toBe(true);
+    expect(isViolation(read, unacknowledgedWrite, next(11))).toBe(true);
     expect(isViolation(read, { ...next(3), key: "other" })).toBe(false);
   });
 
   test("accepts a write without a timestamp, and an empty get after an expiry", () => {
-    const wrote = put("a", 0, 1, inSession(5));
-    expect(isViolation(wrote, put("b", 2, 3, inSession(undefined)))).toBe(false);
+    const ownWrite = put("a", 0, 1, inSession(5));
+    expect(isViolation(ownWrite, put("b", 2, 3, inSession(undefined)))).toBe(false);
     const expires = put("a", 0, 1, { ...inSession(5), expiresAt: 10 });
     expect(isViolation(expires, get(undefined, 20, 21, inSession(undefined)))).toBe(false);
   });
@@ -54,8 +54,8 @@ describe("in one session", () => {
   });
 
   test("the guarantee does not cover other clients, or requests without a session token", () => {
-    const wrote = put("a", 0, 1, inSession(5));
-    expect(isViolation(wrote, get("z", 2, 3, inSession(4, 2)))).toBe(false);
-    expect(isViolation(wrote, get("z", 2, 3, { client: 1, timestamp: 4, r: 1 }))).toBe(false);
+    const ownWrite = put("a", 0, 1, inSession(5));
+    expect(isViolation(ownWrite, get("z", 2, 3, inSession(4, 2)))).toBe(false);
+    expect(isViolation(ownWrite, get("z", 2, 3, { client: 1, timestamp: 4, r: 1 }))).toBe(false);
   });
 });

@@ -24,44 +24,52 @@ import {
   withOneReadChanged,
   withoutTimestamps,
 } from "../support/register-histories.ts";
-import { forgetsReads, inSessions, missesOwnWrite, reordersWrites } from "../support/sessions.ts";
+import {
+  violatesWritesFollowReads,
+  inSessions,
+  missesOwnWrite,
+  reordersWrites,
+} from "../support/sessions.ts";
 
-const TINY = { operationsMax: 7, keys: 1 };
-const tiny = fc
-  .oneof(anyHistory(TINY), withOneReadChanged(TINY))
-  .map((seen) => inSessions({ ...seen, replicas: [] }));
+const SMALL_HISTORY = { operationsMax: 7, keys: 1 };
+const smallHistories = fc
+  .oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))
+  .map((recorded) => inSessions({ ...recorded, replicas: [] }));
 
 /** The names of the session checkers that report a violation. */
-function failingCheckers(seen: History): readonly string[] {
-  return checkAll(seen, SESSION_CHECKERS)
+function failingCheckers(recorded: History): readonly string[] {
+  return checkAll(recorded, SESSION_CHECKERS)
     .filter(({ verdict }) => verdict === "false")
     .map(({ checker }) => checker);
 }
 
-const by = (client: number, timestamp?: number): Partial<Operation> => ({ client, timestamp });
+const byClient = (client: number, timestamp?: number): Partial<Operation> => ({
+  client,
+  timestamp,
+});
 
 test("the sessions of a correct register pass, with and without timestamps", () => {
-  forAll([atomicHistory({ operationsMax: 60, keys: 2 }).map(inSessions)], (seen) => {
-    expect(failingCheckers(seen)).toEqual([]);
-    expect(failingCheckers(withoutTimestamps(seen))).toEqual([]);
+  forAll([atomicHistory({ operationsMax: 60, keys: 2 }).map(inSessions)], (recorded) => {
+    expect(failingCheckers(recorded)).toEqual([]);
+    expect(failingCheckers(withoutTimestamps(recorded))).toEqual([]);
   });
 });
 
 describe("session checkers without timestamps, on up to 7 operations", () => {
-  const DEFINITIONS: readonly (readonly [string, Checker, (seen: History) => boolean])[] = [
+  const DEFINITIONS: readonly (readonly [string, Checker, (recorded: History) => boolean])[] = [
     ["read-your-writes", readYourWrites, missesOwnWrite],
     ["monotonic-writes", monotonicWrites, reordersWrites],
-    ["writes-follow-reads", writesFollowReads, forgetsReads],
+    ["writes-follow-reads", writesFollowReads, violatesWritesFollowReads],
   ];
 
   test.each(DEFINITIONS)("%s agrees with its naive definition", (_name, checker, isBroken) => {
     const verdictCounts = new Map<boolean, number>();
     forAll(
-      [tiny],
-      (seen) => {
-        const broken = isBroken(seen);
+      [smallHistories],
+      (recorded) => {
+        const broken = isBroken(recorded);
         verdictCounts.set(broken, (verdictCounts.get(broken) ?? 0) + 1);
-        expect(checker(withoutTimestamps(seen)).verdict).toBe(broken ? "false" : "true");
+        expect(checker(withoutTimestamps(recorded)).verdict).toBe(broken ? "false" : "true");
       },
       2_000,
     );
@@ -71,33 +79,35 @@ describe("session checkers without timestamps, on up to 7 operations", () => {
   });
 
   test("session-monotonic-reads reports a violation only if no order of the versions explains the reads", () => {
-    let caught = 0;
+    let violationCount = 0;
     forAll(
-      [tiny],
-      (seen) => {
-        const { verdict } = sessionMonotonicReads(withoutTimestamps(seen));
-        const clients = new Set(seen.operations.map(({ client }) => client));
+      [smallHistories],
+      (recorded) => {
+        const { verdict } = sessionMonotonicReads(withoutTimestamps(recorded));
+        const clients = new Set(recorded.operations.map(({ client }) => client));
         // Check each process's gets against the writes of all processes.
         const explained = [...clients].every((client) =>
-          isMonotonic(seen.operations.filter((it) => it.kind !== "get" || it.client === client)),
+          isMonotonic(
+            recorded.operations.filter((it) => it.kind !== "get" || it.client === client),
+          ),
         );
-        if (verdict === "false") caught += 1;
+        if (verdict === "false") violationCount += 1;
         expect(verdict === "false" && explained).toBe(false);
       },
       1_000,
     );
-    expect(caught).toBeGreaterThan(0);
+    expect(violationCount).toBeGreaterThan(0);
   });
 });
 
 describe("session checkers with random timestamps", () => {
   const shuffled = shuffledTimestamps({ operationsMax: 9, keys: 1 }).map(inSessions);
   const hasTimestamp = ({ timestamp }: Operation): boolean => timestamp !== undefined;
-  const breaks = (seen: History, known: (it: Operation) => boolean): boolean => {
-    const timestamped = seen.operations.filter((it) => it.outcome === "ok" && hasTimestamp(it));
+  const hasTimestampInversion = (recorded: History, known: (it: Operation) => boolean): boolean => {
+    const timestamped = recorded.operations.filter((it) => it.outcome === "ok" && hasTimestamp(it));
     const writes = timestamped.filter(({ kind }) => kind !== "get");
     const isEarly = (it: Operation): boolean =>
-      seen.operations.some(
+      recorded.operations.some(
         (write) => write.kind !== "get" && write.version === it.version && isBefore(it, write),
       );
     return pairs(timestamped).some(
@@ -117,78 +127,92 @@ describe("session checkers with random timestamps", () => {
   ] as const)(
     "%s reports a write whose timestamp is below one that its process had already seen",
     (_name, checker, known) => {
-      let caught = 0;
-      forAll([shuffled], (seen) => {
-        if (!breaks(seen, known)) return;
-        caught += 1;
-        expect(checker(seen).verdict).toBe("false");
+      let violationCount = 0;
+      forAll([shuffled], (recorded) => {
+        if (!hasTimestampInversion(recorded, known)) return;
+        violationCount += 1;
+        expect(checker(recorded).verdict).toBe("false");
       });
-      expect(caught).toBeGreaterThan(0);
+      expect(violationCount).toBeGreaterThan(0);
     },
   );
 });
 
 describe("each guarantee, N=3 R=W=2, processes 1 and 2", () => {
   test("read your writes: a get must see its own process's writes, but may miss those of others", () => {
-    const own = [put("a", 0, 1, by(1)), put("b", 2, 3, by(1)), get("a", 4, 5, by(1))];
+    const own = [
+      put("a", 0, 1, byClient(1)),
+      put("b", 2, 3, byClient(1)),
+      get("a", 4, 5, byClient(1)),
+    ];
     expect(failingCheckers(history(own))).toEqual(["read-your-writes"]);
-    const others = [put("a", 0, 1, by(1)), put("b", 2, 3, by(2)), get("a", 4, 5, by(1))];
+    const others = [
+      put("a", 0, 1, byClient(1)),
+      put("b", 2, 3, byClient(2)),
+      get("a", 4, 5, byClient(1)),
+    ];
     expect(failingCheckers(history(others))).toEqual([]);
   });
 
   test("monotonic reads: applies within one process, not across processes", () => {
-    const writes = [put("a", 0, 1, by(3)), put("b", 2, undefined, by(4))];
-    const back = [get("b", 3, 4, by(1)), get("a", 5, 6, by(1))];
-    expect(failingCheckers(history([...writes, ...back]))).toEqual(["session-monotonic-reads"]);
-    const between = [get("b", 3, 4, by(1)), get("a", 5, 6, by(2))];
+    const writes = [put("a", 0, 1, byClient(3)), put("b", 2, undefined, byClient(4))];
+    const newThenOld = [get("b", 3, 4, byClient(1)), get("a", 5, 6, byClient(1))];
+    expect(failingCheckers(history([...writes, ...newThenOld]))).toEqual([
+      "session-monotonic-reads",
+    ]);
+    const between = [get("b", 3, 4, byClient(1)), get("a", 5, 6, byClient(2))];
     expect(failingCheckers(history([...writes, ...between]))).toEqual([]);
   });
 
   test("monotonic writes: detects reordering from timestamps, gets or the final state", () => {
-    const timestamped = [put("a", 0, 1, by(1, 9)), put("b", 2, 3, by(1, 5))];
+    const timestamped = [put("a", 0, 1, byClient(1, 9)), put("b", 2, 3, byClient(1, 5))];
     expect(failingCheckers(history(timestamped))).toEqual(["monotonic-writes"]);
-    const writes = [put("a", 0, 1, by(1)), put("b", 2, 3, by(1))];
-    const seen = [...writes, get("b", 4, 5, by(2)), get("a", 6, 7, by(3))];
-    expect(failingCheckers(history(seen))).toEqual(["monotonic-writes"]);
-    const left = replicasHolding(["a", 9], ["a", 9], ["a", 9]);
-    expect(failingCheckers(history(writes, left))).toEqual(["monotonic-writes"]);
+    const writes = [put("a", 0, 1, byClient(1)), put("b", 2, 3, byClient(1))];
+    const recorded = [...writes, get("b", 4, 5, byClient(2)), get("a", 6, 7, byClient(3))];
+    expect(failingCheckers(history(recorded))).toEqual(["monotonic-writes"]);
+    const finalReplicas = replicasHolding(["a", 9], ["a", 9], ["a", 9]);
+    expect(failingCheckers(history(writes, finalReplicas))).toEqual(["monotonic-writes"]);
   });
 
   test("writes follow reads: applies even if the version that was read was never acknowledged", () => {
     const timestamped = [
-      put("a", 0, undefined, by(2)),
-      get("a", 1, 2, by(1, 9)),
-      put("b", 3, 4, by(1, 5)),
+      put("a", 0, undefined, byClient(2)),
+      get("a", 1, 2, byClient(1, 9)),
+      put("b", 3, 4, byClient(1, 5)),
     ];
     expect(failingCheckers(history(timestamped))).toEqual(["writes-follow-reads"]);
-    const seen = [
-      put("a", 0, undefined, by(2)),
-      get("a", 1, 2, by(1)),
-      put("b", 3, 4, by(1)),
-      get("b", 5, 6, by(3)),
-      get("a", 7, 8, by(4)),
+    const recorded = [
+      put("a", 0, undefined, byClient(2)),
+      get("a", 1, 2, byClient(1)),
+      put("b", 3, 4, byClient(1)),
+      get("b", 5, 6, byClient(3)),
+      get("a", 7, 8, byClient(4)),
     ];
-    expect(failingCheckers(history(seen))).toEqual(["writes-follow-reads"]);
+    expect(failingCheckers(history(recorded))).toEqual(["writes-follow-reads"]);
   });
 });
 
 test("examines only writes that follow an earlier write or read of their process", () => {
-  const seen = history([put("a", 0, 1, by(1)), put("b", 2, 3, by(1)), get("b", 4, 5, by(1))]);
-  expect(monotonicWrites(seen).examined).toBe(1);
-  expect(writesFollowReads(seen).examined).toBe(0);
+  const recorded = history([
+    put("a", 0, 1, byClient(1)),
+    put("b", 2, 3, byClient(1)),
+    get("b", 4, 5, byClient(1)),
+  ]);
+  expect(monotonicWrites(recorded).examined).toBe(1);
+  expect(writesFollowReads(recorded).examined).toBe(0);
 });
 
 describe("anomalies outside the session guarantees are not reported", () => {
   test("a stale read with N=3 R=W=1 passes, unless it is checked as if quorums were strict", () => {
     const weak = { r: 1, w: 1, client: 1 };
-    const seen = history([
+    const recorded = history([
       put("a", 0, 1, weak),
       put("b", 2, 3, weak),
       get("b", 4, 5, weak),
       get("a", 6, 7, weak),
     ]);
-    expect(failingCheckers(seen)).toEqual([]);
-    expect(failingCheckers(asIfStrict(seen))).toEqual([
+    expect(failingCheckers(recorded)).toEqual([]);
+    expect(failingCheckers(asIfStrict(recorded))).toEqual([
       "read-your-writes",
       "session-monotonic-reads",
       "monotonic-writes",
@@ -196,26 +220,30 @@ describe("anomalies outside the session guarantees are not reported", () => {
   });
 
   test("a write with R=W=2 may miss a version that its process read with R=1", () => {
-    const read = get("a", 1, 2, { ...by(1, 9), r: 1 });
-    const seen = [put("a", 0, undefined, by(2)), read, put("b", 3, 4, by(1, 5))];
-    expect(failingCheckers(history(seen))).toEqual([]);
+    const read = get("a", 1, 2, { ...byClient(1, 9), r: 1 });
+    const recorded = [put("a", 0, undefined, byClient(2)), read, put("b", 3, 4, byClient(1, 5))];
+    expect(failingCheckers(history(recorded))).toEqual([]);
   });
 
   test("a retry is ordered by its first attempt, regardless of later reads", () => {
-    const seen = [
-      put("a", 0, undefined, by(1)),
-      put("b", 1, 2, by(2, 9)),
-      get("b", 3, 4, by(1, 9)),
-      put("a", 5, 6, by(1, 5)),
+    const recorded = [
+      put("a", 0, undefined, byClient(1)),
+      put("b", 1, 2, byClient(2, 9)),
+      get("b", 3, 4, byClient(1, 9)),
+      put("a", 5, 6, byClient(1, 5)),
     ];
-    expect(failingCheckers(history(seen))).toEqual([]);
+    expect(failingCheckers(history(recorded))).toEqual([]);
   });
 
   test("an async write may disappear, because a power loss can erase it", () => {
-    const lax = { ...by(1), durability: "async" } as const;
-    const seen = [put("a", 0, 1, lax), get("a", 2, 3, by(1)), get(undefined, 4, 5, by(1))];
-    expect(failingCheckers(history(seen))).toEqual([]);
-    expect(failingCheckers(asIfStrict(history(seen)))).toEqual([
+    const asyncWrite = { ...byClient(1), durability: "async" } as const;
+    const recorded = [
+      put("a", 0, 1, asyncWrite),
+      get("a", 2, 3, byClient(1)),
+      get(undefined, 4, 5, byClient(1)),
+    ];
+    expect(failingCheckers(history(recorded))).toEqual([]);
+    expect(failingCheckers(asIfStrict(history(recorded)))).toEqual([
       "read-your-writes",
       "session-monotonic-reads",
     ]);
@@ -226,11 +254,11 @@ test("accepts any order among overlapping operations of one process", () => {
   const operations = [
     put("a", 0, 1),
     put("b", 4, 50),
-    get("b", 5, 100, by(1)),
-    get("a", 6, 7, by(1)),
-    put("c", 10, 20, by(1)),
-    get("c", 21, 22, by(2)),
-    get("b", 60, 61, by(2)),
+    get("b", 5, 100, byClient(1)),
+    get("a", 6, 7, byClient(1)),
+    put("c", 10, 20, byClient(1)),
+    get("c", 21, 22, byClient(2)),
+    get("b", 60, 61, byClient(2)),
   ];
   expect(failingCheckers(history(operations))).toEqual([]);
 });

@@ -5,33 +5,33 @@ import type { LockAttempt } from "../../../../src/checker/strong-attempt.ts";
 import { checkLocks } from "../../../../src/checker/strong/locks.ts";
 import type { LeaseMargins } from "../../../../src/checker/strong/locks.ts";
 
-type Facts = Partial<LockAttempt>;
+type Overrides = Partial<LockAttempt>;
 
 const ttlMs = 100;
 /** A lease may end 10 ms early or 50 ms late. `quiescent` lists the fault-free periods. */
 const MARGINS: LeaseMargins = { earlyMs: 10, lateMs: 50, quiescent: [{ from: 0, to: Infinity }] };
 
 /** An attempt in [at, at + 1]. A write's id and token default to its time. */
-function attempt(kind: LockAttempt["kind"], at: number, facts: Facts): LockAttempt {
-  const { outcome = "ok" } = facts;
+function attempt(kind: LockAttempt["kind"], at: number, overrides: Overrides): LockAttempt {
+  const { outcome = "ok" } = overrides;
   const written = kind !== "get" && { writeId: `w${at}`, token: outcome === "ok" ? at : undefined };
-  return { client: 0, key: "k", kind, call: at, end: at + 1, outcome, ...written, ...facts };
+  return { client: 0, key: "k", kind, call: at, end: at + 1, outcome, ...written, ...overrides };
 }
 
-const acquire = (at: number, lease: string, facts: Facts = {}): LockAttempt =>
-  attempt("acquire", at, { lease, writeId: lease, ttlMs, ...facts });
+const acquire = (at: number, lease: string, overrides: Overrides = {}): LockAttempt =>
+  attempt("acquire", at, { lease, writeId: lease, ttlMs, ...overrides });
 /** These two act on the lease "a". */
-const renew = (at: number, ifMatch: number, facts: Facts = {}): LockAttempt =>
-  attempt("renew", at, { lease: "a", ifMatch, ttlMs, ...facts });
-const release = (at: number, ifMatch: number, facts: Facts = {}): LockAttempt =>
-  attempt("release", at, { lease: "a", ifMatch, ...facts });
+const renew = (at: number, ifMatch: number, overrides: Overrides = {}): LockAttempt =>
+  attempt("renew", at, { lease: "a", ifMatch, ttlMs, ...overrides });
+const release = (at: number, ifMatch: number, overrides: Overrides = {}): LockAttempt =>
+  attempt("release", at, { lease: "a", ifMatch, ...overrides });
 const get = (at: number, found: LockAttempt["found"]): LockAttempt => attempt("get", at, { found });
 
 /** Lease "a" has token 10 and expires at 110. */
-const A = acquire(10, "a");
+const ACQUIRE_A = acquire(10, "a");
 const UNKNOWN = { outcome: "unknown", end: undefined } as const;
 
-function violated(attempts: readonly LockAttempt[], margins = MARGINS): readonly string[] {
+function failingCheckers(attempts: readonly LockAttempt[], margins = MARGINS): readonly string[] {
   return checkLocks(attempts, margins)
     .filter(({ verdict }) => verdict !== "true")
     .map(({ checker }) => checker);
@@ -39,79 +39,93 @@ function violated(attempts: readonly LockAttempt[], margins = MARGINS): readonly
 
 describe("the lock checkers", () => {
   test.for<[string, LockAttempt[]]>([
-    ["a hand-over by release", [A, renew(20, 10), release(30, 20), acquire(40, "b")]],
+    ["a hand-over by release", [ACQUIRE_A, renew(20, 10), release(30, 20), acquire(40, "b")]],
     [
       "a hand-over by a release of unknown outcome",
-      [A, release(20, 10, UNKNOWN), acquire(30, "b")],
+      [ACQUIRE_A, release(20, 10, UNKNOWN), acquire(30, "b")],
     ],
-    ["a hand-over by expiry, early within the margin", [A, acquire(99, "b")]],
-    ["a lease that ends late within the margin", [A, get(161, 10), get(170, "absent")]],
-    ["a waiter that asked before the holder", [acquire(5, "b", { token: 110, end: 111 }), A]],
-    ["a renewal of unknown outcome that extends", [A, renew(90, 10, UNKNOWN), get(200, 90)]],
-    ["the same token on another key", [A, acquire(10, "b", { key: "other" })]],
+    ["a hand-over by expiry, early within the margin", [ACQUIRE_A, acquire(99, "b")]],
+    ["a lease that ends late within the margin", [ACQUIRE_A, get(161, 10), get(170, "absent")]],
+    [
+      "a waiter that calls first but acquires second",
+      [acquire(5, "b", { token: 110, end: 111 }), ACQUIRE_A],
+    ],
+    [
+      "a renewal of unknown outcome that extends the lease",
+      [ACQUIRE_A, renew(90, 10, UNKNOWN), get(200, 90)],
+    ],
+    ["the same token on another key", [ACQUIRE_A, acquire(10, "b", { key: "other" })]],
     [
       "a retry that is acknowledged after its lease has passed to another",
       [acquire(10, "a", UNKNOWN), acquire(120, "b"), acquire(130, "a", { token: 10 })],
     ],
   ])("accept %s", ([, attempts]) => {
-    expect(violated(attempts)).toEqual([]);
+    expect(failingCheckers(attempts)).toEqual([]);
   });
 });
 
 describe("lock violations", () => {
-  const released = [A, release(20, 10)];
+  const released = [ACQUIRE_A, release(20, 10)];
 
   test.for<[string, string, LockAttempt[]]>([
     [
       "fencing-tokens",
       "a lower token after a release",
-      [A, acquire(200, "b", { token: 5, ttlMs: undefined })],
+      [ACQUIRE_A, acquire(200, "b", { token: 5, ttlMs: undefined })],
     ],
     [
       "fencing-tokens",
       "a token used again",
-      [A, get(120, "absent"), acquire(130, "b", { token: 10 })],
+      [ACQUIRE_A, get(120, "absent"), acquire(130, "b", { token: 10 })],
     ],
-    ["fencing-tokens", "a released version that is back", [...released, get(30, 10)]],
-    ["fencing-tokens", "an expired version that is back", [A, get(105, "absent"), get(110, 10)]],
-    ["mutual-exclusion", "a second holder", [A, acquire(98, "b")]],
+    ["fencing-tokens", "a released version that reappears", [...released, get(30, 10)]],
+    [
+      "fencing-tokens",
+      "an expired version that reappears",
+      [ACQUIRE_A, get(105, "absent"), get(110, 10)],
+    ],
+    ["mutual-exclusion", "a second holder", [ACQUIRE_A, acquire(98, "b")]],
     [
       "mutual-exclusion",
       "a second holder despite a renewal",
-      [A, renew(90, 10), acquire(150, "b")],
+      [ACQUIRE_A, renew(90, 10), acquire(150, "b")],
     ],
     [
       "mutual-exclusion",
       "a second holder before the release",
-      [A, acquire(20, "b"), release(30, 10, UNKNOWN)],
+      [ACQUIRE_A, acquire(20, "b"), release(30, 10, UNKNOWN)],
     ],
-    ["mutual-exclusion", "a lease that ends early", [A, get(50, "absent")]],
+    ["mutual-exclusion", "a lease that ends early", [ACQUIRE_A, get(50, "absent")]],
     [
       "mutual-exclusion",
-      "a wait that is overstated",
+      "a second holder within a lease that began after a reported wait",
       [acquire(10, "a", { end: 70, waitedMs: 50 }), acquire(120, "b")],
     ],
     ["lease-renewal", "a renewal after the release", [...released, renew(30, 10)]],
     [
       "lease-renewal",
-      "a renewal that the release overtook",
+      "a concurrent renewal that applies after the release",
       [...released, renew(15, 10, { token: 25, end: 26 })],
     ],
     [
       "lease-renewal",
       "a renewal after a get saw the expiry",
-      [A, get(105, "absent"), renew(110, 10)],
+      [ACQUIRE_A, get(105, "absent"), renew(110, 10)],
     ],
-    ["lease-renewal", "a renewal over the next holder", [A, acquire(105, "b"), renew(110, 10)]],
-    ["lease-length", "a lease that a get still finds", [A, get(162, 10)]],
+    [
+      "lease-renewal",
+      "a renewal after the next holder has acquired the lock",
+      [ACQUIRE_A, acquire(105, "b"), renew(110, 10)],
+    ],
+    ["lease-length", "a lease that is read after its TTL and margin", [ACQUIRE_A, get(162, 10)]],
     [
       "lease-length",
-      "a lease that still blocks",
-      [A, acquire(162, "b", { outcome: "not-applied", found: 10 })],
+      "a lease that blocks an acquire after its TTL and margin",
+      [ACQUIRE_A, acquire(162, "b", { outcome: "not-applied", found: 10 })],
     ],
-    ["lease-length", "a renewal long after the expiry", [A, renew(162, 10)]],
+    ["lease-length", "a renewal long after the expiry", [ACQUIRE_A, renew(162, 10)]],
   ])("the %s checker reports %s", ([checker, , attempts]) => {
-    expect(violated(attempts)).toEqual([checker]);
+    expect(failingCheckers(attempts)).toEqual([checker]);
   });
 });
 
@@ -120,9 +134,9 @@ test("a restart may reset a lease's timer, but only once", () => {
     { from: 0, to: 50 },
     { from: 100, to: Infinity },
   ];
-  const attempts = [A, get(110, 10), get(250, 10)];
-  expect(violated(attempts, { ...MARGINS, quiescent })).toEqual([]);
-  expect(violated([...attempts, get(270, 10)], { ...MARGINS, quiescent })).toEqual([
+  const attempts = [ACQUIRE_A, get(110, 10), get(250, 10)];
+  expect(failingCheckers(attempts, { ...MARGINS, quiescent })).toEqual([]);
+  expect(failingCheckers([...attempts, get(270, 10)], { ...MARGINS, quiescent })).toEqual([
     "lease-length",
   ]);
 });

@@ -22,10 +22,10 @@ const unknownRelease = (call: number, value: string): string =>
 const release = (call: number, value: string): string => line(call, { op: "release", value });
 const rejectedRelease = (call: number, error: string): string =>
   line(call, { op: "release", value: "a", type: "fail", error });
-const held = (call: number): string =>
+const rejectedAcquire = (call: number): string =>
   line(call, { op: "acquire", value: "x", ttl: 1_000, type: "fail", error: "lock-held" });
 
-function failing(lines: readonly string[]): readonly string[] {
+function failuresOf(lines: readonly string[]): readonly string[] {
   const parsed = parseHistory(lines);
   if (parsed.kind === "malformed") return parsed.lines.map(({ problem }) => problem);
   return checkAll(parsed.history, checkersFor(parsed.history))
@@ -33,30 +33,42 @@ function failing(lines: readonly string[]): readonly string[] {
     .map(({ checker, verdict }) => `${checker} ${verdict}`);
 }
 
-const COUNTER = ["atomic-counter false"];
-const EXCLUSION = ["mutual-exclusion false"];
-const REFUSALS = ["lock-refusals false"];
-const A = acquire(0, "a", 1);
+const COUNTER_VIOLATION = ["atomic-counter false"];
+const EXCLUSION_VIOLATION = ["mutual-exclusion false"];
+const REJECTION_VIOLATION = ["lock-refusals false"];
+const ACQUIRE_A = acquire(0, "a", 1);
 
 test.each<[string, string[], string[]]>([
   ["concurrent increments in either order", [increment(0, 2), increment(1, 1)], []],
-  ["concurrent increments with one result", [increment(0, 1), increment(1, 1)], COUNTER],
-  ["results against real time", [increment(0, 2), increment(10, 1)], COUNTER],
+  [
+    "concurrent increments with the same result",
+    [increment(0, 1), increment(1, 1)],
+    COUNTER_VIOLATION,
+  ],
+  [
+    "results that contradict real-time order",
+    [increment(0, 2), increment(10, 1)],
+    COUNTER_VIOLATION,
+  ],
   [
     "a gap that an unknown increment explains",
     [unknownIncrement(0), increment(10, 1), increment(20, 3)],
     [],
   ],
-  ["a gap before the unknown increment", [increment(0, 2), unknownIncrement(10)], COUNTER],
+  [
+    "a gap before the unknown increment",
+    [increment(0, 2), unknownIncrement(10)],
+    COUNTER_VIOLATION,
+  ],
   [
     "two gaps and one unknown increment",
     [unknownIncrement(0), increment(10, 2), increment(20, 4)],
-    COUNTER,
+    COUNTER_VIOLATION,
   ],
   [
     "a second holder in the first half of a lease",
     [acquire(0, "a", 1), acquire(490, "b", 2)],
-    EXCLUSION,
+    EXCLUSION_VIOLATION,
   ],
   ["a second holder in the second half of a lease", [acquire(0, "a", 1), acquire(500, "b", 2)], []],
   [
@@ -67,37 +79,57 @@ test.each<[string, string[], string[]]>([
   [
     "a second holder after another owner's release",
     [acquire(0, "a", 1), unknownRelease(10, "c"), acquire(20, "b", 2)],
-    EXCLUSION,
+    EXCLUSION_VIOLATION,
   ],
   [
     "a second holder after a rejected release",
-    [A, rejectedRelease(10, "busy"), acquire(20, "b", 2)],
-    EXCLUSION,
+    [ACQUIRE_A, rejectedRelease(10, "busy"), acquire(20, "b", 2)],
+    EXCLUSION_VIOLATION,
   ],
-  ["a lease lost in its first half", [A, rejectedRelease(10, "lease-lost")], REFUSALS],
-  ["a lease lost in its second half", [A, rejectedRelease(495, "lease-lost")], []],
+  [
+    "a lease lost in its first half",
+    [ACQUIRE_A, rejectedRelease(10, "lease-lost")],
+    REJECTION_VIOLATION,
+  ],
+  ["a lease lost in its second half", [ACQUIRE_A, rejectedRelease(495, "lease-lost")], []],
   [
     "a lease lost to its own earlier release",
-    [A, unknownRelease(10, "a"), rejectedRelease(20, "lease-lost")],
+    [ACQUIRE_A, unknownRelease(10, "a"), rejectedRelease(20, "lease-lost")],
     [],
   ],
-  ["a refusal after the release", [A, release(10, "a"), held(16)], REFUSALS],
-  ["a refusal during the release", [A, release(10, "a"), held(15)], []],
-  ["a refusal after an unknown release", [A, unknownRelease(10, "a"), held(20)], []],
-  ["a refusal after the TTL, which a failover may restart", [A, held(5_000)], []],
-  ["a refusal during the next acquire", [A, release(10, "a"), held(20), acquire(25, "b", 2)], []],
   [
-    "a refusal after an expiry and a release",
-    [A, acquire(2_000, "b", 2), release(2_010, "b"), held(2_020)],
-    REFUSALS,
+    "a rejected acquire after the release",
+    [ACQUIRE_A, release(10, "a"), rejectedAcquire(16)],
+    REJECTION_VIOLATION,
+  ],
+  ["a rejected acquire during the release", [ACQUIRE_A, release(10, "a"), rejectedAcquire(15)], []],
+  [
+    "a rejected acquire after an unknown release",
+    [ACQUIRE_A, unknownRelease(10, "a"), rejectedAcquire(20)],
+    [],
   ],
   [
-    "a refusal that a late acquire explains",
+    "a rejected acquire after the TTL, which a failover may restart",
+    [ACQUIRE_A, rejectedAcquire(5_000)],
+    [],
+  ],
+  [
+    "a rejected acquire during the next acquire",
+    [ACQUIRE_A, release(10, "a"), rejectedAcquire(20), acquire(25, "b", 2)],
+    [],
+  ],
+  [
+    "a rejected acquire after an expiry and a release",
+    [ACQUIRE_A, acquire(2_000, "b", 2), release(2_010, "b"), rejectedAcquire(2_020)],
+    REJECTION_VIOLATION,
+  ],
+  [
+    "a rejected acquire that a late acquire explains",
     [
       line(1, { op: "acquire", value: "c", ttl: 9, ...UNKNOWN }),
       acquire(10, "a", 1),
       release(20, "a"),
-      held(30),
+      rejectedAcquire(30),
     ],
     [],
   ],
@@ -122,12 +154,12 @@ test.each<[string, string[], string[]]>([
     ["result needs type ok"],
   ],
 ])("a history with $0 has the failures $2", (_, lines, expected) => {
-  expect(failing(lines)).toEqual(expected);
+  expect(failuresOf(lines)).toEqual(expected);
 });
 
 test("a repeated result is reported once, with both increments", () => {
   const parsed = parseHistory([increment(0, 1), increment(10, 1)]);
-  if (parsed.kind !== "history") throw new Error("the lines are well-formed");
+  if (parsed.kind !== "history") throw new Error("expected a well-formed history");
   const findings = checkAll(parsed.history, checkersFor(parsed.history));
   expect(findings.flatMap(({ violations }) => violations)).toMatchObject([
     { operations: parsed.history.collections },

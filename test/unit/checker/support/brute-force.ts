@@ -47,9 +47,9 @@ export function isBefore(a: Operation, b: Operation): boolean {
   return a.outcome === "ok" && a.end !== undefined && a.end < b.call;
 }
 
-interface Held {
+interface RegisterState {
   readonly version: string | undefined;
-  readonly state: "present" | "deleted" | "over";
+  readonly state: "present" | "deleted" | "expired";
 }
 
 /** A write of a version that was written before is a retry, which may have found it and changed nothing. */
@@ -58,35 +58,38 @@ function isRegister(
   expires: (version: string | undefined) => boolean,
 ): boolean {
   const written = new Set<string | undefined>();
-  let held: readonly Held[] = [{ version: undefined, state: "deleted" }];
+  let stored: readonly RegisterState[] = [{ version: undefined, state: "deleted" }];
   for (const operation of order) {
     const { kind, version, found } = operation;
     const isWrite = kind !== "get" && found === undefined;
-    held = held
-      .flatMap((it): readonly Held[] => {
+    stored = stored
+      .flatMap((it): readonly RegisterState[] => {
         const isExpiring = it.state === "present" && expires(it.version);
-        return isExpiring ? [it, { ...it, state: "over" }] : [it];
+        return isExpiring ? [it, { ...it, state: "expired" }] : [it];
       })
-      .flatMap((it): readonly Held[] => {
-        if (!isWrite) return isShown(it, operation) ? [it] : [];
-        const next: Held = { version, state: kind === "delete" ? "deleted" : "present" };
+      .flatMap((it): readonly RegisterState[] => {
+        if (!isWrite) return matchesRead(it, operation) ? [it] : [];
+        const next: RegisterState = { version, state: kind === "delete" ? "deleted" : "present" };
         const after = isMet(it, operation.condition) ? [next] : [];
         return written.has(version) ? [it, ...after] : after;
       });
     if (isWrite) written.add(version);
   }
-  return held.length > 0;
+  return stored.length > 0;
 }
 
 /** Whether the register's state matches what a get returned, or what a rejected conditional write found. */
-function isShown(held: Held, { version, expired, condition, found }: Operation): boolean {
-  if (found !== undefined) return isMet(held, found) && !isMet(held, condition);
-  return held.version === version && (held.state === "over") === expired;
+function matchesRead(
+  stored: RegisterState,
+  { version, expired, condition, found }: Operation,
+): boolean {
+  if (found !== undefined) return isMet(stored, found) && !isMet(stored, condition);
+  return stored.version === version && (stored.state === "expired") === expired;
 }
 
-function isMet(held: Held, condition: Present | undefined): boolean {
+function isMet(stored: RegisterState, condition: Present | undefined): boolean {
   if (condition === undefined) return true;
-  const present = held.state === "present" ? held.version : undefined;
+  const present = stored.state === "present" ? stored.version : undefined;
   return present === condition.version;
 }
 

@@ -9,10 +9,10 @@ interface Step {
   readonly after: number;
   readonly ending: "answered" | "late" | "lost" | "refused";
   /** The condition of a write. */
-  readonly asks: "anything" | "what is there" | "an older version" | "nothing";
+  readonly requires: "anything" | "the current version" | "an older version" | "nothing";
   readonly expires: boolean;
   /** Whether the current version, if it has a TTL, expires just before this step takes effect. */
-  readonly isOverBefore: boolean;
+  readonly expiresBefore: boolean;
 }
 
 /** Time units per operation, which keeps concurrency independent of the history's length. */
@@ -28,26 +28,26 @@ const step = (operationsMax: number): fc.Arbitrary<Step> =>
       { weight: 5, arbitrary: fc.constant("answered") },
       { weight: 3, arbitrary: fc.constantFrom("late", "lost", "refused") },
     ),
-    asks: fc.constantFrom(
+    requires: fc.constantFrom(
       "anything",
-      "what is there",
-      "what is there",
+      "the current version",
+      "the current version",
       "an older version",
       "nothing",
     ),
     expires: fc.boolean(),
-    isOverBefore: fc.boolean(),
+    expiresBefore: fc.boolean(),
   });
 
 /** Later than any operation, so that this expiry time cannot explain a get that finds nothing. */
 const EXPIRES_AT = 1_000;
 const ABSENT: Present = { version: undefined, timestamp: undefined };
-const USUAL = { key: "k", n: 3, r: 2, w: 2, durability: "sync", expired: false } as const;
+const DEFAULTS = { key: "k", n: 3, r: 2, w: 2, durability: "sync", expired: false } as const;
 
-interface Held extends Present {
+interface RegisterState extends Present {
   readonly expiresAt: number | undefined;
   readonly isPresent: boolean;
-  readonly isOver: boolean;
+  readonly isExpired: boolean;
 }
 
 /**
@@ -70,37 +70,42 @@ function execute(script: readonly Step[]): readonly Operation[] {
     ending === "late" && kind !== "get" ? 7 * after : 0;
   const effectAt = (it: Step): number => it.call + it.before + late(it);
   const inOrder = script.toSorted((a, b) => effectAt(a) - effectAt(b));
-  let held: Held = { ...ABSENT, expiresAt: undefined, isPresent: false, isOver: false };
+  let stored: RegisterState = {
+    ...ABSENT,
+    expiresAt: undefined,
+    isPresent: false,
+    isExpired: false,
+  };
   const older: Present[] = [{ version: "unwritten", timestamp: undefined }];
   const operations: Operation[] = [];
   for (const [timestamp, step] of inOrder.entries()) {
-    if (step.isOverBefore && held.isPresent && held.expiresAt !== undefined) {
-      held = { ...held, isPresent: false, isOver: true };
+    if (step.expiresBefore && stored.isPresent && stored.expiresAt !== undefined) {
+      stored = { ...stored, isPresent: false, isExpired: true };
     }
-    const { version, expiresAt } = held;
+    const { version, expiresAt } = stored;
     const respondedAt = effectAt(step) + step.after;
     const isAnswered =
       step.ending === "answered" || (step.kind === "get" && step.ending === "late");
-    const common = { ...USUAL, client: timestamp, kind: step.kind, call: step.call } as const;
+    const common = { ...DEFAULTS, client: timestamp, kind: step.kind, call: step.call } as const;
     if (step.kind === "get") {
       operations.push({
         ...common,
         end: isAnswered ? respondedAt : undefined,
         outcome: isAnswered ? "ok" : "unknown",
         version: isAnswered ? version : undefined,
-        timestamp: isAnswered ? held.timestamp : undefined,
+        timestamp: isAnswered ? stored.timestamp : undefined,
         expiresAt: isAnswered ? expiresAt : undefined,
-        expired: isAnswered && held.isOver,
+        expired: isAnswered && stored.isExpired,
       });
       continue;
     }
-    const present: Present = held.isPresent ? { version, timestamp: held.timestamp } : ABSENT;
+    const present: Present = stored.isPresent ? { version, timestamp: stored.timestamp } : ABSENT;
     const condition = {
       anything: undefined,
-      "what is there": present,
+      "the current version": present,
       "an older version": older[step.after % older.length],
       nothing: ABSENT,
-    }[step.asks];
+    }[step.requires];
     const isMet = condition === undefined || condition.version === present.version;
     const applied = isMet && (step.ending === "answered" || step.ending === "late");
     const written = {
@@ -112,13 +117,13 @@ function execute(script: readonly Step[]): readonly Operation[] {
       ...(condition !== undefined && { condition }),
     };
     if (applied) {
-      if (held.isPresent) older.push(present);
-      held = {
+      if (stored.isPresent) older.push(present);
+      stored = {
         version: written.version,
         timestamp,
         expiresAt: written.expires ? EXPIRES_AT : undefined,
         isPresent: step.kind === "put",
-        isOver: false,
+        isExpired: false,
       };
     }
     if (step.ending === "refused") {
@@ -126,7 +131,7 @@ function execute(script: readonly Step[]): readonly Operation[] {
     } else if (step.ending !== "answered") {
       operations.push({ ...written, end: undefined, outcome: "unknown" });
     } else if (applied) {
-      const reported = { timestamp, expiresAt: held.expiresAt };
+      const reported = { timestamp, expiresAt: stored.expiresAt };
       operations.push({ ...written, ...reported, end: respondedAt, outcome: "ok" });
     } else {
       // A rejected retry cannot guarantee that the write has no effect.
@@ -138,7 +143,7 @@ function execute(script: readonly Step[]): readonly Operation[] {
 }
 
 /** A correct history with one response changed. */
-export function withOneAnswerChanged(operationsMax: number): fc.Arbitrary<History> {
+export function withOneResponseChanged(operationsMax: number): fc.Arbitrary<History> {
   return fc
     .tuple(conditionalHistory(operationsMax), fc.nat(), fc.nat())
     .map(([correct, which, what]) => {
@@ -155,12 +160,14 @@ export function withOneAnswerChanged(operationsMax: number): fc.Arbitrary<Histor
       const version = versions[what % versions.length];
       return {
         ...correct,
-        operations: operations.map((it) => (it === changed ? saying(it, version) : it)),
+        operations: operations.map((it) =>
+          it === changed ? withObservedVersion(it, version) : it,
+        ),
       };
     });
 }
 
-function saying(operation: Operation, version: string | undefined): Operation {
+function withObservedVersion(operation: Operation, version: string | undefined): Operation {
   const present = { version, timestamp: undefined };
   if (operation.found !== undefined) return { ...operation, found: present };
   if (operation.kind !== "get") return { ...operation, condition: present };

@@ -6,15 +6,15 @@ import { get, history, put } from "./operations.ts";
 export function longHistory({ operations, keys }: { operations: number; keys: number }): History {
   const clients = 8;
   const rng = new SeededRng("long");
-  const held = new Map<string, Operation>();
-  const seen = Array.from({ length: operations }, (_, nth) => {
+  const stored = new Map<string, Operation>();
+  const recorded = Array.from({ length: operations }, (_, nth) => {
     // The operation takes effect at `at`, between its call and its end.
     const [call, end] = [0, 0].map(() => rng.below(5 * clients));
     const at = 5 * clients + 10 * nth;
     const span = [at - (call ?? 0), at + (end ?? 0)] as const;
     const common = { client: nth % clients, key: `k${rng.below(keys)}` };
     if (rng.fraction() < 0.5) {
-      const { version, timestamp } = held.get(common.key) ?? {};
+      const { version, timestamp } = stored.get(common.key) ?? {};
       return get(version, ...span, { ...common, timestamp });
     }
     const isLost = rng.fraction() < 0.02;
@@ -22,8 +22,8 @@ export function longHistory({ operations, keys }: { operations: number; keys: nu
       ...common,
       timestamp: nth,
     });
-    held.set(common.key, written);
+    stored.set(common.key, written);
     return written;
   });
-  return history(seen.toSorted((a, b) => a.call - b.call));
+  return history(recorded.toSorted((a, b) => a.call - b.call));
 }

@@ -2,7 +2,7 @@ import type { Addition, CollectionRead } from "../../../../src/checker/collectio
 import type { History, Operation, ReplicaState } from "../../../../src/checker/history.ts";
 
 /** The defaults of an operation: key "k" in a bucket with N=3 R=W=2. */
-const USUAL = {
+const DEFAULTS = {
   client: 0,
   key: "k",
   timestamp: undefined,
@@ -19,7 +19,7 @@ type Details = Partial<Operation>;
 /** An acknowledged write; without `end` one of unknown outcome. */
 export function put(version: string, call: number, end?: number, details: Details = {}): Operation {
   const outcome = end === undefined ? "unknown" : "ok";
-  return { ...USUAL, kind: "put", version, call, end, outcome, ...details };
+  return { ...DEFAULTS, kind: "put", version, call, end, outcome, ...details };
 }
 
 export function remove(
@@ -43,7 +43,7 @@ export function get(
   end: number,
   details: Details = {},
 ): Operation {
-  return { ...USUAL, kind: "get", version, call, end, outcome: "ok", ...details };
+  return { ...DEFAULTS, kind: "get", version, call, end, outcome: "ok", ...details };
 }
 
 /** An addition to the set or counter "s". Without `end`, its outcome is unknown. */
@@ -78,12 +78,17 @@ export function history(
 export function replicasHolding(
   ...records: readonly (readonly [version: string, timestamp: number] | undefined)[]
 ): readonly ReplicaState[] {
-  return records.map((held, i) => ({
+  return records.map((stored, i) => ({
     node: `n${i + 1}`,
     records: new Map(
-      held === undefined
+      stored === undefined
         ? []
-        : [["k", { version: held[0], timestamp: held[1], tombstone: false, digest: held[0] }]],
+        : [
+            [
+              "k",
+              { version: stored[0], timestamp: stored[1], tombstone: false, digest: stored[0] },
+            ],
+          ],
     ),
   }));
 }

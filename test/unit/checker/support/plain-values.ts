@@ -20,12 +20,12 @@ export function plainHistory(
     after: fc.nat(5),
   });
   return fc.array(step, { minLength: 3, maxLength: operationsMax, size: "max" }).map((steps) => {
-    let held: string | undefined;
+    let stored: string | undefined;
     return steps.map(({ f, old, next, ending, isWrong, before, after }, client): Operation => {
       const [call, end] = [5 + 2 * client - before, 5 + 2 * client + after];
-      if (f === "read") return get(isWrong ? next : held, call, end, { client });
-      const isMet = f === "write" || old === held;
-      if (isMet && ending !== "lost") held = next;
+      if (f === "read") return get(isWrong ? next : stored, call, end, { client });
+      const isMet = f === "write" || old === stored;
+      if (isMet && ending !== "lost") stored = next;
       return put("", call, ending === "ok" ? end : undefined, {
         client,
         kind: next === undefined ? "delete" : "put",
@@ -38,13 +38,13 @@ export function plainHistory(
 }
 
 /** The oracle: tries every order that respects real time, without any pruning. */
-export function isRegisterOfValues(operations: readonly Operation[], held?: string): boolean {
+export function isRegisterOfValues(operations: readonly Operation[], stored?: string): boolean {
   const left = operations.filter(({ outcome }) => outcome !== "not-applied");
   if (left.every(({ outcome }) => outcome === "unknown")) return true;
   return left.some((next) => {
     if (left.some((it) => isBefore(it, next))) return false;
     const required = next.kind === "get" ? next : next.condition;
-    if (required !== undefined && required.version !== held) return false;
+    if (required !== undefined && required.version !== stored) return false;
     return isRegisterOfValues(
       left.filter((it) => it !== next),
       next.version,

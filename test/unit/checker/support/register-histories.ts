@@ -46,7 +46,7 @@ export function atomicHistory(sizes: Sizes): fc.Arbitrary<History> {
 }
 
 function execute(script: readonly Step[]): History {
-  const held = new Map<string, { version: string; timestamp: number }>();
+  const stored = new Map<string, { version: string; timestamp: number }>();
   const operations: Operation[] = [];
   const late = (it: Step): number => (it.ending === "late" && it.kind !== "get" ? 7 * it.after : 0);
   const effectAt = (it: Step): number => it.call + it.before + late(it);
@@ -58,7 +58,7 @@ function execute(script: readonly Step[]): History {
     const common = { client: timestamp, key, call: it.call, ...sizes, ...expiry } as const;
     const durability = "sync" as const;
     if (it.kind === "get") {
-      const found = held.get(key);
+      const found = stored.get(key);
       const answered = it.ending !== "lost";
       operations.push({
         ...common,
@@ -73,7 +73,7 @@ function execute(script: readonly Step[]): History {
     }
     const version = `v${timestamp}`;
     const applied = it.ending === "answered" || it.ending === "late";
-    if (applied) held.set(key, { version, timestamp });
+    if (applied) stored.set(key, { version, timestamp });
     // The response is either an immediate "unknown" or missing. The write may take effect at any later time.
     const hasResponse = it.ending !== "late" || it.after % 2 === 0;
     const responseAt = it.ending === "late" ? it.call + it.before : effectAt(it) + it.after;
@@ -89,7 +89,7 @@ function execute(script: readonly Step[]): History {
     });
   }
   const records = new Map(
-    Array.from(held, ([key, { version, timestamp }]) => [
+    Array.from(stored, ([key, { version, timestamp }]) => [
       key,
       { version, timestamp, tombstone: false, digest: `${version}@${timestamp}` },
     ]),

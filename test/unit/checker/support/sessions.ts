@@ -60,7 +60,7 @@ export function reordersWrites(history: History): boolean {
 }
 
 /** Whether a get returned a process's write, and a later get returned what that process had read before writing. */
-export function forgetsReads(history: History): boolean {
+export function violatesWritesFollowReads(history: History): boolean {
   const { gets, writes } = ofKey(history);
   return gets.some((read) =>
     writes.some(

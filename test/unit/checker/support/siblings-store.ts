@@ -45,15 +45,15 @@ function play(blindWrites: BlindWrites, steps: readonly Step[]): SiblingsHistory
   const seenBy = new Map<string, ReadonlySet<string>>();
   const contexts: ReadonlySet<string>[] = [];
   const operations: Operation[] = [];
-  let held: readonly string[] = [];
+  let stored: readonly string[] = [];
   for (const [at, { kind, ...choice }] of steps.flatMap(thenGet).entries()) {
     const times = [at * 10, at * 10 + 5] as const;
-    const facts = { blindWrites, siblingsMax: 32 };
+    const overrides = { blindWrites, siblingsMax: 32 };
     if (kind === "get") {
-      const seen = closure(held, seenBy);
+      const seen = closure(stored, seenBy);
       contexts.push(seen);
-      const siblings = held.map(sibling);
-      const causality = { ...facts, sent: undefined, context: text(seen), siblings };
+      const siblings = stored.map(sibling);
+      const causality = { ...overrides, sent: undefined, context: text(seen), siblings };
       operations.push(get(undefined, ...times, { causality }));
       continue;
     }
@@ -62,11 +62,11 @@ function play(blindWrites: BlindWrites, steps: readonly Step[]): SiblingsHistory
       index === undefined ? undefined : contexts[index % Math.max(1, contexts.length)];
     const version = `v${at}`;
     const seen =
-      context ?? (blindWrites === "overwrite" ? closure(held, seenBy) : new Set<string>());
+      context ?? (blindWrites === "overwrite" ? closure(stored, seenBy) : new Set<string>());
     seenBy.set(version, seen);
-    held = [...held.filter((it) => !seen.has(it)), version];
+    stored = [...stored.filter((it) => !seen.has(it)), version];
     const sent = context === undefined ? undefined : text(context);
-    const causality = { ...facts, sent, context: undefined, siblings: [] };
+    const causality = { ...overrides, sent, context: undefined, siblings: [] };
     operations.push(put(version, ...times, { timestamp: at, causality }));
   }
   const record = {
@@ -74,10 +74,10 @@ function play(blindWrites: BlindWrites, steps: readonly Step[]): SiblingsHistory
     timestamp: 0,
     tombstone: false,
     digest: "",
-    siblings: held.map(sibling),
+    siblings: stored.map(sibling),
   };
   const replicas = ["n1", "n2", "n3"].map((node) => ({ node, records: new Map([["k", record]]) }));
-  return { history: history(operations, held.length === 0 ? [] : replicas), seenBy };
+  return { history: history(operations, stored.length === 0 ? [] : replicas), seenBy };
 }
 
 function closure(

@@ -40,25 +40,25 @@ async function verify(path: string): Promise<readonly [number, string]> {
 
 describe("kv backup create", () => {
   test("rejects a parent backup from another cluster, and never overwrites a file", async () => {
-    const others = await backUpTo(join(folder, "others"), [bucket], { clusterId: "other" });
+    const foreignBackup = await backUpTo(join(folder, "others"), [bucket], { clusterId: "other" });
     await using node = await FakeNode.open(() => found(JSON.stringify(STATUS)));
     const create = (...argv: readonly string[]) =>
       kv(["backup", "create", ...argv, "-e", node.url]);
-    const increment = await create(join(folder, "new"), "--since", others);
+    const increment = await create(join(folder, "new"), "--since", foreignBackup);
     expect([increment.exitCode, increment.stderr]).toEqual([
       2,
       expect.stringContaining("is a backup of cluster 'other', not of 'own'"),
     ]);
     const inFolder = await create(folder, "--since", folder);
     expect(inFolder.stderr).toContain("there is no backup of cluster 'own' in");
-    const before = await readFile(others);
-    expect((await create(others)).stderr).toContain("already exists, and is not replaced");
-    expect([await readFile(others), await readdir(folder)]).toEqual([before, ["others"]]);
+    const before = await readFile(foreignBackup);
+    expect((await create(foreignBackup)).stderr).toContain("already exists, and is not replaced");
+    expect([await readFile(foreignBackup), await readdir(folder)]).toEqual([before, ["others"]]);
   });
 });
 
 describe("a parent backup with corrupt rows", () => {
-  async function damage(path: string): Promise<void> {
+  async function corruptRows(path: string): Promise<void> {
     const bytes = await readFile(path);
     await writeFile(path, bytes.fill(0, BEGIN.length + 12, BEGIN.length + 20));
   }
@@ -66,7 +66,7 @@ describe("a parent backup with corrupt rows", () => {
   test("is rejected by --since, and kv backup ls flags the backups that depend on it", async () => {
     const first = await backUpTo(join(folder, "first"), [bucket], { clusterId: "own" });
     await backUpTo(join(folder, "second"), [bucket], { clusterId: "own", since: first, atMs: 9 });
-    await damage(first);
+    await corruptRows(first);
     await using node = await FakeNode.open(() => found(JSON.stringify(STATUS)));
     expect(await kv(["backup", "create", folder, "--since", folder, "-e", node.url])).toMatchObject(
       {
@@ -84,22 +84,27 @@ describe("a parent backup with corrupt rows", () => {
 
 describe("kv backup verify", () => {
   test("reads a full backup from stdin, and says what is wrong with any other stream", async () => {
-    const piped = async (stdin: Uint8Array | PassThrough): Promise<readonly [number, string]> => {
+    const verifyStdin = async (
+      stdin: Uint8Array | PassThrough,
+    ): Promise<readonly [number, string]> => {
       const { exitCode, stdout, stderr } = await kv(["backup", "verify", "-"], { stdin });
       return [exitCode, stdout.toString() + stderr];
     };
     const first = await backUpTo(join(folder, "first"), [bucket]);
     const second = await backUpTo(join(folder, "second"), [bucket], { since: first });
     const bytes = await readFile(first);
-    expect(await piped(bytes)).toEqual([0, "stdin is intact\n"]);
-    expect(await piped(bytes.subarray(0, -1))).toEqual([9, expect.stringContaining("truncated")]);
-    expect(await piped(await readFile(second))).toEqual([
+    expect(await verifyStdin(bytes)).toEqual([0, "stdin is intact\n"]);
+    expect(await verifyStdin(bytes.subarray(0, -1))).toEqual([
+      9,
+      expect.stringContaining("truncated"),
+    ]);
+    expect(await verifyStdin(await readFile(second))).toEqual([
       2,
       expect.stringContaining("in the same directory as 'first'"),
     ]);
     const endless = new PassThrough();
     endless.write("something else");
-    expect(await piped(endless)).toEqual([2, expect.stringContaining("is not a backup")]);
+    expect(await verifyStdin(endless)).toEqual([2, expect.stringContaining("is not a backup")]);
   });
 
   test("reads a named pipe, and skips one in a folder", async () => {

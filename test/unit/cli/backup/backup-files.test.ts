@@ -39,8 +39,8 @@ async function restored(path: string, buckets: readonly string[]): Promise<reado
 }
 
 function rowsOf(...buckets: readonly FakeBucket[]): readonly unknown[] {
-  return buckets.flatMap(({ properties, held }) =>
-    [...held].map(([key, value]) => [properties.name, key, value]),
+  return buckets.flatMap(({ properties, stored }) =>
+    [...stored].map(([key, value]) => [properties.name, key, value]),
   );
 }
 
@@ -51,6 +51,7 @@ async function verifyBackup(path: string): Promise<void> {
 
 describe("a chain of backups", () => {
   test("restores the final state of each key exactly once, despite writes during the backups", async () => {
+    // [key, value], where the value 0 is a delete.
     const op = fc.tuple(fc.integer({ min: 0, max: 11 }), fc.integer({ min: 0, max: 3 }));
     const runs = fc.array(
       fc.record({
@@ -59,23 +60,23 @@ describe("a chain of backups", () => {
       }),
       { minLength: 1, maxLength: 5 },
     );
-    let ran = 0;
+    let runCount = 0;
     await fc.assert(
       fc.asyncProperty(runs, async (backups) => {
-        ran += 1;
-        const [withFeed, other] = [new FakeBucket("followed"), new FakeBucket("other", "off")];
+        runCount += 1;
+        const [withFeed, other] = [new FakeBucket("feed"), new FakeBucket("other", "off")];
         const apply = ([key, value]: readonly [number, number], to: FakeBucket): void =>
           value === 0 ? to.delete(`k${key}`) : to.put(`k${key}`, `v${value}`);
         let last: string | undefined;
         for (const [at, { before, meanwhile }] of backups.entries()) {
           for (const one of before) for (const to of [withFeed, other]) apply(one, to);
-          const left = [...meanwhile];
+          const pendingWrites = [...meanwhile];
           withFeed.onPage = () => {
-            for (const one of left.splice(0, 2)) apply(one, withFeed);
+            for (const one of pendingWrites.splice(0, 2)) apply(one, withFeed);
           };
-          last = await backUp(`${ran}-${at}`, [withFeed, other], last);
+          last = await backUp(`${runCount}-${at}`, [withFeed, other], last);
         }
-        const found = await restored(last ?? "", ["followed", "other"]);
+        const found = await restored(last ?? "", ["feed", "other"]);
         expect(found.map(String).toSorted()).toEqual(
           rowsOf(withFeed, other).map(String).toSorted(),
         );
@@ -85,13 +86,16 @@ describe("a chain of backups", () => {
   });
 
   test("lists keys from enough replicas to see every acknowledged write (N=3 R=W=1)", async () => {
-    const [usual, weak] = [new FakeBucket("usual"), new FakeBucket("weak", "off", { r: 1, w: 1 })];
-    await backUp("one", [usual, weak]);
-    expect([usual.listedAt, weak.listedAt]).toEqual([2, 3]);
+    const [majority, weak] = [
+      new FakeBucket("usual"),
+      new FakeBucket("weak", "off", { r: 1, w: 1 }),
+    ];
+    await backUp("one", [majority, weak]);
+    expect([majority.lastListR, weak.lastListR]).toEqual([2, 3]);
   });
 
   test("includes only the files it needs, and fails verification if one is missing or replaced", async () => {
-    const [withFeed, other] = [new FakeBucket("followed"), new FakeBucket("other", "off")];
+    const [withFeed, other] = [new FakeBucket("feed"), new FakeBucket("other", "off")];
     for (const bucket of [withFeed, other]) bucket.put("a", "1");
     const first = await backUp("first", [withFeed, other]);
     withFeed.put("b", "2");
@@ -129,9 +133,9 @@ describe("a backup of changing buckets", () => {
   });
 
   test("copies a recreated bucket in full, without its old keys", async () => {
-    const [former, next] = [new FakeBucket("b"), new FakeBucket("b")];
-    for (const key of ["a", "b", "c", "d"]) former.put(key, "old");
-    const first = await backUp("first", [former]);
+    const [original, next] = [new FakeBucket("b"), new FakeBucket("b")];
+    for (const key of ["a", "b", "c", "d"]) original.put(key, "old");
+    const first = await backUp("first", [original]);
     next.put("b", "new");
     const second = await backUp("second", [next], first);
     next.put("c", "new");
@@ -148,10 +152,10 @@ describe("a backup of changing buckets", () => {
     for (const key of ["a", "b", "c", "d"]) bucket.put(key, "new");
     bucket.onPage = () => {
       // The feed has already reported "a". Now it is deleted, and its tombstone is garbage-collected.
-      bucket.held.delete("a");
-      bucket.held.set("b", "newest");
+      bucket.stored.delete("a");
+      bucket.stored.set("b", "newest");
     };
-    bucket.tooOldAfter = 7;
+    bucket.cursorExpiresAt = 7;
     const second = await backUp("second", [bucket], first);
     await using chain = await Chain.open(second);
     expect(chain.files).toHaveLength(1);
@@ -181,14 +185,18 @@ describe("an unreadable backup", () => {
     const path = await backUp("whole", [bucket]);
     await verifyBackup(path);
     const bytes = await readFile(path);
-    const corrupted = join(folder, "hurt");
+    const corrupted = join(folder, "corrupted");
     for (let at = 0; at < bytes.length; at += 1) {
       const flipped = Buffer.from(bytes);
       flipped[at] = (flipped[at] ?? 0) ^ (1 << (at % 8));
       await writeFile(corrupted, flipped);
-      await expect(verifyBackup(corrupted), `bit at ${at}`).rejects.toThrow(/damaged|not a backup/);
+      await expect(verifyBackup(corrupted), `bit flipped at ${at}`).rejects.toThrow(
+        /damaged|not a backup/,
+      );
       await writeFile(corrupted, bytes.subarray(0, at));
-      await expect(verifyBackup(corrupted), `cut at ${at}`).rejects.toThrow(/damaged|not a backup/);
+      await expect(verifyBackup(corrupted), `truncated at ${at}`).rejects.toThrow(
+        /damaged|not a backup/,
+      );
     }
   });
 
@@ -196,8 +204,8 @@ describe("an unreadable backup", () => {
     const path = join(folder, "later");
     const sink = await openSink(path, process, { isNew: true });
     // The other manifest fields of a future release are unknown.
-    const about = { format: FORMAT + 1, release: "9.0.0" } as Manifest;
-    await new BackupWriter(sink).finish(about);
+    const manifest = { format: FORMAT + 1, release: "9.0.0" } as Manifest;
+    await new BackupWriter(sink).finish(manifest);
     await sink.commit();
     await expect(Chain.open(path)).rejects.toThrow("newer kv (9.0.0)");
   });

@@ -17,13 +17,13 @@ const QUORUM = { needed: 2, acked: 2, epoch: 1 };
 /** An in-memory bucket with a change feed. */
 export class FakeBucket {
   readonly properties: Bucket;
-  readonly held = new Map<string, string>();
+  readonly stored = new Map<string, string>();
   /** Called after each page, to simulate concurrent writes. */
   onPage: () => void = () => undefined;
   /** The R of the most recent listing. */
-  listedAt: ListOptions["r"];
+  lastListR: ListOptions["r"];
   /** From this position in the change feed, the next page fails with cursor-too-old. */
-  tooOldAfter = Infinity;
+  cursorExpiresAt = Infinity;
   readonly #log: string[] = [];
   /** Distinguishes this bucket's cursors from those of a recreated bucket with the same name. */
   readonly #id = crypto.randomUUID();
@@ -48,20 +48,20 @@ export class FakeBucket {
   }
 
   put(key: string, value: string): void {
-    this.held.set(key, value);
+    this.stored.set(key, value);
     this.#log.push(key);
   }
 
   delete(key: string): void {
-    this.held.delete(key);
+    this.stored.delete(key);
     this.#log.push(key);
   }
 
   async *list({ r }: ListOptions): AsyncGenerator<ValuesPage> {
-    this.listedAt = r;
+    this.lastListR = r;
     let last = "";
     for (;;) {
-      const after = [...this.held.keys()].toSorted().filter((key) => key > last);
+      const after = [...this.stored.keys()].toSorted().filter((key) => key > last);
       const keys = after.slice(0, PAGE);
       const entries = keys.map((key) => this.#read(key) as KeyValue);
       last = keys.at(-1) ?? last;
@@ -75,8 +75,8 @@ export class FakeBucket {
   changesPage({ since }: { readonly since?: string }): ChangesPage<ChangedValue> {
     const [own, number] = since === "now" ? [this.#id, this.#log.length] : (since ?? "").split(" ");
     const from = Number(number);
-    if (own !== this.#id || from >= this.tooOldAfter) {
-      this.tooOldAfter = Infinity;
+    if (own !== this.#id || from >= this.cursorExpiresAt) {
+      this.cursorExpiresAt = Infinity;
       throw cursorTooOld("tombstones newer than the cursor may have been garbage-collected");
     }
     const changedKeys = this.#log.slice(from, from + PAGE);
@@ -88,7 +88,7 @@ export class FakeBucket {
   }
 
   #read(key: string): object {
-    const value = this.held.get(key);
+    const value = this.stored.get(key);
     if (value === undefined) return { key, kind: "absent", deleted: true };
     return { key, kind: "value", value: utf8(value), contentType: "text/plain" };
   }

@@ -115,8 +115,8 @@ test.for([
   ["debug profile cpu --seconds 601", "at most 600"],
   ["debug profile cpu -e 127.0.0.1:1,127.0.0.1:2", "a profile covers one node"],
 ] as const)("kv %s is rejected", async ([line, message]) => {
-  const ran = await kv(line.split(" "));
-  expect(ran).toMatchObject({ exitCode: 2, stderr: expect.stringContaining(message) });
+  const result = await kv(line.split(" "));
+  expect(result).toMatchObject({ exitCode: 2, stderr: expect.stringContaining(message) });
 });
 
 test("kv debug bundle overwrites no file, and leaves none if no endpoint responds", async () => {

@@ -71,25 +71,25 @@ async function mirror(
   signal = new AbortController().signal,
 ): Promise<Result> {
   await using node = await FakeNode.open(...script);
-  const ran = await kv(
+  const result = await kv(
     [
       "-e",
       node.url,
       "mirror",
-      ...line.split(" ").map((word) => (word === "OWN" ? node.url : word)),
+      ...line.split(" ").map((word) => (word === "SELF_URL" ? node.url : word)),
     ],
     { signal },
   );
   const actions = node.requests
     .filter(({ method }) => method !== "GET")
     .map(({ body }): unknown => JSON.parse(body.toString()));
-  return { ...ran, stdout: ran.stdout.toString(), actions };
+  return { ...result, stdout: result.stdout.toString(), actions };
 }
 
 test.for([
   "add b",
   "add b --to x --from y",
-  "add b --to OWN",
+  "add b --to SELF_URL",
   "set b",
   "set b --retained-bytes-max 1Gb",
   "rm b",
@@ -101,13 +101,13 @@ test.for([
 });
 
 test("add --to sends its settings and prints the command for the other site", async () => {
-  const ran = await mirror("add b --to x,y --two-way --retained-bytes-max 2KiB", [
+  const result = await mirror("add b --to x,y --two-way --retained-bytes-max 2KiB", [
     status({ state: "waiting" }),
   ]);
-  expect(ran.actions).toEqual([
+  expect(result.actions).toEqual([
     { action: "add", direction: "to", peerUrls: ["x", "y"], twoWay: true, retainedBytesMax: 2048 },
   ]);
-  expect(ran.stderr).toMatch(/kv mirror add b --from http:\S+ --two-way/);
+  expect(result.stderr).toMatch(/kv mirror add b --from http:\S+ --two-way/);
 });
 
 test.for([
@@ -115,11 +115,11 @@ test.for([
   ["diverged", 4],
   ["copying", 6],
 ] as const)("add --wait on a mirror that ends up %s exits with %d", async ([state, exitCode]) => {
-  const ran = await mirror("add b --from x --wait --timeout 1", [
+  const result = await mirror("add b --from x --wait --timeout 1", [
     status({ state: "joining" }),
     status({ state }),
   ]);
-  expect(ran.exitCode).toBe(exitCode);
+  expect(result.exitCode).toBe(exitCode);
 });
 
 test("add --wait exits with 4 if the existing mirror is stuck", async () => {
@@ -131,8 +131,8 @@ test("add --wait exits with 4 if the existing mirror is stuck", async () => {
 test("an import into a read-only mirror stops instead of trying every row", async () => {
   await using node = await FakeNode.open(() => problem("bucket-read-only"));
   const stdin = '{"key":"a","value":"1"}\n'.repeat(5);
-  const ran = await kv(["-e", node.url, "import", "-", "--concurrency", "1"], { stdin });
-  expect([ran.exitCode, ran.stderr]).toEqual([
+  const result = await kv(["-e", node.url, "import", "-", "--concurrency", "1"], { stdin });
+  expect([result.exitCode, result.stderr]).toEqual([
     4,
     expect.stringContaining("stopped before the end"),
   ]);
@@ -144,7 +144,7 @@ describe("promote", () => {
 
   test.for<[number, string, Behaviour]>([
     [5, "succeeds", status()],
-    [0, "finds it complete", status(SOURCE)],
+    [0, "finds the promotion complete", status(SOURCE)],
     [6, "fails", () => problem("forbidden")],
   ])("exits with %d after a timeout if the cancellation %s", async ([exitCode, , cancel]) => {
     expect(await mirror("promote b --timeout 1", [promoting, promoting, cancel])).toMatchObject({
@@ -172,10 +172,10 @@ describe("promote", () => {
   });
 
   test("--force reports the recovery point and the risk of a partition, even with -q", async () => {
-    const ran = await mirror("promote b --force --yes -q", [
+    const result = await mirror("promote b --force --yes -q", [
       status({ ...SOURCE, state: "waiting" }),
     ]);
-    expect(ran.stderr).toMatch(/complete up to 1970-01-01T00:01:40.000Z.*merely partitioned/);
+    expect(result.stderr).toMatch(/complete up to 1970-01-01T00:01:40.000Z.*merely partitioned/);
   });
 });
 
@@ -189,7 +189,7 @@ describe("verify", () => {
       now.mockReturnValue(3_000);
       return status()(request);
     };
-    const ran = await mirror("verify b -o json", [
+    const result = await mirror("verify b -o json", [
       page("c", difference("a", [], [1]), difference("b", [1], [2]), stable),
       page(null),
       later,
@@ -197,8 +197,8 @@ describe("verify", () => {
       page("b", difference("b", [2], [3])),
       page("d", stable, difference("d", [], [3])),
     ]);
-    expect(ran.exitCode).toBe(9);
-    expect(JSON.parse(ran.stdout)).toMatchObject({
+    expect(result.exitCode).toBe(9);
+    expect(JSON.parse(result.stdout)).toMatchObject({
       compared: 20,
       changing: 2,
       differences: [{ key: "c", kind: "local-only" }],
@@ -210,12 +210,12 @@ describe("verify", () => {
     // The negative lag cancels the safety margin, so that only the peer's lag matters.
     ["the other direction lags", { role: "two-way", lagSeconds: -9, peerLagSeconds: 900 }, 6],
   ])("fails without listing a key if %s", async ([, changes, exitCode]) => {
-    const ran = await mirror("verify b --timeout 1", [
+    const result = await mirror("verify b --timeout 1", [
       page(null, stable),
       status(changes),
       page(null, stable),
     ]);
-    expect(ran).toMatchObject({ exitCode, stdout: "" });
+    expect(result).toMatchObject({ exitCode, stdout: "" });
   });
 });
 
@@ -256,8 +256,8 @@ describe("reseed", () => {
       page("a", difference("a", [110], [])),
       page(null, difference("b", [-110], [120])),
     ];
-    const ran = await mirror(`reseed b --yes --save ${file}`, [frozen, frozen, ...pages, start]);
-    expect(ran.actions).toEqual([{ action: "freeze" }, { action: "reseed", revision: 7 }]);
+    const result = await mirror(`reseed b --yes --save ${file}`, [frozen, frozen, ...pages, start]);
+    expect(result.actions).toEqual([{ action: "freeze" }, { action: "reseed", revision: 7 }]);
     expect(lines.map((line): unknown => JSON.parse(line))).toMatchObject([
       { kind: "unreplicated", row: { bucket: "b", key: "a", value: "v" } },
       { kind: "conflict", row: { key: "b", siblings: [{ value: null }] }, peer: [version(120)] },
@@ -266,12 +266,12 @@ describe("reseed", () => {
 
   test("starts no copy and leaves no file if the comparison fails", async () => {
     const file = join(temporaryFolder(), "saved");
-    const ran = await mirror(`reseed b --yes --save ${file}`, [
+    const result = await mirror(`reseed b --yes --save ${file}`, [
       frozen,
       frozen,
       () => problem("mirror-peer-failed"),
     ]);
-    expect(ran).toMatchObject({ exitCode: 5, actions: [{ action: "freeze" }] });
+    expect(result).toMatchObject({ exitCode: 5, actions: [{ action: "freeze" }] });
     expect(readdirSync(dirname(file))).toEqual([]);
   });
 

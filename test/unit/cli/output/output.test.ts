@@ -86,9 +86,9 @@ describe("the exit code", () => {
     async ([name, { argv, node, options }]) => {
       await using served = await FakeNode.open(node ?? storesValues());
       const env = { KV_ENDPOINTS: served.url, ...options?.env };
-      const ran = await kv(argv, { ...options, env });
-      expect(ran.exitCode).toBe(EXIT[name as keyof typeof EXIT]);
-      expect(ran.stdout.toString() + ran.stderr).not.toBe("");
+      const result = await kv(argv, { ...options, env });
+      expect(result.exitCode).toBe(EXIT[name as keyof typeof EXIT]);
+      expect(result.stdout.toString() + result.stderr).not.toBe("");
     },
   );
 });

@@ -7,26 +7,37 @@ import { withReadiness } from "../../../support/fakes/fake-rows.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
 /** Clears the screen (C0 and C1 forms), sets the window title and reverses the text direction. */
-const NASTY = "\u001b[2J\u009b2J\u001b]0;title\u0007\u202eevil";
-const SHOWN = String.raw`\u001b[2J\u009b2J\u001b]0;title\u0007\u202eevil`;
+const CONTROL_SEQUENCES = "\u001b[2J\u009b2J\u001b]0;title\u0007\u202eevil";
+const ESCAPED = String.raw`\u001b[2J\u009b2J\u001b]0;title\u0007\u202eevil`;
 const hasControlSequence = (text: string): boolean =>
   ["\u001b[2J", "\u001b]", "\u0007", "\u009b", "\u202e"].some((part) => text.includes(part));
 
-const keys = JSON.stringify({ keys: [{ key: `x${NASTY}` }] });
-const strange: Behaviour = ({ path }) => ({
+const keys = JSON.stringify({ keys: [{ key: `x${CONTROL_SEQUENCES}` }] });
+const statusWithControlSequences: Behaviour = ({ path }) => ({
   status: 200,
-  body: path === "/readyz" ? "" : JSON.stringify(statusOf("n1", { node: NASTY, state: NASTY })),
+  body:
+    path === "/readyz"
+      ? ""
+      : JSON.stringify(statusOf("n1", { node: CONTROL_SEQUENCES, state: CONTROL_SEQUENCES })),
 });
 
 describe("a terminal gets no control characters, a pipe gets the exact bytes", () => {
   test.for([
-    ["a value", ["get", "k"], () => found(NASTY)],
-    ["a value as JSON", ["get", "k", "-o", "json"], () => found(NASTY)],
-    ["an exported row", ["export", "-", "--keys", "-"], withReadiness(() => found(NASTY))],
+    ["a value", ["get", "k"], () => found(CONTROL_SEQUENCES)],
+    ["a value as JSON", ["get", "k", "-o", "json"], () => found(CONTROL_SEQUENCES)],
+    [
+      "an exported row",
+      ["export", "-", "--keys", "-"],
+      withReadiness(() => found(CONTROL_SEQUENCES)),
+    ],
     ["keys as JSON", ["ls", "-o", "jsonl"], () => found(keys)],
-    ["an error text", ["get", "k"], () => problem("value-too-large", { detail: NASTY })],
-    ["a node's name and state", ["status"], strange],
-    ["a mistyped word", ["get", "k", "-o", NASTY], () => found("")],
+    [
+      "an error text",
+      ["get", "k"],
+      () => problem("value-too-large", { detail: CONTROL_SEQUENCES }),
+    ],
+    ["a node's name and state", ["status"], statusWithControlSequences],
+    ["a mistyped word", ["get", "k", "-o", CONTROL_SEQUENCES], () => found("")],
   ] as const)("in %s", async ([, argv, behave]) => {
     await using node = await FakeNode.open(behave);
     const options = { env: { KV_ENDPOINTS: node.url }, stdin: '{"key":"k"}' };
@@ -35,7 +46,7 @@ describe("a terminal gets no control characters, a pipe gets the exact bytes", (
     const shown = await kv(argv, { ...options, terminal: true });
     const text = shown.stdout.toString() + shown.stderr;
     expect(hasControlSequence(text)).toBe(false);
-    expect(text).toContain(SHOWN);
+    expect(text).toContain(ESCAPED);
   });
 
   test("keeps Unicode text, tabs and newlines, but escapes a lone carriage return", () => {

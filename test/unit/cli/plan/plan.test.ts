@@ -7,7 +7,7 @@ import { openApiWithVoters } from "../../io/http/api.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 /** Each member is ID@ZONE=HOST:PORT. */
-const FIVE = "n1@a=h1:1,n2@a=h2:2,n3@b=h3:3,n4@b=h4:4,n5@c=h5:5";
+const FIVE_MEMBERS = "n1@a=h1:1,n2@a=h2:2,n3@b=h3:3,n4@b=h4:4,n5@c=h5:5";
 
 function lines({ stdout }: { readonly stdout: Buffer }): readonly string[] {
   return stdout.toString().split("\n");
@@ -15,7 +15,7 @@ function lines({ stdout }: { readonly stdout: Buffer }): readonly string[] {
 
 describe("kv plan make", () => {
   test("shows each member's partitions and submits all changes in one request", async () => {
-    await using cluster = await openApiWithVoters(FIVE);
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const changes = [
       "--add",
       "n6@c=h6:6,n7=h7:7",
@@ -26,9 +26,9 @@ describe("kv plan make", () => {
       "--zone",
       "n3=none",
     ];
-    const places = ["--weight", "n7=3", "--weight", "n4=2", "--n", "default=4", "--yes"];
-    const ran = await kv(["plan", "make", ...changes, ...places, "-e", cluster.url]);
-    expect([ran.exitCode, cluster.asked]).toMatchObject([
+    const placementFlags = ["--weight", "n7=3", "--weight", "n4=2", "--n", "default=4", "--yes"];
+    const result = await kv(["plan", "make", ...changes, ...placementFlags, "-e", cluster.url]);
+    expect([result.exitCode, cluster.submitted]).toMatchObject([
       0,
       [
         {
@@ -47,27 +47,27 @@ describe("kv plan make", () => {
         },
       ],
     ]);
-    expect(lines(ran)[0]).toBe(
+    expect(lines(result)[0]).toBe(
       "n6 joins, n7 joins, n1 leaves, n2 is removed as dead, n3 gets no zone, n4 gets weight 2, bucket 'default' gets N=4",
     );
-    expect(lines(ran)[2]).toMatch(
+    expect(lines(result)[2]).toMatch(
       /^N +BUCKETS +MEMBER +ZONE +WEIGHT +PARTITIONS +AFTERWARDS +TO COPY$/,
     );
-    expect(ran.stderr).toContain("`kv plan cancel` cancels it");
+    expect(result.stderr).toContain("`kv plan cancel` cancels it");
   });
 
   test("--dry-run changes nothing and supports JSON output (5 members, n5 leaves)", async () => {
-    await using cluster = await openApiWithVoters(FIVE);
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const argv = ["plan", "make", "--rm", "n5", "--dry-run", "-e", cluster.url];
     const { exitCode, stdout, stderr } = await kv([...argv, "-o", "json"]);
-    expect([exitCode, stderr, cluster.asked]).toEqual([0, "kv: nothing was changed\n", []]);
+    expect([exitCode, stderr, cluster.submitted]).toEqual([0, "kv: nothing was changed\n", []]);
     expect(JSON.parse(stdout.toString())).toMatchObject({ plan: { leave: ["n5"] } });
     const rows = lines(await kv([...argv, "-o", "jsonl"]));
     expect(JSON.parse(rows[4] ?? "")).toMatchObject({ n: 3, nextN: 3, id: "n5", next: 0 });
   });
 
   test("--rm and --dead require --yes", async () => {
-    await using cluster = await openApiWithVoters(FIVE);
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const make = ["plan", "make", "-e", cluster.url];
     const leaving = await kv([...make, "--rm", "n1"]);
     expect([leaving.exitCode, leaving.stderr]).toEqual([
@@ -79,7 +79,7 @@ describe("kv plan make", () => {
       2,
       expect.stringContaining("permanently stopped"),
     ]);
-    expect(cluster.asked).toEqual([]);
+    expect(cluster.submitted).toEqual([]);
   });
 
   test.each([
@@ -92,8 +92,8 @@ describe("kv plan make", () => {
     [["--add", "n6"], "does not have the form ID=HOST:PORT"],
   ])("rejects %j without sending a request", async (flags, why) => {
     await using node = await FakeNode.open(() => "hang");
-    const ran = await kv(["plan", "make", ...flags, "-e", node.url]);
-    expect([ran.exitCode, ran.stderr, node.requests.length]).toEqual([
+    const result = await kv(["plan", "make", ...flags, "-e", node.url]);
+    expect([result.exitCode, result.stderr, node.requests.length]).toEqual([
       2,
       expect.stringContaining(why),
       0,
@@ -101,19 +101,19 @@ describe("kv plan make", () => {
   });
 
   test("--wait exits with 4 if the plan is cancelled", async () => {
-    await using cluster = await openApiWithVoters(FIVE);
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const argv = ["plan", "make", "--rm", "n1", "--yes", "--wait", "-e", cluster.url];
     const waiting = kv(argv);
-    await eventually(() => expect(cluster.asked).not.toEqual([]));
+    await eventually(() => expect(cluster.submitted).not.toEqual([]));
     expect((await kv(["plan", "cancel", "-e", cluster.url])).exitCode).toBe(0);
-    const ran = await waiting;
-    expect([ran.exitCode, ran.stderr]).toEqual([4, expect.stringContaining("was cancelled")]);
+    const result = await waiting;
+    expect([result.exitCode, result.stderr]).toEqual([4, expect.stringContaining("was cancelled")]);
   });
 
   test("exits with 4 if the node's release does not support plans", async () => {
     await using node = await FakeNode.open(() => problem("route-not-found"));
-    const ran = await kv(["plan", "make", "--rm", "n1", "-e", node.url]);
-    expect([ran.exitCode, ran.stderr]).toEqual([
+    const result = await kv(["plan", "make", "--rm", "n1", "-e", node.url]);
+    expect([result.exitCode, result.stderr]).toEqual([
       4,
       expect.stringContaining("does not support plans"),
     ]);
@@ -121,7 +121,7 @@ describe("kv plan make", () => {
 });
 
 test("kv plan show describes the rebalance in progress, and kv plan cancel cancels it", async () => {
-  await using cluster = await openApiWithVoters(FIVE);
+  await using cluster = await openApiWithVoters(FIVE_MEMBERS);
   const env = { KV_ENDPOINTS: cluster.url };
   expect((await kv(["plan", "show"], { env })).stderr).toBe("kv: no rebalance is in progress\n");
   expect((await kv(["member", "set", "n1", "--zone", "c"], { env })).exitCode).toBe(0);
@@ -135,26 +135,26 @@ test("kv plan show describes the rebalance in progress, and kv plan cancel cance
 
 describe("kv member rm --dead", () => {
   test("lists the data at risk and requires --accept-data-loss when removing two members", async () => {
-    await using cluster = await openApiWithVoters(FIVE);
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const argv = ["member", "rm", "n2", "n4", "--dead", "--yes", "-e", cluster.url];
     const refused = await kv(argv);
     expect([refused.exitCode, refused.stderr]).toEqual([
       4,
       expect.stringMatching(/acknowledged only by n2, n4 .*'default' \(w=2\) in \d+ partitions/),
     ]);
-    expect(cluster.asked).toEqual([]);
+    expect(cluster.submitted).toEqual([]);
     expect((await kv([...argv, "--accept-data-loss"])).exitCode).toBe(0);
-    expect(cluster.asked).toMatchObject([{ dead: ["n2", "n4"], acceptsLoss: true }]);
+    expect(cluster.submitted).toMatchObject([{ dead: ["n2", "n4"], acceptsLoss: true }]);
   });
 
   test("rejects --accept-data-loss without --dead", async () => {
-    const ran = await kv(["member", "rm", "n1", "--yes", "--accept-data-loss"]);
-    expect([ran.exitCode, ran.stderr]).toEqual([2, expect.stringContaining("Add --dead")]);
+    const result = await kv(["member", "rm", "n1", "--yes", "--accept-data-loss"]);
+    expect([result.exitCode, result.stderr]).toEqual([2, expect.stringContaining("Add --dead")]);
   });
 });
 
 test("the plan warns about uneven zones if the only member of a zone would store every key", async () => {
-  await using cluster = await openApiWithVoters(FIVE);
+  await using cluster = await openApiWithVoters(FIVE_MEMBERS);
   const argv = ["plan", "make", "--weight", "n1=1", "--add", "n6@a=h6:6", "--dry-run"];
   const { stdout } = await kv([...argv, "-e", cluster.url]);
   expect(stdout.toString()).toMatch(/zones are uneven.*n5 in zone c 100% instead of 50%/);
@@ -162,15 +162,15 @@ test("the plan warns about uneven zones if the only member of a zone would store
 
 describe("kv bucket set --n", () => {
   test("shows the plan and reports that the rebalance has started", async () => {
-    await using cluster = await openApiWithVoters(FIVE);
-    const ran = await kv(["bucket", "set", "default", "--n", "5", "-e", cluster.url]);
-    expect([ran.exitCode, cluster.asked]).toMatchObject([
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
+    const result = await kv(["bucket", "set", "default", "--n", "5", "-e", cluster.url]);
+    expect([result.exitCode, cluster.submitted]).toMatchObject([
       0,
       [{ kind: "put", name: "default", properties: { n: 5 } }],
     ]);
-    expect(lines(ran)[0]).toBe("bucket 'default' gets N=5");
-    expect(ran.stderr).toContain("the rebalance has started");
-    expect(ran.stderr).not.toContain("weakens");
+    expect(lines(result)[0]).toBe("bucket 'default' gets N=5");
+    expect(result.stderr).toContain("the rebalance has started");
+    expect(result.stderr).not.toContain("weakens");
   });
 
   test.each([
@@ -178,22 +178,22 @@ describe("kv bucket set --n", () => {
     "bucket set default --n 1 --dry-run",
     "plan make --n default=1 -q",
   ])("kv %s warns of the guarantees that a lower N loses", async (command) => {
-    await using cluster = await openApiWithVoters(FIVE);
-    const ran = await kv([...command.split(" "), "-e", cluster.url]);
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stderr).toMatch(
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
+    const result = await kv([...command.split(" "), "-e", cluster.url]);
+    expect(result.exitCode).toBe(0);
+    expect(result.stderr).toMatch(
       /this weakens bucket 'default'.* from 3 to 1.* One lost disk permanently loses about 20% of the keys/,
     );
   });
 
   test("--dry-run changes nothing, and is a usage error without --n", async () => {
-    await using cluster = await openApiWithVoters(FIVE);
+    await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const set = ["bucket", "set", "default", "--dry-run", "-e", cluster.url];
     const dry = await kv([...set, "--n", "2", "-o", "json"]);
     expect(JSON.parse(dry.stdout.toString())).toMatchObject({
       plan: { sizes: { default: { n: 2, r: 2, w: 2 } } },
     });
     expect((await kv([...set, "--ttl-seconds", "60"])).exitCode).toBe(2);
-    expect(cluster.asked).toEqual([]);
+    expect(cluster.submitted).toEqual([]);
   });
 });

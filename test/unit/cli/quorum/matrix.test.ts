@@ -19,18 +19,18 @@ import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 // "12" stands for R=1 W=2.
 test("theory predicts the trade-offs of docs/reference/consistency.md (N=3)", () => {
-  const where = (holds: (pair: Pair) => boolean): string =>
+  const pairsWhere = (holds: (pair: Pair) => boolean): string =>
     PAIRS.filter(holds)
       .map(({ r, w }) => `${r}${w}`)
       .join(" ");
-  expect(where((pair) => predict(pair).majorityReads)).toBe("11 12 13 21 22 23");
-  expect(where((pair) => predict(pair).majorityWrites)).toBe("11 12 21 22");
-  expect(where((pair) => predict(pair).minorityReads)).toBe("11 12");
-  expect(where((pair) => predict(pair).minorityWrites)).toBe("11 21");
-  expect(where((pair) => predict(pair).staleReads)).toBe("11 12 21");
-  expect(where((pair) => predict(pair).supersededWrites)).toBe("11 21");
-  expect(where((pair) => predict(pair).lostWrites)).toBe("");
-  expect(where(readsNeedAgreement)).toBe("23");
+  expect(pairsWhere((pair) => predict(pair).majorityReads)).toBe("11 12 13 21 22 23");
+  expect(pairsWhere((pair) => predict(pair).majorityWrites)).toBe("11 12 21 22");
+  expect(pairsWhere((pair) => predict(pair).minorityReads)).toBe("11 12");
+  expect(pairsWhere((pair) => predict(pair).minorityWrites)).toBe("11 21");
+  expect(pairsWhere((pair) => predict(pair).staleReads)).toBe("11 12 21");
+  expect(pairsWhere((pair) => predict(pair).supersededWrites)).toBe("11 21");
+  expect(pairsWhere((pair) => predict(pair).lostWrites)).toBe("");
+  expect(pairsWhere(readsNeedAgreement)).toBe("23");
 });
 
 test("only unexpected availability contradicts the prediction, not the absence of an allowed anomaly", () => {

@@ -19,35 +19,35 @@ const { epoch } = new Layout({
 
 type State = "up" | "down" | "hung" | "read-only" | "resyncing";
 /** What a replica stores: the stale version 1, the current version 2, a newer tombstone, or nothing. */
-type Held = 1 | 2 | "deleted" | "nothing";
+type StoredVersion = 1 | 2 | "deleted" | "nothing";
 
-interface World {
+interface FakeCluster {
   readonly states?: readonly State[];
   readonly bucket?: { readonly mode?: string; readonly r?: number; readonly w?: number };
-  readonly keys?: Readonly<Record<string, readonly Held[]>>;
+  readonly keys?: Readonly<Record<string, readonly StoredVersion[]>>;
   readonly reads?: readonly object[];
 }
 
-function status(node: string, { bucket, states = [] }: World): ClusterStatus {
+function status(node: string, { bucket, states = [] }: FakeCluster): ClusterStatus {
   const state = states[IDS.indexOf(node)];
   const sizes = { mode: "lww", n: 3, r: 2, w: 2, ...bucket };
-  const usual = statusOf(node);
+  const defaults = statusOf(node);
   return statusOf(node, {
     version: "0.6.0",
     upgrade: { release: "0.6.0", final: "0.6.0", identity: "i", awaited: null, finalAt: null },
     epochHash: epochHashText(epoch),
     state: state === "read-only" ? state : "ready",
     resync: state === "resyncing" ? { cause: "lost", partitions: 256, awaited: [] } : null,
-    members: usual.members.map((member, at) =>
+    members: defaults.members.map((member, at) =>
       states[at] === "down" ? { ...member, state: "unreachable" } : member,
     ),
     buckets: [{ name: "default", durability: "sync", valueBytesMax: 1, ...sizes }],
   });
 }
 
-function explanation(key: string, { keys = {}, reads = [], states = [] }: World): object {
-  const held = keys[key] ?? [2, 2, 2];
-  const newest = held.includes("deleted") ? "deleted" : 2;
+function explanation(key: string, { keys = {}, reads = [], states = [] }: FakeCluster): object {
+  const stored = keys[key] ?? [2, 2, 2];
+  const newest = stored.includes("deleted") ? "deleted" : 2;
   const reasons: Partial<Record<State, string>> = {
     down: "not-sent",
     resyncing: "resynchronising",
@@ -56,18 +56,18 @@ function explanation(key: string, { keys = {}, reads = [], states = [] }: World)
     const reason = reasons[states[at] ?? "up"];
     if (reason !== undefined) return { node, answer: "refused", reason, record: null };
     const ok = { node, answer: "ok", reason: null };
-    if (held[at] === "nothing") return { ...ok, relation: "absent", record: null };
+    if (stored[at] === "nothing") return { ...ok, relation: "absent", record: null };
     const version = {
-      dot: String(held[at]),
+      dot: String(stored[at]),
       time: "2026-01-01T00:00:00.000Z",
-      counter: held[at] === 1 ? 1 : 2,
-      tombstone: held[at] === "deleted",
+      counter: stored[at] === 1 ? 1 : 2,
+      tombstone: stored[at] === "deleted",
       contentType: null,
       contentEncoding: null,
       expiresAt: null,
       expiredBy: [],
     };
-    const relation = held[at] === newest ? "equal" : "behind";
+    const relation = stored[at] === newest ? "equal" : "behind";
     return { ...ok, relation, record: { versions: [version] } };
   });
   const placement = { node: "n1", partition: 7, epoch: 1, n: 3, preferenceList: [] };
@@ -75,11 +75,11 @@ function explanation(key: string, { keys = {}, reads = [], states = [] }: World)
 }
 
 /** Pages of two keys, merged from the first R replicas as a node would. */
-function listing(query: URLSearchParams, { keys = {} }: World): object {
+function listing(query: URLSearchParams, { keys = {} }: FakeCluster): object {
   const r = Number(query.get("r") ?? 2);
   const live = Object.entries(keys)
-    .map(([key, held]) => [key, held.slice(0, r)] as const)
-    .filter(([, held]) => !held.includes("deleted") && held.some((one) => one !== "nothing"))
+    .map(([key, stored]) => [key, stored.slice(0, r)] as const)
+    .filter(([, stored]) => !stored.includes("deleted") && stored.some((one) => one !== "nothing"))
     .map(([key]) => ({ key }));
   const from = Number(query.get("cursor") ?? 0);
   return {
@@ -88,31 +88,31 @@ function listing(query: URLSearchParams, { keys = {} }: World): object {
   };
 }
 
-function respond({ path, query }: SeenRequest, world: World): Reply {
+function respond({ path, query }: SeenRequest, cluster: FakeCluster): Reply {
   const json = (body: object): Reply => found(JSON.stringify(body));
   if (path === "/readyz") return found("ok");
-  if (path === "/v1/cluster") return json(status("n1", world));
+  if (path === "/v1/cluster") return json(status("n1", cluster));
   if (path === "/v1/nodes") {
     const nodes = IDS.map((node, at) =>
-      ["down", "hung"].includes(world.states?.[at] ?? "up")
+      ["down", "hung"].includes(cluster.states?.[at] ?? "up")
         ? { node, state: "unreachable", status: null }
-        : { node, state: "ready", status: status(node, world) },
+        : { node, state: "ready", status: status(node, cluster) },
     );
     return json({ nodes });
   }
   const key = Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString();
-  return json(query.has("explain") ? explanation(key, world) : listing(query, world));
+  return json(query.has("explain") ? explanation(key, cluster) : listing(query, cluster));
 }
 
-async function quorum(world: World, ...words: readonly string[]) {
-  await using node = await FakeNode.open((request) => respond(request, world));
-  const { exitCode, stdout, stderr } = await kv(["test", "quorum", "-e", node.url, ...words]);
+async function runQuorum(cluster: FakeCluster, ...args: readonly string[]) {
+  await using node = await FakeNode.open((request) => respond(request, cluster));
+  const { exitCode, stdout, stderr } = await kv(["test", "quorum", "-e", node.url, ...args]);
   return { exitCode, stdout: stdout.toString(), stderr, requests: node.requests };
 }
 
-describe.for([[], ["k"]])("kv test quorum with the arguments %j (N=3)", (words) => {
+describe.for([[], ["k"]])("kv test quorum with the arguments %j (N=3)", (args) => {
   const STRONG = { mode: "strong" };
-  test.for<[string, World["bucket"], string, boolean, boolean, number]>([
+  test.for<[string, FakeCluster["bucket"], string, boolean, boolean, number]>([
     ["up up up", {}, "", true, true, 0],
     ["up up down", {}, "", true, true, 9],
     ["up up down", {}, "--r all", false, true, 5],
@@ -127,43 +127,55 @@ describe.for([[], ["k"]])("kv test quorum with the arguments %j (N=3)", (words) 
     ["up up down", { r: 3, w: 1 }, "", false, false, 5],
     // One replica would do, but the configuration lease needs a majority.
     ["up down down", { r: 1, w: 3 }, "", false, false, 5],
-  ])("with nodes '%s', bucket %j and flags '%s', reports readable: %s, writable: %s, and exits with %i", async (row) => {
-    const [states, bucket = {}, flags, read, write, exitCode] = row;
-    const world = { states: states.split(" ") as State[], bucket };
-    const ran = await quorum(world, ...words, "-o", "json", ...flags.split(" ").filter(Boolean));
-    expect(JSON.parse(ran.stdout)).toMatchObject({ read: { met: read }, write: { met: write } });
-    expect(ran.exitCode).toBe(exitCode);
-  });
+  ])(
+    "with nodes '%s', bucket %j and flags '%s', reports readable: %s, writable: %s, and exits with %i",
+    async (row) => {
+      const [states, bucket = {}, flags, read, write, exitCode] = row;
+      const cluster = { states: states.split(" ") as State[], bucket };
+      const result = await runQuorum(
+        cluster,
+        ...args,
+        "-o",
+        "json",
+        ...flags.split(" ").filter(Boolean),
+      );
+      expect(JSON.parse(result.stdout)).toMatchObject({
+        read: { met: read },
+        write: { met: write },
+      });
+      expect(result.exitCode).toBe(exitCode);
+    },
+  );
 });
 
 test("a member that sends no report counts as unreachable before the failure detector says so", async () => {
-  const { stdout, exitCode } = await quorum({ states: ["up", "up", "hung"] });
+  const { stdout, exitCode } = await runQuorum({ states: ["up", "up", "hung"] });
   expect(stdout).toMatch(/^n3 +unreachable +no +no +256$/m);
   expect(exitCode).toBe(9);
 });
 
 describe("kv test quorum KEY", () => {
   test("shows which replicas agree, are stale or lack the key", async () => {
-    const { stdout, exitCode } = await quorum({ keys: { k: [2, 1, "nothing"] } }, "k");
+    const { stdout, exitCode } = await runQuorum({ keys: { k: [2, 1, "nothing"] } }, "k");
     expect(stdout).toMatch(/^n1 .* agrees\nn2 .* stale\nn3 .* nothing +missing$/m);
     expect(exitCode).toBe(9);
   });
 
   test("counts a replica that has garbage-collected a tombstone as agreeing with those that still store it", async () => {
-    const ran = await quorum({ keys: { k: ["deleted", "deleted", "nothing"] } }, "k");
-    expect(ran.exitCode).toBe(0);
+    const result = await runQuorum({ keys: { k: ["deleted", "deleted", "nothing"] } }, "k");
+    expect(result.exitCode).toBe(0);
   });
 
   test("reports that the read quorum cannot be met if blocking read repair would fail", async () => {
     const reads = [{ r: 2, results: [{ outcome: "read-unconfirmed" }] }];
-    const { stdout, exitCode } = await quorum({ keys: { k: [2, 1, 1] }, reads }, "k");
+    const { stdout, exitCode } = await runQuorum({ keys: { k: [2, 1, 1] }, reads }, "k");
     expect(stdout).toMatch(/^read quorum: +cannot be met: .*read repair$/m);
     expect(exitCode).toBe(5);
   });
 });
 
 describe("kv test quorum --prefix", () => {
-  const keys: World["keys"] = {
+  const keys: FakeCluster["keys"] = {
     a: [2, 2, 2],
     b: ["nothing", "nothing", 2],
     c: [1, "deleted", "deleted"],
@@ -172,7 +184,7 @@ describe("kv test quorum --prefix", () => {
   };
 
   test("reports missing keys, stale keys and missed deletes without triggering read repair", async () => {
-    const { stdout, exitCode, requests } = await quorum({ keys }, "--prefix", "");
+    const { stdout, exitCode, requests } = await runQuorum({ keys }, "--prefix", "");
     expect(stdout.match(/^'.*/gm)).toEqual([
       "'b': n1 missing, n2 missing, n3 agrees",
       "'c': n1 stale, n2 agrees, n3 agrees",
@@ -188,19 +200,29 @@ describe("kv test quorum --prefix", () => {
   });
 
   test("lists keys from the live replicas only, and warns about it", async () => {
-    const ran = await quorum({ keys, states: ["up", "up", "down"] }, "--prefix", "", "-o", "jsonl");
-    const lines = ran.stdout.trim().split("\n");
+    const result = await runQuorum(
+      { keys, states: ["up", "up", "down"] },
+      "--prefix",
+      "",
+      "-o",
+      "jsonl",
+    );
+    const lines = result.stdout.trim().split("\n");
     expect(lines.map((line): unknown => JSON.parse(line))).toMatchObject([
       { kind: "key", key: "c" },
       { kind: "key", key: "d" },
       { kind: "summary", listedFrom: 2, keys: { checked: 4, incomplete: 4 }, verdict: "degraded" },
     ]);
-    expect(ran.stderr).toContain("listed from 2 of 3 replicas");
+    expect(result.stderr).toContain("listed from 2 of 3 replicas");
   });
 
   test("compares no keys of a strong bucket without a majority", async () => {
-    const world: World = { keys, states: ["up", "down", "down"], bucket: { mode: "strong" } };
-    const { stderr, exitCode } = await quorum(world, "--prefix", "");
+    const cluster: FakeCluster = {
+      keys,
+      states: ["up", "down", "down"],
+      bucket: { mode: "strong" },
+    };
+    const { stderr, exitCode } = await runQuorum(cluster, "--prefix", "");
     expect(stderr).toContain("no keys were compared");
     expect(exitCode).toBe(5);
   });
@@ -211,9 +233,9 @@ test.for<[string, string, number, string]>([
   ["--r 4", "lww", 2, "--r 4 is above N=3"],
   ["--w 1", "strong", 2, "takes no --r or --w"],
   ["-b other", "lww", 3, "bucket 'other'"],
-])("`%s` on a bucket of mode %s exits with %i", async ([words, mode, exitCode, message]) => {
-  const ran = await quorum({ bucket: { mode } }, ...words.split(" "));
-  expect(ran).toMatchObject({ exitCode, stdout: "", stderr: expect.stringContaining(message) });
+])("`%s` on a bucket of mode %s exits with %i", async ([args, mode, exitCode, message]) => {
+  const result = await runQuorum({ bucket: { mode } }, ...args.split(" "));
+  expect(result).toMatchObject({ exitCode, stdout: "", stderr: expect.stringContaining(message) });
 });
 
 test("exits with 8 if no endpoint responds", async () => {

@@ -29,10 +29,10 @@ describe("kv export", () => {
     await kv(["import", file], { env });
     await kv(["del", "k50"], { env });
     const copy = join(folder, "copy.jsonl");
-    const ran = await kv(["export", copy, "--keys", file, "-r", "all"], { env });
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stderr).toMatch(/^kv: exported 100, missing 1, failed 0, \d+ rows\/s\n$/);
-    expect(ran.stdout).toHaveLength(0);
+    const result = await kv(["export", copy, "--keys", file, "-r", "all"], { env });
+    expect(result.exitCode).toBe(0);
+    expect(result.stderr).toMatch(/^kv: exported 100, missing 1, failed 0, \d+ rows\/s\n$/);
+    expect(result.stdout).toHaveLength(0);
     const expected = content
       .replace('{"key":"k50","value":"v50"}\n', "")
       .replaceAll('{"key":', '{"bucket":"default","key":');
@@ -46,10 +46,10 @@ describe("kv export", () => {
   test("rows exported from 'default' are imported into it even if KV_BUCKET names another bucket", async () => {
     await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
-    const elsewhere = { ...env, KV_BUCKET: "carts" };
+    const otherBucketEnv = { ...env, KV_BUCKET: "carts" };
     await kv(["put", "a", "v"], { env });
     const exported = await kv(["export", "-", "--keys", "-"], { env, stdin: '{"key":"a"}' });
-    await kv(["import", "-"], { env: elsewhere, stdin: exported.stdout });
+    await kv(["import", "-"], { env: otherBucketEnv, stdin: exported.stdout });
     expect(writes(node).map(({ path }) => path)).toEqual(Array(2).fill("/v1/kv64/default/YQ"));
   });
 
@@ -76,12 +76,12 @@ describe("kv export", () => {
       value: "v",
       expiresAt,
     });
-    const over = '{"key":"b","value":"v","expiresAt":"2026-01-01T00:00:00Z"}';
-    const ran = await kv(["import", "-"], { env, stdin: `${stdout.toString()}${over}` });
-    expect(ran.stdout.toString()).toMatch(/^imported 1, retried 0, refused 0, expired 1, /);
-    const [left, ...others] = writes(node).map(({ query }) => Number(query.get("ttl")));
-    expect(left).toBeGreaterThan(3_500);
-    expect(left).toBeLessThanOrEqual(3_600);
+    const expiredRow = '{"key":"b","value":"v","expiresAt":"2026-01-01T00:00:00Z"}';
+    const result = await kv(["import", "-"], { env, stdin: `${stdout.toString()}${expiredRow}` });
+    expect(result.stdout.toString()).toMatch(/^imported 1, retried 0, refused 0, expired 1, /);
+    const [remaining, ...others] = writes(node).map(({ query }) => Number(query.get("ttl")));
+    expect(remaining).toBeGreaterThan(3_500);
+    expect(remaining).toBeLessThanOrEqual(3_600);
     expect(others).toEqual([]);
   });
 
@@ -90,12 +90,12 @@ describe("kv export", () => {
     [2, "the rows that were read are in 'FILE.part'"],
   ] as const)(
     "stops if the last endpoint fails after %i rows, keeps the existing file and reports any partial one",
-    async ([count, where]) => {
+    async ([count, partialFileNote]) => {
       const stores = storesValues();
-      let left = Infinity;
+      let remaining = Infinity;
       await using node = await FakeNode.open(
         withReadiness((request) => {
-          if (left-- > 0) return stores(request);
+          if (remaining-- > 0) return stores(request);
           void node[Symbol.asyncDispose]();
           return "reset";
         }),
@@ -104,14 +104,14 @@ describe("kv export", () => {
       await writeFile(keys, rows(100));
       await kv(["import", keys, "-e", node.url]);
       await writeFile(file, "an older copy");
-      left = count;
+      remaining = count;
       const argv = ["export", file, "--keys", keys, "-e", node.url, "--timeout", "300"];
-      const ran = await kv([...argv, "--concurrency", "1"]);
-      expect(ran.exitCode).toBe(8);
-      expect(ran.stderr).toContain("stopped before the end: No endpoint could be reached");
-      const message = `'FILE' is unchanged, ${where}\n`.replaceAll("FILE", file);
-      expect(ran.stderr).toContain(`; the remaining keys were not read; ${message}`);
-      expect(ran.stderr).toContain(`exported ${count}, missing 0, failed 1, `);
+      const result = await kv([...argv, "--concurrency", "1"]);
+      expect(result.exitCode).toBe(8);
+      expect(result.stderr).toContain("stopped before the end: No endpoint could be reached");
+      const message = `'FILE' is unchanged, ${partialFileNote}\n`.replaceAll("FILE", file);
+      expect(result.stderr).toContain(`; the remaining keys were not read; ${message}`);
+      expect(result.stderr).toContain(`exported ${count}, missing 0, failed 1, `);
       expect(await readFile(file, "utf8")).toBe("an older copy");
       const part = await readFile(`${file}.part`, "utf8").catch(() => "");
       expect(part.split("\n")).toHaveLength(count + 1);
@@ -123,10 +123,10 @@ describe("kv export", () => {
     const keys = join(folder, "keys.jsonl");
     await writeFile(keys, rows(1_000));
     const argv = ["export", file, "--keys", keys, "-e", node.url, "--timeout", "500"];
-    const ran = await kv([...argv, "--concurrency", "8"]);
-    expect(ran.exitCode).toBe(5);
-    expect(ran.stderr).toMatch(/stopped before the end: Too few replicas.*; the remaining keys/);
-    expect(ran.stderr).toContain("exported 0, missing 0, failed 8, ");
+    const result = await kv([...argv, "--concurrency", "8"]);
+    expect(result.exitCode).toBe(5);
+    expect(result.stderr).toMatch(/stopped before the end: Too few replicas.*; the remaining keys/);
+    expect(result.stderr).toContain("exported 0, missing 0, failed 8, ");
   });
 
   test("hides the progress bar when the rows go to the terminal", async () => {
@@ -170,10 +170,10 @@ describe("kv export", () => {
       ),
     );
     const stdin = '{"key":"a"}\n{"key":"bad"}';
-    const ran = await kv(["export", "-", "--keys", "-", "-e", node.url], { stdin });
-    expect(ran.exitCode).toBe(5);
-    expect(ran.stderr).toContain("kv: line 2: Too few replicas for this read");
-    expect(ran.stderr).toContain("exported 0, missing 1, failed 1,");
+    const result = await kv(["export", "-", "--keys", "-", "-e", node.url], { stdin });
+    expect(result.exitCode).toBe(5);
+    expect(result.stderr).toContain("kv: line 2: Too few replicas for this read");
+    expect(result.stderr).toContain("exported 0, missing 1, failed 1,");
   });
 
   test.for([
@@ -181,19 +181,19 @@ describe("kv export", () => {
     [1, "the rows that were read are in 'FILE.part'"],
   ] as const)(
     "keeps the existing file if a read loses its quorum, leaving %i rows in the .part file",
-    async ([count, where]) => {
-      let left: number = count;
+    async ([count, partialFileNote]) => {
+      let remaining: number = count;
       await using node = await FakeNode.open(
         withReadiness(() =>
-          left-- > 0 ? found("v") : problem("read-unavailable", { retry: "no" }),
+          remaining-- > 0 ? found("v") : problem("read-unavailable", { retry: "no" }),
         ),
       );
       await writeFile(file, "an older copy");
       const argv = ["export", file, "--keys", "-", "-e", node.url, "--concurrency", "1"];
-      const ran = await kv(argv, { stdin: rows(3) });
-      expect(ran.exitCode).toBe(5);
-      const message = `'FILE' is unchanged, ${where}\n`.replaceAll("FILE", file);
-      expect(ran.stderr).toContain(`kv: keys that could not be read: ${3 - count}; ${message}`);
+      const result = await kv(argv, { stdin: rows(3) });
+      expect(result.exitCode).toBe(5);
+      const message = `'FILE' is unchanged, ${partialFileNote}\n`.replaceAll("FILE", file);
+      expect(result.stderr).toContain(`kv: keys that could not be read: ${3 - count}; ${message}`);
       expect(await readFile(file, "utf8")).toBe("an older copy");
       const part = await readFile(`${file}.part`, "utf8").catch(() => "");
       expect(part.split("\n")).toHaveLength(count + 1);
@@ -201,16 +201,16 @@ describe("kv export", () => {
   );
 
   test("exits with 130 on SIGINT and leaves no partial file", async () => {
-    const control = new AbortController();
+    const controller = new AbortController();
     await using node = await FakeNode.open(
       withReadiness(() => {
-        control.abort(new Interrupted("SIGINT"));
+        controller.abort(new Interrupted("SIGINT"));
         return "hang";
       }),
     );
     await writeFile(file, rows(10));
     const argv = ["export", join(folder, "copy"), "--keys", file, "-e", node.url];
-    expect((await kv(argv, { signal: control.signal })).exitCode).toBe(130);
+    expect((await kv(argv, { signal: controller.signal })).exitCode).toBe(130);
     expect(await readdir(folder)).toEqual(["rows.jsonl"]);
   });
 

@@ -18,9 +18,9 @@ describe("kv import", () => {
   test("imports 500 rows and says so in the last line", async () => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     await writeFile(file, rows(500));
-    const ran = await kv(["import", file, "-e", node.url]);
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stdout.toString()).toMatch(/^imported 500, retried 0, refused 0, \d+ rows\/s\n$/);
+    const result = await kv(["import", file, "-e", node.url]);
+    expect(result.exitCode).toBe(0);
+    expect(result.stdout.toString()).toMatch(/^imported 500, retried 0, refused 0, \d+ rows\/s\n$/);
     expect(new Set(writes(node).map(({ path }) => path)).size).toBe(500);
   });
 
@@ -42,8 +42,8 @@ describe("kv import", () => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin =
       '{"bucket":"orders","key":"a","value":"1"}\n{"bucket":"orders","key":"b","value":"2"}';
-    const ran = await kv(["import", "-", "-b", "report", "-e", node.url], { stdin });
-    expect(ran.exitCode).toBe(0);
+    const result = await kv(["import", "-", "-b", "report", "-e", node.url], { stdin });
+    expect(result.exitCode).toBe(0);
     const buckets = new Set(writes(node).map(({ path }) => path.split("/")[3]));
     expect([...buckets]).toEqual(["report"]);
   });
@@ -54,10 +54,10 @@ describe("kv import", () => {
   ])("with -b, stops at the first row from a second bucket (%j)", async (mixed) => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin = mixed + rows(100);
-    const ran = await kv(["import", "-", "-b", "all", "-e", node.url], { stdin });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("line 2: the row is for bucket");
-    expect(ran.stderr).toContain("the remaining rows were not tried");
+    const result = await kv(["import", "-", "-b", "all", "-e", node.url], { stdin });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("line 2: the row is for bucket");
+    expect(result.stderr).toContain("the remaining rows were not tried");
     expect(writes(node).map(({ path }) => path)).toEqual(["/v1/kv64/all/YQ"]);
   });
 
@@ -69,10 +69,10 @@ describe("kv import", () => {
       file,
       '{"key":"a","value":""}\n\n{"key":"bad","value":""}\nnot json\n{"key":"b","value":""}\n',
     );
-    const ran = await kv(["import", file, "-e", node.url]);
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stdout.toString()).toMatch(/^imported 2, retried 0, refused 2, /);
-    const listed = ran.stderr.split("\n").toSorted();
+    const result = await kv(["import", file, "-e", node.url]);
+    expect(result.exitCode).toBe(2);
+    expect(result.stdout.toString()).toMatch(/^imported 2, retried 0, refused 2, /);
+    const listed = result.stderr.split("\n").toSorted();
     expect(listed).toEqual([
       "",
       "kv: line 3: The value is too large: about value-too-large [value-too-large]",
@@ -83,18 +83,18 @@ describe("kv import", () => {
   test("lists the first ten rejected rows and counts the rest", async () => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin = `${rows(1)}${'{"key":"a"}\n'.repeat(500)}`;
-    const ran = await kv(["import", "-", "-e", node.url], { stdin });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr.split("\n")).toHaveLength(12);
-    expect(ran.stderr).toContain("kv: and 490 more like these\n");
-    expect(ran.stdout.toString()).toMatch(/^imported 1, retried 0, refused 500, /);
+    const result = await kv(["import", "-", "-e", node.url], { stdin });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr.split("\n")).toHaveLength(12);
+    expect(result.stderr).toContain("kv: and 490 more like these\n");
+    expect(result.stdout.toString()).toMatch(/^imported 1, retried 0, refused 500, /);
   });
 
   test("a table without the right columns is refused once, before anything is stored", async () => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
-    const ran = await kv(["import", "-", "-e", node.url], { stdin: "a,1\n".repeat(500) });
-    expect(ran).toMatchObject({ exitCode: 2, stdout: Buffer.alloc(0) });
-    expect(ran.stderr).toMatch(
+    const result = await kv(["import", "-", "-e", node.url], { stdin: "a,1\n".repeat(500) });
+    expect(result).toMatchObject({ exitCode: 2, stdout: Buffer.alloc(0) });
+    expect(result.stderr).toMatch(
       /^kv: stdin was read as CSV with ','\nkv: no column is called 'key'.*\n.*\n$/,
     );
     expect(writes(node)).toHaveLength(0);
@@ -118,31 +118,31 @@ describe("kv import", () => {
     const env = { KV_ENDPOINTS: await FakeNode.closedUrl() };
     const stdin = 'id,name\n7,Ann\n8,"Bo"\n';
     const argv = ["import", "-", "--key-column", "id", "--value-column", "name", "--dry-run"];
-    const ran = await kv(argv, { env, stdin });
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stderr).toContain('kv: {"bucket":"default","key":"7","value":"Ann"}\n');
-    expect(ran.stdout.toString()).toBe("would import 2, refused 0\n");
+    const result = await kv(argv, { env, stdin });
+    expect(result.exitCode).toBe(0);
+    expect(result.stderr).toContain('kv: {"bucket":"default","key":"7","value":"Ann"}\n');
+    expect(result.stdout.toString()).toBe("would import 2, refused 0\n");
   });
 
   test("uses the node's clock to decide whether a row has expired", async () => {
     const hour = 3_600_000;
     const date = new Date(Date.now() - hour).toUTCString();
-    const answer = importTarget(() => WRITTEN);
+    const respond = importTarget(() => WRITTEN);
     await using node = await FakeNode.open((request) =>
-      request.path === "/readyz" ? { status: 200, headers: { date } } : answer(request),
+      request.path === "/readyz" ? { status: 200, headers: { date } } : respond(request),
     );
     const ends = new Date(Date.now() - hour / 2).toISOString();
     const stdin = `{"key":"a","value":"v","expiresAt":"${ends}"}\n{"key":"b","value":"v","ttl":60.25}`;
-    const ran = await kv(["import", "-", "-e", node.url, "--concurrency", "1"], { stdin });
-    expect(ran.stdout.toString()).toMatch(/^imported 2, retried 0, refused 0, \d/);
-    const [left, ttl] = writes(node).map(({ query }) => Number(query.get("ttl")));
-    expect(left).toBeGreaterThan(1_700);
-    expect(left).toBeLessThan(1_802);
+    const result = await kv(["import", "-", "-e", node.url, "--concurrency", "1"], { stdin });
+    expect(result.stdout.toString()).toMatch(/^imported 2, retried 0, refused 0, \d/);
+    const [remainingTtl, ttl] = writes(node).map(({ query }) => Number(query.get("ttl")));
+    expect(remainingTtl).toBeGreaterThan(1_700);
+    expect(remainingTtl).toBeLessThan(1_802);
     expect(ttl).toBe(60.25);
   });
 
   test("writes the rows of one key in file order, even if the first needs a retry", async () => {
-    const kept: string[] = [];
+    const storedValues: string[] = [];
     let first = true;
     await using node = await FakeNode.open(
       importTarget(({ body }) => {
@@ -151,14 +151,14 @@ describe("kv import", () => {
           first = false;
           return "reset";
         }
-        kept.push(body.toString());
+        storedValues.push(body.toString());
         return WRITTEN;
       }),
     );
     const stdin = [1, 2, 3, 4].map((n) => `{"key":"same","value":"${n}"}`).join("\n");
-    const ran = await kv(["import", "-", "-e", node.url], { stdin });
-    expect(kept).toEqual(["1", "2", "3", "4"]);
-    expect(ran.stdout.toString()).toMatch(/^imported 4, retried 1, refused 0/);
+    const result = await kv(["import", "-", "-e", node.url], { stdin });
+    expect(storedValues).toEqual(["1", "2", "3", "4"]);
+    expect(result.stdout.toString()).toMatch(/^imported 4, retried 1, refused 0/);
   });
 
   test("retries a row with the same write id until it succeeds", async () => {
@@ -167,8 +167,8 @@ describe("kv import", () => {
       importTarget(() => (refusals-- > 0 ? problem("write-unknown") : WRITTEN)),
     );
     await writeFile(file, rows(1));
-    const ran = await kv(["import", file, "-e", node.url, "-o", "json", "--concurrency", "1"]);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+    const result = await kv(["import", file, "-e", node.url, "-o", "json", "--concurrency", "1"]);
+    expect(JSON.parse(result.stdout.toString())).toMatchObject({
       imported: 1,
       retried: 1,
       refused: 0,
@@ -206,9 +206,9 @@ describe("kv import", () => {
     );
     await writeFile(file, rows(100));
     const argv = ["import", file, "-e", node.url, "--concurrency", "100", "--timeout", "20000"];
-    const ran = await kv(argv);
+    const result = await kv(argv);
     inFlight = 100;
-    expect(ran).toMatchObject({ exitCode: 0, stderr: "" });
+    expect(result).toMatchObject({ exitCode: 0, stderr: "" });
   });
 
   test("exits with 8 immediately if no endpoint is reachable, without waiting for --timeout", async () => {
@@ -227,10 +227,10 @@ describe("kv import", () => {
     );
     await writeFile(file, rows(1_000));
     const argv = ["import", file, "-e", node.url, "--timeout", "300", "--concurrency", "2"];
-    const ran = await kv(argv);
-    expect(ran.exitCode).toBe(8);
-    expect(ran.stderr).toContain("stopped before the end: No endpoint could be reached");
-    expect(ran.stdout.toString()).toMatch(/^imported \d, retried 0, refused [1-4], /);
+    const result = await kv(argv);
+    expect(result.exitCode).toBe(8);
+    expect(result.stderr).toContain("stopped before the end: No endpoint could be reached");
+    expect(result.stdout.toString()).toMatch(/^imported \d, retried 0, refused [1-4], /);
   });
 
   test("KV_TIMEOUT does not shorten the timeout of a row", async () => {
@@ -244,29 +244,29 @@ describe("kv import", () => {
     await using node = await FakeNode.open(importTarget(() => problem("write-unavailable")));
     await writeFile(file, rows(1_000));
     const argv = ["import", file, "-e", node.url, "--timeout", "500", "--concurrency", "8"];
-    const ran = await kv(argv);
-    expect(ran.exitCode).toBe(5);
-    expect(ran.stderr).toContain("stopped before the end: Too few replicas");
+    const result = await kv(argv);
+    expect(result.exitCode).toBe(5);
+    expect(result.stderr).toContain("stopped before the end: Too few replicas");
     // How many rows were in flight by then varies. The rest of the 1,000 is not tried.
-    expect(ran.stdout.toString()).toMatch(/^imported 0, retried 0, refused \d\d?, /);
+    expect(result.stdout.toString()).toMatch(/^imported 0, retried 0, refused \d\d?, /);
   });
 
   test("exits with 130 on SIGINT and prints the counts so far", async () => {
-    const control = new AbortController();
+    const controller = new AbortController();
     let written = 0;
     await using node = await FakeNode.open(
       importTarget(() => {
         written += 1;
-        if (written === 5) control.abort(new Interrupted("SIGINT"));
+        if (written === 5) controller.abort(new Interrupted("SIGINT"));
         return written < 5 ? WRITTEN : "hang";
       }),
     );
     await writeFile(file, rows(1_000));
     const argv = ["import", file, "-e", node.url, "--concurrency", "1"];
-    const ran = await kv(argv, { signal: control.signal });
-    expect(ran.exitCode).toBe(130);
-    expect(ran.stdout.toString()).toMatch(/^imported 4, retried 0, refused 0, /);
-    expect(ran.stderr).toContain(
+    const result = await kv(argv, { signal: controller.signal });
+    expect(result.exitCode).toBe(130);
+    expect(result.stdout.toString()).toMatch(/^imported 4, retried 0, refused 0, /);
+    expect(result.stderr).toContain(
       "stopped before the end: interrupted (SIGINT); rows in flight (1) may or may not be stored",
     );
   });
@@ -280,10 +280,10 @@ describe("kv import", () => {
       }),
     );
     stdin.write('{"key":"a","value":"1"}\n');
-    const ran = await kv(["import", "-", "-e", node.url], { stdin });
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("stopped before the end: cannot read 'stdin': Error: EIO");
-    expect(ran.stdout.toString()).toMatch(/^imported 1, retried 0, refused 0, /);
+    const result = await kv(["import", "-", "-e", node.url], { stdin });
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("stopped before the end: cannot read 'stdin': Error: EIO");
+    expect(result.stdout.toString()).toMatch(/^imported 1, retried 0, refused 0, /);
   });
 
   test("shows a progress bar on a terminal, but not in a pipe", async () => {
@@ -305,9 +305,9 @@ describe("kv import", () => {
   });
 
   test("exits with 2 for a missing file or a directory, and recognises database directories", async () => {
-    const ran = await kv(["import", "/no/such.jsonl"]);
-    expect(ran.exitCode).toBe(2);
-    expect(ran.stderr).toContain("cannot read '/no/such.jsonl'");
+    const result = await kv(["import", "/no/such.jsonl"]);
+    expect(result.exitCode).toBe(2);
+    expect(result.stderr).toContain("cannot read '/no/such.jsonl'");
     const onFolder = await kv(["import", folder]);
     expect(onFolder.exitCode).toBe(2);
     expect(onFolder.stderr).toContain("it is a directory");

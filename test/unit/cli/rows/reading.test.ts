@@ -13,10 +13,11 @@ import { idleShell } from "../../../support/processes/shell.ts";
 const text = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
 /** Parses input as `kv import -` does. Returns the rows or their errors, the notes, and any fatal error. */
-async function read(content: string | Uint8Array, choice: Choice = {}, size = 7) {
+async function read(content: string | Uint8Array, choice: Choice = {}, chunkBytes = 7) {
   const bytes = Buffer.from(content);
   const stdin = new PassThrough();
-  for (let at = 0; at < bytes.length; at += size) stdin.write(bytes.subarray(at, at + size));
+  for (let at = 0; at < bytes.length; at += chunkBytes)
+    stdin.write(bytes.subarray(at, at + chunkBytes));
   stdin.end();
   const notes: string[] = [];
   const onNote = (note: string) => void notes.push(note);
@@ -35,7 +36,7 @@ async function read(content: string | Uint8Array, choice: Choice = {}, size = 7)
     }
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    return { rows, notes, ended: error.message, advice: error.advice };
+    return { rows, notes, fatalError: error.message, advice: error.advice };
   }
   return { rows, notes };
 }
@@ -45,13 +46,13 @@ const ROWS = [
   { key: "ü", value: "two\nlines" },
 ];
 const LINES = ROWS.map((row) => `${JSON.stringify(row)}\n`).join("");
-const READ = ["a=1", "ü=two\nlines"];
+const EXPECTED_ROWS = ["a=1", "ü=two\nlines"];
 
 test.each(["# rows", "# rows, exported today", "\n> app@1.0.0 rows\n> node rows.js\n", '"'])(
   "rejects the leading text %j but reads the JSON lines after it",
   async (before) => {
     const { rows, notes } = await read(`${before}\n${LINES}`);
-    expect(rows.slice(-2)).toEqual(READ);
+    expect(rows.slice(-2)).toEqual(EXPECTED_ROWS);
     expect(rows[0]).toContain("the line is not JSON");
     expect(notes).toEqual([]);
   },
@@ -90,9 +91,9 @@ describe("the same rows are read from", () => {
       "gzip",
     ],
   ] as const)("%s", async ([, content, readAs]) => {
-    for (const size of [1, 7, 100_000]) {
-      const { rows, notes, ended } = await read(content, {}, size);
-      expect({ rows, ended }).toEqual({ rows: READ, ended: undefined });
+    for (const chunkBytes of [1, 7, 100_000]) {
+      const { rows, notes, fatalError } = await read(content, {}, chunkBytes);
+      expect({ rows, fatalError }).toEqual({ rows: EXPECTED_ROWS, fatalError: undefined });
       expect(notes).toEqual(readAs === undefined ? [] : [`stdin was read as ${readAs}`]);
     }
   });
@@ -105,8 +106,8 @@ describe("the same rows are read from", () => {
         rows,
         indents,
         fc.integer({ min: 1, max: 50 }),
-        async (list, indent, size) => {
-          const found = await read(JSON.stringify(list, null, indent), {}, size);
+        async (list, indent, chunkBytes) => {
+          const found = await read(JSON.stringify(list, null, indent), {}, chunkBytes);
           expect(found.rows).toEqual(list.map(({ key, value }) => `${key}=${value}`));
         },
       ),
@@ -127,10 +128,10 @@ describe("character encodings", () => {
     const other = iconv.encode("key;value\na;1\nb;très\n", "windows-1252");
     const refused = await read(other);
     expect(refused.rows).toEqual(["a=1"]);
-    expect(refused.ended).toContain("line 3 is not UTF-8");
-    expect(refused.ended).toContain("--encoding windows-1252");
+    expect(refused.fatalError).toContain("line 3 is not UTF-8");
+    expect(refused.fatalError).toContain("--encoding windows-1252");
     expect((await read(other, { encoding: "windows-1252" })).rows).toEqual(["a=1", "b=très"]);
-    expect((await read(table, { encoding: "utf-8" })).ended).toContain("line 2 is not UTF-8");
+    expect((await read(table, { encoding: "utf-8" })).fatalError).toContain("line 2 is not UTF-8");
   });
 
   test("decodes the euro sign and curly quotes of windows-1252", async () => {
@@ -139,9 +140,11 @@ describe("character encodings", () => {
   });
 
   test("stops on bytes that are invalid in the encoding, and on an unknown encoding", async () => {
-    const { ended } = await read(Buffer.from([0x6b, 0x81]), { encoding: "windows-1252" });
-    expect(ended).toBe("the file has bytes that are invalid in windows-1252");
-    expect((await read("a", { encoding: "utf-9" })).ended).toContain("not a supported encoding");
+    const { fatalError } = await read(Buffer.from([0x6b, 0x81]), { encoding: "windows-1252" });
+    expect(fatalError).toBe("the file has bytes that are invalid in windows-1252");
+    expect((await read("a", { encoding: "utf-9" })).fatalError).toContain(
+      "not a supported encoding",
+    );
   });
 });
 
@@ -149,12 +152,14 @@ describe("columns", () => {
   const people = 'id,name,age\n7,"Ann, B.",41\n';
 
   test("reports missing or extra columns and suggests --key-column", async () => {
-    const { ended, advice } = await read(people);
-    expect(ended).toBe("no column is called 'key', but there are: 'id', 'name', 'age'");
+    const { fatalError, advice } = await read(people);
+    expect(fatalError).toBe("no column is called 'key', but there are: 'id', 'name', 'age'");
     expect(advice).toContain("--key-column NAME");
-    expect((await read("key,name\n1,2\n")).ended).toContain("no column is called 'value'");
-    expect((await read("key,value,age\n1,2,3\n")).ended).toContain("besides key and value");
-    expect((await read(people, { keyColumn: "nr" })).ended).toContain("there is no column 'nr'");
+    expect((await read("key,name\n1,2\n")).fatalError).toContain("no column is called 'value'");
+    expect((await read("key,value,age\n1,2,3\n")).fatalError).toContain("besides key and value");
+    expect((await read(people, { keyColumn: "nr" })).fatalError).toContain(
+      "there is no column 'nr'",
+    );
   });
 
   test("with only a key column, the value is the whole row as JSON", async () => {
@@ -196,9 +201,9 @@ describe("columns", () => {
   });
 
   test("an unclosed quote is fatal, because the rest of the file cannot be trusted", async () => {
-    const { rows, ended } = await read('key,value\na,1\nb,"2\nc,3\n');
+    const { rows, fatalError } = await read('key,value\na,1\nb,"2\nc,3\n');
     expect(rows).toEqual(["a=1"]);
-    expect(ended).toContain("a quote is not closed");
+    expect(fatalError).toContain("a quote is not closed");
   });
 });
 
@@ -212,16 +217,20 @@ describe("malformed JSON", () => {
   });
 
   test("a truncated list, a list of non-objects and trailing text are fatal", async () => {
-    const cut = await read('[{"key":"a","value":"1"},{"key":"b","va');
-    expect(cut.rows).toEqual(["a=1"]);
-    expect(cut.ended).toContain("the file ends in row 2, which begins on line 1");
-    expect((await read('[{"key":"a","value":"1"}')).ended).toContain("the file ends in the list");
-    expect((await read('["a"]')).ended).toContain("row 1, on line 1, is not a JSON object");
-    expect((await read('[{"key":"a","value":"1"}] x')).ended).toContain("after the end");
+    const truncated = await read('[{"key":"a","value":"1"},{"key":"b","va');
+    expect(truncated.rows).toEqual(["a=1"]);
+    expect(truncated.fatalError).toContain("the file ends in row 2, which begins on line 1");
+    expect((await read('[{"key":"a","value":"1"}')).fatalError).toContain(
+      "the file ends in the list",
+    );
+    expect((await read('["a"]')).fatalError).toContain("row 1, on line 1, is not a JSON object");
+    expect((await read('[{"key":"a","value":"1"}] x')).fatalError).toContain("after the end");
   });
 
   test("truncated gzip data is fatal", async () => {
-    expect((await read(gzipSync(LINES).subarray(0, -9))).ended).toContain("damaged or truncated");
+    expect((await read(gzipSync(LINES).subarray(0, -9))).fatalError).toContain(
+      "damaged or truncated",
+    );
   });
 });
 
@@ -235,9 +244,9 @@ describe("etcdctl JSON output", () => {
 
   test("fails if it was truncated by --limit, and notes keys that had a lease", async () => {
     const kvs = '"kvs":[{"key":"YQ==","value":"MQ==","lease":7}],"more":true,"count":2}';
-    const { rows, notes, ended } = await read(header + kvs);
+    const { rows, notes, fatalError } = await read(header + kvs);
     expect(rows).toEqual(["a=1"]);
-    expect(ended).toContain("without --limit");
+    expect(fatalError).toContain("without --limit");
     expect(notes).toContain("keys that had a lease in etcd and never expire here: 1");
   });
 });
@@ -255,7 +264,7 @@ describe("an unsupported file format is identified, with advice on converting it
     [`rows.jsonl${"\0".repeat(247)}ustar\0`, "a tar archive", "tar -xOf"],
   ] as const)("recognises %j as %s", async ([content, name, advice]) => {
     const refused = await read(Buffer.from(content, "latin1"));
-    expect(refused.ended).toContain(name);
+    expect(refused.fatalError).toContain(name);
     expect(refused.advice).toContain(advice);
   });
 });
@@ -270,12 +279,15 @@ describe("a Consul export", () => {
     "\t",
   );
 
-  test.each([1, 100_000])("is decoded, with a note about flags (chunks of %i)", async (size) => {
-    expect(await read(exported, {}, size)).toEqual({
-      rows: ['a"}/=', "b=ü"],
-      notes: ["stdin was read as a Consul export", expect.stringContaining("flags")],
-    });
-  });
+  test.each([1, 100_000])(
+    "is decoded, with a note about flags (chunks of %i)",
+    async (chunkBytes) => {
+      expect(await read(exported, {}, chunkBytes)).toEqual({
+        rows: ['a"}/=', "b=ü"],
+        notes: ["stdin was read as a Consul export", expect.stringContaining("flags")],
+      });
+    },
+  );
 
   test("is read in the format of Consul's HTTP API, even with a large first value, but a second namespace is rejected", async () => {
     const row = { LockIndex: 0, Key: "a", Flags: 0, Value: "eHh4".repeat(30_000) };
@@ -294,14 +306,17 @@ test.for([
   ['key, value\na, voilà\nb, " x, y "\nc, \n', ["a=voilà", "b= x, y ", "c="], "trimmed"],
   ['key | value\r\nà   | 1 2 \r\nb   | "2"\r\n', ["à=1 2", "b=2"], "trimmed"],
   ["key,value\na, 1\nb, 2\n", ["a= 1", "b= 2"], "kept"],
-] as const)("trims spaces around fields only if the header is padded too: %j", async ([table, wanted, note]) => {
-  const { rows, notes, ended } = await read(table);
-  expect([rows, ended, notes.slice(1)]).toEqual([
-    wanted,
-    undefined,
-    [expect.stringContaining(note)],
-  ]);
-});
+] as const)(
+  "trims spaces around fields only if the header is padded too: %j",
+  async ([table, expected, note]) => {
+    const { rows, notes, fatalError } = await read(table);
+    expect([rows, fatalError, notes.slice(1)]).toEqual([
+      expected,
+      undefined,
+      [expect.stringContaining(note)],
+    ]);
+  },
+);
 
 test("raw bytes in JSON get the advice to use base64", async () => {
   const { rows } = await read(Buffer.from('{"key":"a","value":"\xff"}', "latin1"));
@@ -338,8 +353,12 @@ test.each([",", "\t"])("an unclosed quote is reported at its own row (%j)", asyn
   for (const end of ["\n", "\r\n"]) {
     for (const last of ["z", '"z"', '{"z":1}']) {
       const table = `key,value\n\na,"1\n\n2"\n${"b,1\n".repeat(100)}\nc,"x\n\nd,${last}\n`;
-      const { ended } = await read(table.replaceAll(",", delimiter).replaceAll("\n", end), {}, 1e5);
-      expect(ended).toContain("line 107, a quote is not closed");
+      const { fatalError } = await read(
+        table.replaceAll(",", delimiter).replaceAll("\n", end),
+        {},
+        1e5,
+      );
+      expect(fatalError).toContain("line 107, a quote is not closed");
     }
   }
 });

@@ -20,8 +20,8 @@ describe("concurrent rows of kv import and kv export", () => {
     expect(writes(node)).toHaveLength(640);
     expect(node.requests.length, "requests of the import").toBeLessThan(160);
     node.requests.length = 0;
-    const ran = await kv(["export", "-", "--keys", file, ...argv(node)]);
-    expect(ran.stdout.toString().split("\n")).toHaveLength(641);
+    const result = await kv(["export", "-", "--keys", file, ...argv(node)]);
+    expect(result.stdout.toString().split("\n")).toHaveLength(641);
     expect(node.requests.length, "requests of the export").toBeLessThan(160);
   });
 
@@ -38,7 +38,10 @@ describe("concurrent rows of kv import and kv export", () => {
     ).not.toContain("PUT");
     node.requests.length = 0;
     await kv(["export", "-", "--keys", file, ...argv(node)]);
-    expect(node.requests.filter(isBatch).length, "before the first value is known").toBeLessThan(3);
+    expect(
+      node.requests.filter(isBatch).length,
+      "batches sent before the value size is known",
+    ).toBeLessThan(3);
   });
 
   test("are retried individually with the same write id if they fail in a batch", async () => {
@@ -51,8 +54,8 @@ describe("concurrent rows of kv import and kv export", () => {
       }),
     );
     await writeFile(file, rows(32));
-    const ran = await kv(["import", file, ...argv(node)]);
-    expect(ran.stdout.toString()).toMatch(/^imported 32, retried 32, refused 0, /);
+    const result = await kv(["import", file, ...argv(node)]);
+    expect(result.stdout.toString()).toMatch(/^imported 32, retried 32, refused 0, /);
     expect([...ids.values()].map(({ size }) => size)).toEqual(Array(32).fill(1));
   });
 
@@ -63,8 +66,8 @@ describe("concurrent rows of kv import and kv export", () => {
       return isBatch(request) ? problem("route-not-found") : store(request);
     });
     await writeFile(file, rows(320));
-    const ran = await kv(["import", file, ...argv(node)]);
-    expect(ran.stdout.toString()).toMatch(/^imported 320, retried 0, refused 0, /);
+    const result = await kv(["import", file, ...argv(node)]);
+    expect(result.stdout.toString()).toMatch(/^imported 320, retried 0, refused 0, /);
     expect(node.requests.filter(isBatch).length, "only the initial batches").toBeLessThan(3);
   });
 
@@ -75,8 +78,8 @@ describe("concurrent rows of kv import and kv export", () => {
       return isBatch(request) ? { status: 403, body: "<html>" } : store(request);
     });
     await writeFile(file, rows(32));
-    const ran = await kv(["import", file, ...argv(node)]);
-    expect(ran.stdout.toString()).toMatch(/^imported 32, /);
+    const result = await kv(["import", file, ...argv(node)]);
+    expect(result.stdout.toString()).toMatch(/^imported 32, /);
     const copy = await kv(["export", "-", "--keys", file, ...argv(node)]);
     expect(copy.stderr).toMatch(/^kv: exported 32, missing 0, failed 0, /);
   });

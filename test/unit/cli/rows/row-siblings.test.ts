@@ -5,14 +5,14 @@ import { storesSiblings } from "../../../support/fakes/fake-siblings.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
 describe("exported siblings", () => {
-  const key = ["-b", "carts"];
+  const bucketFlag = ["-b", "carts"];
   const valuesOf = (text: string) =>
     (JSON.parse(text) as { siblings: { value: string | null }[] }).siblings.map(
       ({ value }) => value,
     );
 
   /** Exports a key with three concurrent versions: two values and a delete. */
-  async function cart(): Promise<string> {
+  async function exportSiblings(): Promise<string> {
     await using node = await FakeNode.open(
       withReadiness(storesSiblings({ blindWrites: "sibling" })),
     );
@@ -20,25 +20,25 @@ describe("exported siblings", () => {
     await kv(["put", "k", "apples"], { env });
     await kv(["del", "k"], { env });
     await kv(["put", "k", "pears"], { env });
-    const ran = await kv(["export", "-", "--keys", "-"], { env, stdin: '{"key":"k"}' });
-    expect(ran.exitCode).toBe(0);
-    return ran.stdout.toString();
+    const result = await kv(["export", "-", "--keys", "-"], { env, stdin: '{"key":"k"}' });
+    expect(result.exitCode).toBe(0);
+    return result.stdout.toString();
   }
 
   test.for(["overwrite", "sibling", "refuse"] as const)(
     "are restored without duplicates when imported twice (blindWrites=%s)",
     async (blindWrites) => {
-      const copy = await cart();
+      const copy = await exportSiblings();
       await using node = await FakeNode.open(withReadiness(storesSiblings({ blindWrites })));
       const env = { KV_ENDPOINTS: node.url };
       const stdin = `${copy}{"bucket":"carts","key":"one","value":"v"}`;
       for (const time of ["first", "second"]) {
-        const ran = await kv(["import", "-"], { env, stdin });
-        expect(ran, `${time} import`).toMatchObject({ exitCode: 0, stderr: "" });
-        const { stdout } = await kv(["get", "k", ...key, "-o", "json"], { env });
+        const result = await kv(["import", "-"], { env, stdin });
+        expect(result, `${time} import`).toMatchObject({ exitCode: 0, stderr: "" });
+        const { stdout } = await kv(["get", "k", ...bucketFlag, "-o", "json"], { env });
         expect(valuesOf(stdout.toString()), `${time} import`).toEqual(["pears", null, "apples"]);
         expect(
-          (await kv(["get", "one", ...key], { env })).stdout.toString(),
+          (await kv(["get", "one", ...bucketFlag], { env })).stdout.toString(),
           `${time} import`,
         ).toBe("v");
       }
@@ -48,19 +48,19 @@ describe("exported siblings", () => {
   test("are rejected by a single-version bucket, which keeps its existing value", async () => {
     await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
-    await kv(["put", "k", "old", ...key], { env });
-    const ran = await kv(["import", "-"], { env, stdin: await cart() });
-    expect(ran.exitCode).toBe(4);
-    expect(ran.stderr).toMatch(/^kv: line 1: .*the row has 3 siblings \[bucket-mode-unfit\]\n$/);
-    expect((await kv(["get", "k", ...key], { env })).stdout.toString()).toBe("old");
+    await kv(["put", "k", "old", ...bucketFlag], { env });
+    const result = await kv(["import", "-"], { env, stdin: await exportSiblings() });
+    expect(result.exitCode).toBe(4);
+    expect(result.stderr).toMatch(/^kv: line 1: .*the row has 3 siblings \[bucket-mode-unfit\]\n$/);
+    expect((await kv(["get", "k", ...bucketFlag], { env })).stdout.toString()).toBe("old");
   });
 
   test("beyond siblingsMax=2 are rejected, and the error says how many were stored", async () => {
     const limits = { blindWrites: "overwrite", siblingsMax: 2 } as const;
     await using node = await FakeNode.open(withReadiness(storesSiblings(limits)));
-    const ran = await kv(["import", "-", "-e", node.url], { stdin: await cart() });
-    expect(ran.exitCode).toBe(4);
-    expect(ran.stderr).toContain("line 1: ");
-    expect(ran.stderr).toContain("2 of 3 siblings are stored; ");
+    const result = await kv(["import", "-", "-e", node.url], { stdin: await exportSiblings() });
+    expect(result.exitCode).toBe(4);
+    expect(result.stderr).toContain("line 1: ");
+    expect(result.stderr).toContain("2 of 3 siblings are stored; ");
   });
 });

@@ -8,10 +8,13 @@ test.for([
   ["del -pay --quiet=true", { prefix: "ay", quiet: true }, []],
   ["del -ay --yes=false", { all: true }, []],
   ["-q del -ya --yes=false --quiet=false", { all: true }, []],
-] as const)("parses '%s' without mistaking an option's value for a boolean flag", ([line, options, args]) => {
-  const program = new KvCommand().exitOverride().option("-q, --quiet");
-  const del = program.command("del").argument("[KEY]").option("-p, --prefix <TEXT>");
-  del.option("-a, --all").option("-y, --yes");
-  program.parse(line.split(" "), { from: "user" });
-  expect([del.optsWithGlobals(), del.args]).toEqual([options, args]);
-});
+] as const)(
+  "parses '%s' without mistaking an option's value for a boolean flag",
+  ([line, options, args]) => {
+    const program = new KvCommand().exitOverride().option("-q, --quiet");
+    const del = program.command("del").argument("[KEY]").option("-p, --prefix <TEXT>");
+    del.option("-a, --all").option("-y, --yes");
+    program.parse(line.split(" "), { from: "user" });
+    expect([del.optsWithGlobals(), del.args]).toEqual([options, args]);
+  },
+);

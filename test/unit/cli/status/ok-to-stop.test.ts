@@ -28,8 +28,8 @@ async function check(
   ...responses: [Behaviour, ...Behaviour[]]
 ): Promise<[exitCode: number, output: string]> {
   await using node = await FakeNode.open(...responses);
-  const ran = await kv(["member", "ok-to-stop", "-e", node.url, ...args.split(" ")]);
-  return [ran.exitCode, ran.stderr + ran.stdout.toString()];
+  const result = await kv(["member", "ok-to-stop", "-e", node.url, ...args.split(" ")]);
+  return [result.exitCode, result.stderr + result.stdout.toString()];
 }
 
 function suspectsN2(reason: string): Fields {

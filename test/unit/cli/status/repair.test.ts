@@ -93,9 +93,11 @@ test("without --wait, the exit code says whether all members have started", asyn
 });
 
 test("endpoints of release 0.6.0 are skipped, and named as the cause if there is no other", async () => {
-  const former = await endpoint([], "0.6.0");
-  expect((await kv(["repair", "-e", former])).stderr).toContain("needs release 0.7.0");
-  expect((await kv(["repair", "-e", `${former},${await endpoint([[RUNNING]])}`])).exitCode).toBe(0);
+  const oldNode = await endpoint([], "0.6.0");
+  expect((await kv(["repair", "-e", oldNode])).stderr).toContain("needs release 0.7.0");
+  expect((await kv(["repair", "-e", `${oldNode},${await endpoint([[RUNNING]])}`])).exitCode).toBe(
+    0,
+  );
 });
 
 test("kv status shows which replica is behind, why, and when it was last verified", async () => {

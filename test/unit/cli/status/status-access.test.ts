@@ -19,16 +19,16 @@ function problemsOf(...accesses: readonly Access[]) {
   return problems;
 }
 
-const OPEN = { clients: "any", users: null };
-const GUARDED = { clients: "any", users: "0a1b" };
+const NO_AUTH = { clients: "any", users: null };
+const WITH_AUTH = { clients: "any", users: "0a1b" };
 
 test("the cluster is healthy if access settings match, ignoring older nodes that report none", () => {
-  expect(problemsOf(OPEN, OPEN, OPEN)).toEqual([]);
-  expect(problemsOf(GUARDED, GUARDED, undefined)).toEqual([]);
+  expect(problemsOf(NO_AUTH, NO_AUTH, NO_AUTH)).toEqual([]);
+  expect(problemsOf(WITH_AUTH, WITH_AUTH, undefined)).toEqual([]);
 });
 
 test("reports the one node that does not authenticate users", () => {
-  expect(problemsOf(GUARDED, GUARDED, OPEN)).toEqual([
+  expect(problemsOf(WITH_AUTH, WITH_AUTH, NO_AUTH)).toEqual([
     {
       node: "n3",
       what: "n3 does not authenticate users and allows every operation, unlike n1, n2",
@@ -38,8 +38,8 @@ test("reports the one node that does not authenticate users", () => {
 });
 
 test("reports the one node that accepts clients without a certificate", () => {
-  const verified = { ...GUARDED, clients: "verified" };
-  expect(problemsOf(verified, GUARDED, verified)).toEqual([
+  const verified = { ...WITH_AUTH, clients: "verified" };
+  expect(problemsOf(verified, WITH_AUTH, verified)).toEqual([
     {
       node: "n2",
       what: "n2 accepts clients without a certificate, unlike n1, n3",
@@ -49,7 +49,7 @@ test("reports the one node that accepts clients without a certificate", () => {
 });
 
 test("reports a node whose users file differs", () => {
-  const [problem, ...others] = problemsOf(GUARDED, { ...GUARDED, users: "ffff" }, GUARDED);
+  const [problem, ...others] = problemsOf(WITH_AUTH, { ...WITH_AUTH, users: "ffff" }, WITH_AUTH);
   expect(others).toEqual([]);
   expect(problem?.what).toBe("the nodes have different users: 0a1b on n1, n3; ffff on n2");
   expect(problem?.advice).toContain("Copy the --users file to every node");

@@ -51,7 +51,7 @@ test("abbreviates the list when 29 nodes cannot reach a member", () => {
   const ids = Array.from({ length: 30 }, (_, at) => `n${at + 1}`);
   const reports = ids.slice(0, -1).map((node) => {
     const [member] = statusOf(node).members;
-    if (member === undefined) throw new Error("the status has members");
+    if (member === undefined) throw new Error("expected at least one member");
     const members = ids.map((id) => ({
       ...member,
       id,

@@ -15,7 +15,7 @@ import { bucket, clusterOf, layoutOf } from "./support.ts";
 
 const PARTITIONS = 256;
 /** The members that are unreachable (`down`), serve no reads (`unread`) or accept no writes (`full`). */
-const NONE_ABSENT = { down: new Set(), unread: new Set(), full: new Set() } as unknown as Absent;
+const NO_FAILURES = { down: new Set(), unread: new Set(), full: new Set() } as unknown as Absent;
 
 function idsOf({ members }: ClusterStatus): readonly string[] {
   return members.map(({ id }) => id);
@@ -74,7 +74,7 @@ describe("the impact of failures on clients", () => {
     const lists = Array.from({ length: PARTITIONS }, (_, at) => layout.preferenceList(at, 3));
     const both = lists.filter((list) => ["n4", "n5"].every((id) => list.some((one) => one === id)));
     const down = new Set(["n4", "n5"]);
-    const [effect] = effectsOf(clusterOf(5), { ...NONE_ABSENT, down });
+    const [effect] = effectsOf(clusterOf(5), { ...NO_FAILURES, down });
     expect(effect).toMatchObject({ unreadable: both.length, unwritable: both.length, lost: 0 });
     expect(both.length).toBeGreaterThan(0);
     expect(both.length).toBeLessThan(PARTITIONS);
@@ -93,7 +93,7 @@ describe("the impact of failures on clients", () => {
     const upgrade = { release: "0.5.0", identity: null, awaited: null, finalAt: null };
     const effects = (final: string, gone = down) =>
       effectsOf(clusterOf(5, { buckets, upgrade: { ...upgrade, final } }), {
-        ...NONE_ABSENT,
+        ...NO_FAILURES,
         down: gone,
       });
     const [first, loose] = effects("0.5.0");
@@ -117,7 +117,7 @@ describe("the impact of failures on clients", () => {
     const epochHash = layout.epoch.hash.toString(16).padStart(8, "0");
     const status = { ...four, epoch: 3, epochHash, transfer };
     const effect = (...down: string[]) =>
-      effectsOf(status, { ...NONE_ABSENT, down: new Set(down) })[0];
+      effectsOf(status, { ...NO_FAILURES, down: new Set(down) })[0];
     expect(effect("n3")).toMatchObject({ unreadable: 0, unwritable: 0 });
     // In the partitions that n4 gains, three of the four replicas must respond.
     const joined = Array.from({ length: PARTITIONS }, (_, at) => to.preferenceList(at, 3)).filter(
@@ -125,20 +125,20 @@ describe("the impact of failures on clients", () => {
     ).length;
     expect(effect("n3", "n4")).toMatchObject({ unreadable: joined, unwritable: joined });
     expect(effect("n2", "n3")).toMatchObject({ unreadable: PARTITIONS, unwritable: PARTITIONS });
-    expect(effectsOf({ ...status, transfer: null }, NONE_ABSENT)).toEqual([]);
+    expect(effectsOf({ ...status, transfer: null }, NO_FAILURES)).toEqual([]);
   });
 
   test("with one of three members down, only buckets with R=3 or W=3 are affected", () => {
     const buckets = [
       bucket("default"),
-      bucket("careful", { r: 3, w: 1 }),
-      bucket("kept", { r: 1, w: 3 }),
+      bucket("read-all", { r: 3, w: 1 }),
+      bucket("write-all", { r: 1, w: 3 }),
     ];
     const { problems } = assessHealth([report(clusterOf(3, { down: ["n3"], buckets }))]);
     const reported = problems.map(({ what }) => what).filter((what) => what.startsWith("bucket"));
     expect(reported).toEqual([
-      "bucket 'careful' (N=3 R=3 W=1): not readable in any partition, not writable in any partition",
-      "bucket 'kept' (N=3 R=1 W=3): not writable in any partition",
+      "bucket 'read-all' (N=3 R=3 W=1): not readable in any partition, not writable in any partition",
+      "bucket 'write-all' (N=3 R=1 W=3): not writable in any partition",
     ]);
   });
 
@@ -162,15 +162,15 @@ describe("the impact of failures on clients", () => {
   });
 
   test("a node with a full disk does not count for writes, nor a resyncing node for reads", () => {
-    const kept = { buckets: [bucket("kept", { r: 1, w: 3 })] };
-    const full = assessHealth([report(clusterOf(3, { ...kept, state: "read-only" }))]).problems;
-    expect(full[0]?.what).toBe("bucket 'kept' (N=3 R=1 W=3): not writable in any partition");
+    const writeAll = { buckets: [bucket("write-all", { r: 1, w: 3 })] };
+    const full = assessHealth([report(clusterOf(3, { ...writeAll, state: "read-only" }))]).problems;
+    expect(full[0]?.what).toBe("bucket 'write-all' (N=3 R=1 W=3): not writable in any partition");
     expect(full[0]?.advice).toContain("n1 cannot accept writes");
-    const careful = { buckets: [bucket("careful", { r: 3, w: 3 })] };
+    const readAll = { buckets: [bucket("read-all", { r: 3, w: 3 })] };
     const resync = { cause: "lost", partitions: 256, awaited: [] };
-    const resyncing = assessHealth([report(clusterOf(3, { ...careful, resync }))]).problems;
+    const resyncing = assessHealth([report(clusterOf(3, { ...readAll, resync }))]).problems;
     expect(resyncing[0]?.what).toContain("not readable in any");
-    expect(resyncing[0]?.advice).toContain("-b careful -r one");
+    expect(resyncing[0]?.advice).toContain("-b read-all -r one");
   });
 
   test("a member does not count as down while some node can reach it", () => {
@@ -187,7 +187,7 @@ describe("the impact of failures on clients", () => {
   ] as const)(
     "with %j of three members suspect, status says that all buckets are available: %s",
     async (one) => {
-      const [suspects, said] = one;
+      const [suspects, isAvailable] = one;
       const status = clusterOf(3);
       const members = status.members.map((member) =>
         suspects.some((id) => id === member.id) ? { ...member, state: "suspect" } : member,
@@ -199,7 +199,7 @@ describe("the impact of failures on clients", () => {
       );
       const { stdout } = await kv(["status", "-e", node.url]);
       expect(stdout.toString().includes("Clients can still read and write every bucket")).toBe(
-        said,
+        isAvailable,
       );
     },
   );
@@ -280,9 +280,12 @@ describe("the impact of failures on clients", () => {
   });
 
   test("reports no impact if kv cannot reproduce the nodes' layout", () => {
-    expect(effectsOf(clusterOf(3, { epochHash: "00000000" }), NONE_ABSENT)).toEqual([]);
-    const strange = clusterOf(3).members.map((member) => ({ ...member, peerAddress: "unix:/x" }));
-    expect(effectsOf(clusterOf(3, { members: strange }), NONE_ABSENT)).toEqual([]);
+    expect(effectsOf(clusterOf(3, { epochHash: "00000000" }), NO_FAILURES)).toEqual([]);
+    const invalidAddresses = clusterOf(3).members.map((member) => ({
+      ...member,
+      peerAddress: "unix:/x",
+    }));
+    expect(effectsOf(clusterOf(3, { members: invalidAddresses }), NO_FAILURES)).toEqual([]);
   });
 
   test("caches the placement until the layout changes", () => {

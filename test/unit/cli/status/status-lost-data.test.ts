@@ -30,8 +30,8 @@ describe("the advice to use --accept-data-loss", () => {
       .join("\n");
 
   test("is not given in a new cluster that is waiting for members to start", () => {
-    const young = { state: "starting", ...awaiting("new", "n3", AWAITED_CONFIRMATION) };
-    const n1 = report("n1", { ...young, members: isolatedView("n1", "refused") }, "not-ready");
+    const newNode = { state: "starting", ...awaiting("new", "n3", AWAITED_CONFIRMATION) };
+    const n1 = report("n1", { ...newNode, members: isolatedView("n1", "refused") }, "not-ready");
     const { problems, verdict } = assessHealth([n1]);
     expect(verdict).toBe("unhealthy");
     expect(problems[0]?.advice).toMatch(/^Start n3: each node of a new cluster waits/);
@@ -68,11 +68,11 @@ describe("the advice to use --accept-data-loss", () => {
 
 describe("a new node that has not been added yet", () => {
   const refusal = "refused: epoch 1-f8674ec4 is not 1-16d9f090: the peer lists differ";
-  const own = { id: "n4", zone: "b", peerAddress: "h4:1", state: "self" } as never;
+  const self = { id: "n4", zone: "b", peerAddress: "h4:1", state: "self" } as never;
   const unadded = (reason: string) =>
     report("n4", {
       state: "starting",
-      members: [...isolatedView("n4", reason), own],
+      members: [...isolatedView("n4", reason), self],
       resync: {
         cause: "new",
         partitions: 256,

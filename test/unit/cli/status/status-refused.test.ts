@@ -8,8 +8,8 @@ import { statusOf } from "../../../support/processes/cluster-status.ts";
 
 type Member = ClusterStatus["members"][number];
 
-const SECRET = "refused: the peer does not accept this node's secret";
-const PEER_LIST = "refused: epoch 1-fdaee8a5 is not 1-16d9f090: the peer lists differ";
+const WRONG_SECRET = "refused: the peer does not accept this node's secret";
+const WRONG_PEER_LIST = "refused: epoch 1-fdaee8a5 is not 1-16d9f090: the peer lists differ";
 
 function report(node: string, fields: Partial<ClusterStatus> = {}): EndpointReport {
   const status = statusOf(node, { documentVersion: 3, ...fields });
@@ -24,7 +24,7 @@ function unreachable(node: string, fields: Partial<Member>): readonly Member[] {
   );
 }
 
-function finalWith(identity: string): Partial<ClusterStatus> {
+function withClusterIdentity(identity: string): Partial<ClusterStatus> {
   return {
     upgrade: { release: "0.1.0", final: "0.1.0", identity, awaited: null, finalAt: null },
   };
@@ -33,14 +33,19 @@ function finalWith(identity: string): Partial<ClusterStatus> {
 test.each([
   ["the old secret", "starting", { refusal: "secret" }, "current secret"],
   ["a secret that was retired while it ran", "ready", { refusal: "secret" }, "current secret"],
-  ["the old secret (0.5.0)", "starting", { reason: SECRET }, "current secret"],
+  ["the old secret (0.5.0)", "starting", { reason: WRONG_SECRET }, "current secret"],
   ["a stale --peers", "starting", { refusal: "peer-list" }, "--peers list of c1 differs"],
-  ["a stale --peers (0.5.0)", "starting", { reason: PEER_LIST }, "--peers list of c1 differs"],
+  [
+    "a stale --peers (0.5.0)",
+    "starting",
+    { reason: WRONG_PEER_LIST },
+    "--peers list of c1 differs",
+  ],
   ["wrong ids in --peers", "starting", { refusal: "other-node" }, "wrong ids or addresses"],
 ])(
   "reports one problem, with its cause, for a coordinator-only node with %s",
-  (_name, state, seen, cause) => {
-    const members = unreachable("c1", seen);
+  (_name, state, peerState, cause) => {
+    const members = unreachable("c1", peerState);
     const c1 = report("c1", {
       role: "coordinator",
       state,
@@ -67,11 +72,11 @@ test("the advice for a coordinator-only node with stale addresses contains the c
 });
 
 test("the advice for a member with the old secret is to update it, not to replace the node", () => {
-  const seen = { reason: SECRET, refusal: "secret" };
+  const peerState = { reason: WRONG_SECRET, refusal: "secret" };
   const members = statusOf("n1").members.map((member) =>
-    member.id === "n3" ? { ...member, state: "unreachable", ...seen } : member,
+    member.id === "n3" ? { ...member, state: "unreachable", ...peerState } : member,
   );
-  const n3 = report("n3", { members: unreachable("n3", seen), cutOff: "it reaches 1 of 3" });
+  const n3 = report("n3", { members: unreachable("n3", peerState), cutOff: "it reaches 1 of 3" });
   const advice = assessHealth([report("n1", { members }), n3]).problems.map(
     (problem) => problem.advice,
   );
@@ -80,22 +85,27 @@ test("the advice for a member with the old secret is to update it, not to replac
 });
 
 test("reports a new node as a non-member based on the refusal code, not on the reason text", () => {
-  const verdictOn = (seen: Partial<Member>) =>
-    assessHealth([report("n3", { state: "starting", members: unreachable("n3", seen) })])
+  const verdictOn = (peerState: Partial<Member>) =>
+    assessHealth([report("n3", { state: "starting", members: unreachable("n3", peerState) })])
       .problems[0]?.what;
   expect(verdictOn({ reason: "reworded", refusal: "peer-list" })).toContain("is not a member");
-  expect(verdictOn({ reason: PEER_LIST, refusal: null })).not.toContain("is not a member");
+  expect(verdictOn({ reason: WRONG_PEER_LIST, refusal: null })).not.toContain("is not a member");
 });
 
 test("a node from another cluster with the same name is one problem, with advice to keep its data", () => {
   const members = statusOf("n1")
     .members.slice(0, 1)
     .map((member) => ({ ...member, id: "n4" }));
-  const n4 = report("n4", { ...finalWith("b"), members, epochHash: "0", documentVersion: 9 });
+  const n4 = report("n4", {
+    ...withClusterIdentity("b"),
+    members,
+    epochHash: "0",
+    documentVersion: 9,
+  });
   const { problems } = assessHealth([
     n4,
-    report("n1", finalWith("a")),
-    report("n2", finalWith("a")),
+    report("n1", withClusterIdentity("a")),
+    report("n2", withClusterIdentity("a")),
   ]);
   expect(problems).toEqual([
     {

@@ -61,7 +61,7 @@ describe("the health assessment", () => {
     const moving = { ...joining("moving"), members };
     const [n1, n2, n3] = three.map((id) => report(id, { ...moving, arriving: 3 }));
     if (n1 === undefined || n2 === undefined || n3 === undefined)
-      throw new Error("there are three");
+      throw new Error("expected three reports");
     const n4 = report("n4", { ...moving, arriving: 48 });
     const left = "partitions are still to be copied";
     expect(assessed(n1, n2, n3, n4)).toEqual(["healthy", `n4 joins: 57 ${left}`]);
@@ -88,7 +88,11 @@ describe("the health assessment", () => {
       ...member,
       state: "unreachable",
     }));
-    const resync = { cause: "new", partitions: 256, awaited: [{ node: "n1", what: "its word" }] };
+    const resync = {
+      cause: "new",
+      partitions: 256,
+      awaited: [{ node: "n1", what: "a confirmation" }],
+    };
     const n4 = report("n4", { members: [...unreachableView, own], epochHash: "00000000", resync });
     for (const reports of [
       [n4, report("n1")],
@@ -113,10 +117,10 @@ describe("the health assessment", () => {
     const present = { epoch: 11, epochHash: "00000000", documentVersion: 18 };
     const changed = { ...present, members: members("n2", "n3", "n4") as never };
     const n4 = report("n4", changed);
-    const awaited = [{ node: "n1", what: "its word" }];
+    const awaited = [{ node: "n1", what: "a confirmation" }];
     const resync = { cause: "new", partitions: 256, awaited };
     const [n2, n3] = ["n2", "n3"].map((id) => report(id, { state: "starting", resync }));
-    if (n2 === undefined || n3 === undefined) throw new Error("there are two");
+    if (n2 === undefined || n3 === undefined) throw new Error("expected two reports");
     const advice = (id: string) => ({
       node: id,
       what: `${id} accepts no requests: its --peers list is older than the last membership change`,
@@ -294,14 +298,14 @@ describe("the health assessment", () => {
       ...member,
       state: "unreachable",
     }));
-    const missed = (node: string) =>
+    const viewWithoutN3 = (node: string) =>
       statusOf(node).members.map((member) =>
         member.id === "n3" ? { ...member, state: "unreachable", reason: "timeout" } : member,
       );
     const cutOff = "it reaches 1 of 3 members";
     const { problems } = assessHealth([
-      report("n1", { members: missed("n1") }),
-      report("n2", { members: missed("n2") }),
+      report("n1", { members: viewWithoutN3("n1") }),
+      report("n2", { members: viewWithoutN3("n2") }),
       { ...report("n3", { members: unreachableView, cutOff }), state: "not-ready", reason: cutOff },
     ]);
     expect(problems.map(({ what }) => what)).toEqual([
@@ -373,11 +377,11 @@ describe("the health assessment", () => {
       expect.stringContaining("may need a copy from n3, which has lost data too"),
       expect.stringContaining("may need a copy from n2, which has lost data too"),
     ]);
-    const young = { ...resync, cause: "new" };
-    const comesBack = "It recovers automatically.";
-    expect(advices(report("n2", { resync: young }), report("n3", { resync: young }))).toEqual([
-      comesBack,
-      comesBack,
+    const newNode = { ...resync, cause: "new" };
+    const recoversItself = "It recovers automatically.";
+    expect(advices(report("n2", { resync: newNode }), report("n3", { resync: newNode }))).toEqual([
+      recoversItself,
+      recoversItself,
     ]);
   });
 
@@ -397,13 +401,13 @@ describe("the health assessment", () => {
       statusOf("n1").members.map((member) =>
         member.id === "n3" ? { ...member, clockOffsetMs } : member,
       );
-    const whatOf = (clockOffsetMs: number) =>
+    const problemsAt = (clockOffsetMs: number) =>
       assessHealth([report("n1", { members: membersWith(clockOffsetMs) })]).problems.map(
         ({ what }) => what,
       );
-    expect(whatOf(-501)).toEqual(["the clock of n3 is 501 ms behind that of n1"]);
-    expect(whatOf(60_000)).toEqual(["the clock of n3 is 60000 ms ahead of that of n1"]);
-    expect(whatOf(500)).toEqual([]);
+    expect(problemsAt(-501)).toEqual(["the clock of n3 is 501 ms behind that of n1"]);
+    expect(problemsAt(60_000)).toEqual(["the clock of n3 is 60000 ms ahead of that of n1"]);
+    expect(problemsAt(500)).toEqual([]);
   });
 
   test("reports a node with a wrong clock once, with the impact and the fix", () => {
@@ -450,9 +454,9 @@ describe("kv status", () => {
   test("exits with 0 and prints one row per endpoint and a verdict if the cluster is healthy", async () => {
     await using n1 = await node("n1");
     await using n2 = await node("n2");
-    const ran = await kv(["status", "-e", `${n1.url},${n2.url}`]);
-    expect(ran.exitCode).toBe(0);
-    const lines = ran.stdout.toString().split("\n");
+    const result = await kv(["status", "-e", `${n1.url},${n2.url}`]);
+    expect(result.exitCode).toBe(0);
+    const lines = result.stdout.toString().split("\n");
     expect(lines[0]).toMatch(/^ENDPOINT +NODE +STATE +VERSION +EPOCH +REACHES$/);
     expect(lines[1]).toMatch(
       /^http:\/\/127\.0\.0\.1:\d+ +n1 +ready +0\.1\.0 +1\/89abcdef +3 of 3$/,
@@ -469,8 +473,8 @@ describe("kv status", () => {
       path === "/readyz" ? { status: 200 } : { status: 200, body: JSON.stringify(status) },
     );
     const line = "n1 leaves: at least 5 partitions are still to be copied";
-    const ran = await kv(["status", "-e", n1.url]);
-    expect([ran.exitCode, ran.stdout.toString()]).toEqual([
+    const result = await kv(["status", "-e", n1.url]);
+    expect([result.exitCode, result.stdout.toString()]).toEqual([
       0,
       expect.stringContaining(`\n\n${line}\n\nhealthy: `),
     ]);
@@ -481,13 +485,13 @@ describe("kv status", () => {
   test("exits with 9 and gives advice if one endpoint refuses connections", async () => {
     await using n1 = await node("n1");
     const closed = await FakeNode.closedUrl();
-    const ran = await kv(["status", "-e", `${n1.url},${closed}`]);
-    expect(ran.exitCode).toBe(9);
-    expect(ran.stdout.toString()).toContain(
+    const result = await kv(["status", "-e", `${n1.url},${closed}`]);
+    expect(result.exitCode).toBe(9);
+    expect(result.stdout.toString()).toContain(
       `! ${closed} cannot be reached: connect ECONNREFUSED ${new URL(closed).host}\n`,
     );
-    expect(ran.stdout.toString()).toContain("Start the node, or correct -e");
-    expect(ran.stdout.toString()).toContain("unhealthy: cluster c1, 1 of 2 endpoints ready");
+    expect(result.stdout.toString()).toContain("Start the node, or correct -e");
+    expect(result.stdout.toString()).toContain("unhealthy: cluster c1, 1 of 2 endpoints ready");
   });
 
   test("exits with 9 if a node is draining", async () => {
@@ -496,26 +500,26 @@ describe("kv status", () => {
         ? problem("starting-or-draining")
         : { status: 200, body: JSON.stringify(statusOf("n1", { state: "draining" })) },
     );
-    const ran = await kv(["status", "-e", draining.url]);
-    expect(ran.exitCode).toBe(9);
-    expect(ran.stdout.toString()).toContain(
+    const result = await kv(["status", "-e", draining.url]);
+    expect(result.exitCode).toBe(9);
+    expect(result.stdout.toString()).toContain(
       "is draining: n1 finishes the requests in flight and accepts no new ones",
     );
   });
 
   test("exits with 8 if the only endpoint is down or is not a node", async () => {
-    const ran = await kv(["status", "-e", await FakeNode.closedUrl()]);
-    expect(ran.exitCode).toBe(8);
-    expect(ran.stdout.toString()).toContain("unreachable: no node responded");
+    const result = await kv(["status", "-e", await FakeNode.closedUrl()]);
+    expect(result.exitCode).toBe(8);
+    expect(result.stdout.toString()).toContain("unreachable: no node responded");
     await using gone = await FakeNode.open(() => "reset");
     const reset = await kv(["status", "-e", gone.url, "-o", "jsonl"]);
     expect(reset.stdout.toString()).toContain('"state":"unreachable"');
     await using otherServer = await FakeNode.open(() => ({ status: 200, body: "<html>" }));
     expect((await kv(["status", "-e", otherServer.url])).exitCode).toBe(8);
     await using proxy = await FakeNode.open(() => problem("route-not-found"));
-    const asked = await kv(["status", "-e", proxy.url]);
-    expect(asked.exitCode).toBe(8);
-    expect(asked.stdout.toString()).toContain("responds, but is not a node");
+    const queried = await kv(["status", "-e", proxy.url]);
+    expect(queried.exitCode).toBe(8);
+    expect(queried.stdout.toString()).toContain("responds, but is not a node");
   });
 
   test("gives up on a hung node after --timeout", async () => {
@@ -528,11 +532,11 @@ describe("kv status", () => {
   });
 
   test("requests readiness and status concurrently, so that they share one --timeout", async () => {
-    let answer = (): void => undefined;
-    const asked = new Promise<void>((resolve) => (answer = resolve));
+    let release = (): void => undefined;
+    const queried = new Promise<void>((resolve) => (release = resolve));
     await using slow = await FakeNode.open(async ({ path }) => {
-      if (slow.requests.length === 2) answer();
-      await asked;
+      if (slow.requests.length === 2) release();
+      await queried;
       return path === "/readyz"
         ? { status: 200 }
         : { status: 200, body: JSON.stringify(statusOf("n1")) };

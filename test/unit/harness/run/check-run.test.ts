@@ -12,43 +12,56 @@ import { TEST_WORKLOADS } from "../../../../src/harness/workload/workloads.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { get, put } from "../../checker/support/operations.ts";
 
-const S = 1e9;
-const RUN = { name: "run", command: "kv test run", asIfStrict: false };
-const ENDED = { ...RUN, ending: { errors: {} } };
+const SECOND_NS = 1e9;
+const KILLED_RUN = { name: "run", command: "kv test run", asIfStrict: false };
+const COMPLETED_RUN = { ...KILLED_RUN, ending: { errors: {} } };
 
-function folderWith(operations: readonly Parameters<typeof operationLine>[0][], rest = ""): string {
+function folderWith(
+  operations: readonly Parameters<typeof operationLine>[0][],
+  truncatedLine = "",
+): string {
   const folder = temporaryFolder();
   const lines = operations.map((operation) => `${operationLine(operation)}\n`);
-  writeFileSync(join(folder, "history.jsonl"), lines.join("") + rest);
+  writeFileSync(join(folder, "history.jsonl"), lines.join("") + truncatedLine);
   return folder;
 }
 
 test("a final read of an unrecorded write is undecided in a killed run, and a violation in a completed run", () => {
   const folder = folderWith(
-    [put("a", 1, 2), get("unrecorded", 9 * S, 10 * S)],
+    [put("a", 1, 2), get("unrecorded", 9 * SECOND_NS, 10 * SECOND_NS)],
     '{"process": 3, "k',
   );
-  expect(verdictOf(checkRun(folder, RUN))).toBe("unknown");
-  expect(verdictOf(checkRun(folder, ENDED))).toBe("false");
+  expect(verdictOf(checkRun(folder, KILLED_RUN))).toBe("unknown");
+  expect(verdictOf(checkRun(folder, COMPLETED_RUN))).toBe("false");
 });
 
 test("reading a write that ended in the last seconds of a killed run is not a violation", () => {
-  const folder = folderWith([get("a", 4 * S, 5 * S, { client: 1 }), put("a", 3 * S, 10 * S)]);
-  expect(verdictOf(checkRun(folder, RUN))).toBe("unknown");
+  const folder = folderWith([
+    get("a", 4 * SECOND_NS, 5 * SECOND_NS, { client: 1 }),
+    put("a", 3 * SECOND_NS, 10 * SECOND_NS),
+  ]);
+  expect(verdictOf(checkRun(folder, KILLED_RUN))).toBe("unknown");
 });
 
 test("a violation before the last seconds of a killed run still fails the run", () => {
-  const folder = folderWith([put("a", 1, 2), get(undefined, 3, 4), get("a", 9 * S, 10 * S)]);
-  expect(verdictOf(checkRun(folder, RUN))).toBe("false");
+  const folder = folderWith([
+    put("a", 1, 2),
+    get(undefined, 3, 4),
+    get("a", 9 * SECOND_NS, 10 * SECOND_NS),
+  ]);
+  expect(verdictOf(checkRun(folder, KILLED_RUN))).toBe("false");
 });
 
 test("reports missing evidence if no write was acknowledged and the nemesis injected no fault", () => {
-  const report = checkRun(folderWith([get(undefined, 1, 2)]), { ...ENDED, heal: "kv test heal" });
+  const report = checkRun(folderWith([get(undefined, 1, 2)]), {
+    ...COMPLETED_RUN,
+    heal: "kv test heal",
+  });
   expect(report.neverSeen).toEqual(["a write was acknowledged", "a fault was injected"]);
 });
 
 test("a run that died before its first operation is undecided", () => {
-  expect(verdictOf(checkRun(temporaryFolder(), RUN))).toBe("unknown");
+  expect(verdictOf(checkRun(temporaryFolder(), KILLED_RUN))).toBe("unknown");
 });
 
 test("kv test run offers every workload", () => {

@@ -14,24 +14,26 @@ import type { FaultSpan } from "../../../../src/harness/workload/recorder.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { get, put } from "../../checker/support/operations.ts";
 
-const S = 1e9;
-const N1 = { node: "n1" };
-const SERVED = [1, 2, 3].map((i) => put("a", 2 * S + i, 2 * S + i + 1, N1));
+const SECOND_NS = 1e9;
+const VIA_N1 = { node: "n1" };
+const WRITES_DURING_FAULT = [1, 2, 3].map((i) =>
+  put("a", 2 * SECOND_NS + i, 2 * SECOND_NS + i + 1, VIA_N1),
+);
 const KILL = {
   fault: "kill",
   what: "n1",
   witness: "n1",
-  begin: S,
-  end: 6 * S,
-  active: { from: 2 * S, to: 5 * S },
+  begin: SECOND_NS,
+  end: 6 * SECOND_NS,
+  active: { from: 2 * SECOND_NS, to: 5 * SECOND_NS },
 };
 const rejected = (error: string, node = "n1"): Operation =>
-  put("b", 3 * S, 3 * S + 1, { node, error, outcome: "not-applied" });
+  put("b", 3 * SECOND_NS, 3 * SECOND_NS + 1, { node, error, outcome: "not-applied" });
 
 test("coverage requires 10 successes per operation, and a success per operation and endpoint after the heal", () => {
   const coverage = new Coverage(["put"], ["n1", "n2"]);
-  for (let i = 0; i < 9; i++) coverage.add(put("a", i, 200, N1));
-  coverage.add(get("a", 101, 102, N1));
+  for (let i = 0; i < 9; i++) coverage.add(put("a", i, 200, VIA_N1));
+  coverage.add(get("a", 101, 102, VIA_N1));
   expect(coverage.missing(100, "later")).toEqual([
     "10 successes of put (only 9)",
     "a successful put later",
@@ -42,28 +44,40 @@ test("coverage requires 10 successes per operation, and a success per operation 
 });
 
 test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
-  ["the faulty node serves writes", "undecided", SERVED],
+  ["the faulty node serves writes", "undecided", WRITES_DURING_FAULT],
   [
     "the faulty node reports an unmet condition",
     "undecided",
-    [...SERVED, rejected("condition-unmet")],
+    [...WRITES_DURING_FAULT, rejected("condition-unmet")],
   ],
-  ["only another node fails", "undecided", [...SERVED, rejected("unreachable", "n2")]],
-  ["the faulty node fails and then restarts", "noticed", [...SERVED, rejected("unreachable")]],
+  ["only another node fails", "undecided", [...WRITES_DURING_FAULT, rejected("unreachable", "n2")]],
+  [
+    "the faulty node fails and then restarts",
+    "noticed",
+    [...WRITES_DURING_FAULT, rejected("unreachable")],
+  ],
   [
     "a request stalls",
     "noticed",
-    [put("a", 2 * S, 5 * S + 1, N1), get("a", 3 * S, 3 * S + 1, { node: "n2" })],
+    [
+      put("a", 2 * SECOND_NS, 5 * SECOND_NS + 1, VIA_N1),
+      get("a", 3 * SECOND_NS, 3 * SECOND_NS + 1, { node: "n2" }),
+    ],
   ],
-  ["every request stalls", "warning", [put("a", 2 * S, 5 * S + 1, N1)]],
+  ["every request stalls", "warning", [put("a", 2 * SECOND_NS, 5 * SECOND_NS + 1, VIA_N1)]],
   [
     "every request fails",
     "warning",
-    [put("a", 0, 1), rejected("unreachable"), put("c", 7 * S, 8 * S)],
+    [put("a", 0, 1), rejected("unreachable"), put("c", 7 * SECOND_NS, 8 * SECOND_NS)],
   ],
   ["no request reaches the faulty node", "warning", []],
-  ["the fault is very short", "warning", SERVED, { active: { from: 2 * S, to: 2.1 * S } }],
-  ["the faulty node is not an endpoint", "warning", SERVED, { witness: undefined }],
+  [
+    "the fault is very short",
+    "warning",
+    WRITES_DURING_FAULT,
+    { active: { from: 2 * SECOND_NS, to: 2.1 * SECOND_NS } },
+  ],
+  ["the faulty node is not an endpoint", "warning", WRITES_DURING_FAULT, { witness: undefined }],
 ])("if %s, a fault's effect is classified as '%s'", (_, expected, operations, fault = {}) => {
   const { neverSeen, warnings } = faultEffects({ operations, replicas: [] }, [
     { ...KILL, ...fault },
@@ -87,10 +101,10 @@ test("witnessOf returns an endpoint only if the fault is certain to affect its r
 });
 
 test.each<[Operation[], string[]]>([
-  [[put("c", 7 * S, 8 * S)], []],
-  [[get("a", 7 * S, 8 * S)], ["a successful write after the last heal"]],
+  [[put("c", 7 * SECOND_NS, 8 * SECOND_NS)], []],
+  [[get("a", 7 * SECOND_NS, 8 * SECOND_NS)], ["a successful write after the last heal"]],
   [
-    [put("c", 7 * S, 8 * S), get(undefined, 1, 2, { outcome: "not-applied" })],
+    [put("c", 7 * SECOND_NS, 8 * SECOND_NS), get(undefined, 1, 2, { outcome: "not-applied" })],
     ["a successful get"],
   ],
 ])(

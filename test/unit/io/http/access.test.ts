@@ -17,12 +17,12 @@ import type { Operations } from "../../../../src/ports/operations.ts";
 import type { LogFields } from "../../../../src/ports/telemetry.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
-import { changes, fetchFrom, openApi } from "./api.ts";
+import { inMemoryConfigChanges, fetchFrom, openApi } from "./api.ts";
 
 const TOKEN = "token-of-ada";
 const AUTHORIZED = { authorization: `Bearer ${TOKEN}` };
 const ADA = { role: "operator", tokenSha256: createHash("sha256").update(TOKEN).digest("hex") };
-const SIZES = 'kv_bucket_keys{bucket="app"} 1\nkv_stored_keys 1\n';
+const SIZE_METRICS = 'kv_bucket_keys{bucket="app"} 1\nkv_stored_keys 1\n';
 /** The error of every operation that passes access control. */
 const EXECUTED = new KvError("condition-unmet", "the operation was executed");
 
@@ -63,9 +63,16 @@ beforeEach(async () => {
   users = await KnownUsers.open(file, { clock, telemetry, secret: new ClusterSecret("s3cret") });
   users.watch();
   duringWait = async () => {};
-  const scrape = async () => ({ body: SIZES, contentType: "text/plain" });
+  const scrape = async () => ({ body: SIZE_METRICS, contentType: "text/plain" });
   const view = { bucket: () => ({ ...defaultBucketProperties(3), mode: "strong" as const }) };
-  api = await openApi({ view, telemetry, users, operations, scrape, change: changes() });
+  api = await openApi({
+    view,
+    telemetry,
+    users,
+    operations,
+    scrape,
+    change: inMemoryConfigChanges(),
+  });
 });
 afterEach(async () => {
   users.close();
@@ -74,9 +81,9 @@ afterEach(async () => {
 });
 
 async function setUsers(all: object): Promise<void> {
-  const { mark } = users;
+  const { mark: fingerprint } = users;
   await writeFile(file, JSON.stringify({ users: all }));
-  await waitFor("the file is reloaded", () => users.mark !== mark || undefined);
+  await waitFor("the file is reloaded", () => users.mark !== fingerprint || undefined);
 }
 
 function send(line: string, init: RequestInit = {}): Promise<Response> {
@@ -91,7 +98,7 @@ function audited(event: string): readonly LogFields[] {
 describe.each([
   ["is removed", {}, 401],
   ["gets another token", { ada: { ...ADA, tokenSha256: "0".repeat(64) } }, 401],
-  ["loses the bucket", { ada: { ...ADA, role: "writer", buckets: ["other"] } }, 403],
+  ["loses access to the bucket", { ada: { ...ADA, role: "writer", buckets: ["other"] } }, 403],
 ])("if the user %s", (_, changed, status) => {
   test.each([
     "GET /v1/kv/app/k?wait",
@@ -134,14 +141,17 @@ test.each([
 });
 
 test.each([
-  ["reader", [], SIZES],
+  ["reader", [], SIZE_METRICS],
   ["reader", ["other"], ""],
   ["writer", [], ""],
-])("a %s with access to the buckets %j sees the metrics %j, and cannot read bucket 'app'", async (role, buckets, sizes) => {
-  await setUsers({ ada: { ...ADA, role, buckets } });
-  expect(await (await send("GET /metrics")).text()).toBe(sizes);
-  expect((await send("GET /v1/kv/app/k")).status).toBe(403);
-});
+])(
+  "a %s with access to the buckets %j sees the metrics %j, and cannot read bucket 'app'",
+  async (role, buckets, sizes) => {
+    await setUsers({ ada: { ...ADA, role, buckets } });
+    expect(await (await send("GET /metrics")).text()).toBe(sizes);
+    expect((await send("GET /v1/kv/app/k")).status).toBe(403);
+  },
+);
 
 test("GET /v1/nodes returns only the caller's name and role", async () => {
   expect(await (await send("GET /v1/nodes")).json()).toHaveProperty("user", {

@@ -28,7 +28,7 @@ import { processView } from "../../../../src/node/io/process-view.ts";
 
 /** The peer list of a three-node cluster. */
 const PEERS = "n1=h1:1,n2=h2:2,n3=h3:3";
-export const FIRST = firstClusterConfig(parsePeers(PEERS));
+export const INITIAL_CONFIG = firstClusterConfig(parsePeers(PEERS));
 
 const MEMBERS = new Map<string, MemberView>([
   ["n1", { state: { kind: "self" }, release: "0.2.0", clockOffset: undefined }],
@@ -51,7 +51,7 @@ const MEMBERS = new Map<string, MemberView>([
 ]);
 
 /** All nodes run the current release, n2 and n3 since early January 2026. */
-export const PROGRAMS = ["n1", "n2", "n3"].map((id, i) => ({
+export const MEMBER_RELEASES = ["n1", "n2", "n3"].map((id, i) => ({
   id: parseNodeId(id),
   release: FORMAT_RELEASE,
   since: i === 0 ? 0 : Date.UTC(2026, 0, i),
@@ -88,11 +88,12 @@ export function openApi(overrides: {
   readonly clusterConfig?: () => ClusterConfig;
 }): Promise<HttpApi> {
   const { log, metrics } = overrides.telemetry ?? new RecordingTelemetry();
-  const write = overrides.operations?.write ?? (() => Promise.reject(new Error("nobody writes")));
+  const write =
+    overrides.operations?.write ?? (() => Promise.reject(new Error("write is not stubbed")));
   const bucketOf = overrides.view?.bucket ?? (() => defaultBucketProperties(3));
   const requests = new RequestCounts();
-  const nothing = () => Promise.resolve({ body: "", contentType: "text/plain" });
-  const scrape = overrides.scrape ?? nothing;
+  const emptyScrape = () => Promise.resolve({ body: "", contentType: "text/plain" });
+  const scrape = overrides.scrape ?? emptyScrape;
   return HttpApi.open(
     {
       address: { host: "127.0.0.1", port: 0 },
@@ -110,8 +111,8 @@ export function openApi(overrides: {
     },
     {
       operations: {
-        read: () => Promise.reject(new Error("nobody reads")),
-        watch: () => Promise.reject(new Error("nobody watches")),
+        read: () => Promise.reject(new Error("read is not stubbed")),
+        watch: () => Promise.reject(new Error("watch is not stubbed")),
         write,
         put: async (request, receive) => {
           const { bucket, timeoutMs } = request;
@@ -122,18 +123,17 @@ export function openApi(overrides: {
           const value = await receive({ bytesMax, timeoutMs, refused: "not-applied" });
           return write({ ...request, ...value });
         },
-        list: () => Promise.reject(new Error("nobody lists")),
-        changes: () => Promise.reject(new Error("nobody follows")),
-        batch: () => Promise.reject(new Error("nobody batches")),
+        list: () => Promise.reject(new Error("list is not stubbed")),
+        changes: () => Promise.reject(new Error("changes is not stubbed")),
+        batch: () => Promise.reject(new Error("batch is not stubbed")),
         caughtUp: () => undefined,
         locate: () => {
-          throw new Error("nobody locates");
+          throw new Error("locate is not stubbed");
         },
-        explain: () => Promise.reject(new Error("nobody explains")),
+        explain: () => Promise.reject(new Error("explain is not stubbed")),
         ...overrides.operations,
       },
-      change:
-        overrides.change ?? (() => Promise.reject(new Error("nobody changes buckets or members"))),
+      change: overrides.change ?? (() => Promise.reject(new Error("change is not stubbed"))),
       view: {
         id: "n1",
         role: "member",
@@ -152,7 +152,7 @@ export function openApi(overrides: {
         isDamaged: false,
         arriving: 0,
         awaited: [],
-        upgrade: { releases: PROGRAMS, finalAtMs: undefined },
+        upgrade: { releases: MEMBER_RELEASES, finalAtMs: undefined },
         member: (node) =>
           MEMBERS.get(node) ?? {
             state: { kind: "self" },
@@ -165,7 +165,7 @@ export function openApi(overrides: {
         usage: () => Promise.resolve([]),
         ...overrides.view,
         get clusterConfig() {
-          return overrides.clusterConfig?.() ?? overrides.view?.clusterConfig ?? FIRST;
+          return overrides.clusterConfig?.() ?? overrides.view?.clusterConfig ?? INITIAL_CONFIG;
         },
       },
       mirrors: { ...NO_MIRRORS, ...overrides.mirrors },
@@ -203,10 +203,10 @@ export function configWithVoters(peers: string = PEERS): ClusterConfig {
 /** Opens a stub node that applies each configuration change immediately and moves no data. */
 export async function openApiWithVoters(peers?: string) {
   let clusterConfig = configWithVoters(peers);
-  const asked: ConfigChange[] = [];
+  const submitted: ConfigChange[] = [];
   const api = await openApi({
     change: async (change) => {
-      asked.push(change);
+      submitted.push(change);
       clusterConfig = changedConfig(clusterConfig, change);
       return clusterConfig;
     },
@@ -222,13 +222,13 @@ export async function openApiWithVoters(peers?: string) {
   });
   return {
     url: `http://127.0.0.1:${api.address.port}`,
-    asked,
+    submitted,
     [Symbol.asyncDispose]: () => api.drain(),
   };
 }
 
 /** Returns a function that applies changes to a private, in-memory cluster configuration. */
-export function changes(
+export function inMemoryConfigChanges(
   first: string | ClusterConfig = PEERS,
 ): (change: ConfigChange) => Promise<ClusterConfig> {
   let clusterConfig = typeof first === "string" ? firstClusterConfig(parsePeers(first)) : first;
@@ -244,6 +244,8 @@ interface Problem {
   readonly outcome?: string;
 }
 
-export async function statusOf(response: Response): Promise<Problem & { readonly status: number }> {
+export async function problemOf(
+  response: Response,
+): Promise<Problem & { readonly status: number }> {
   return { ...((await response.json()) as Problem), status: response.status };
 }

@@ -23,9 +23,9 @@ const WRITTEN = {
   quorum: { needed: 2, acked: 2, epoch: 1 },
 };
 /** Larger than the socket buffers. */
-const LONG = readResultOf(64 * 1024 * 1024);
+const LARGE_RESULT = readResultOf(64 * 1024 * 1024);
 /** The largest response whose size is exempt from the byte budget. */
-const SHORT = readResultOf(16 * 1024);
+const SMALL_RESULT = readResultOf(16 * 1024);
 const HOST = "Host: n1\r\n";
 const PUT = `PUT /v1/kv/default/k HTTP/1.1\r\n${HOST}`;
 const GARBAGE = "\x16\x03\x01 no HTTP\r\n\r\n";
@@ -56,35 +56,35 @@ afterEach(() => api?.drain());
 /** Opens a node that accepts every write once `gate` resolves. */
 async function open(
   options: Partial<HttpApiOptions> = {},
-  more: { readonly gate?: Promise<void>; readonly telemetry?: RecordingTelemetry } = {},
+  extra: { readonly gate?: Promise<void>; readonly telemetry?: RecordingTelemetry } = {},
 ): Promise<HttpApi> {
   const properties = { ...defaultBucketProperties(3), valueBytesMax: 1_000 };
   api = await openApi({
     options,
-    telemetry: more.telemetry ?? new RecordingTelemetry(),
+    telemetry: extra.telemetry ?? new RecordingTelemetry(),
     operations: {
       write: async (request) => {
         written.push(request);
-        await more.gate;
+        await extra.gate;
         return WRITTEN;
       },
-      read: () => Promise.resolve(LONG),
+      read: () => Promise.resolve(LARGE_RESULT),
     },
     view: { bucket: (name) => (name === DEFAULT_BUCKET ? properties : undefined) },
   });
   return api;
 }
 
-function dial(to: HttpApi): Socket {
-  const socket = connect(to.address.port, to.address.host);
+function dial(server: HttpApi): Socket {
+  const socket = connect(server.address.port, server.address.host);
   // A reset after the response counts as a normal close.
   socket.on("error", () => {});
   return socket;
 }
 
 /** Sends the bytes and returns everything received until the node closes the connection. */
-async function exchange(to: HttpApi, bytes: string): Promise<string> {
-  const socket = dial(to);
+async function exchange(server: HttpApi, bytes: string): Promise<string> {
+  const socket = dial(server);
   socket.write(bytes, "latin1");
   return text(socket);
 }
@@ -152,14 +152,17 @@ describe("a slow client", () => {
   test.each([
     ["with Content-Length", "Content-Length: 4\r\n", "ab", "cd"],
     ["in chunks", "Transfer-Encoding: chunked\r\n", "2\r\nab\r\n", "2\r\ncd\r\n0\r\n\r\n"],
-  ])("a body %s that is completed after the 408 is not written", async (_, length, some, rest) => {
-    const socket = dial(await open(SHORT_TIMEOUTS));
-    socket.write(`${PUT}${length}\r\n${some}`);
-    await once(socket, "readable");
-    socket.write(rest);
-    expect(statuses(await text(socket))).toEqual(["408"]);
-    expect(written).toEqual([]);
-  });
+  ])(
+    "a body %s that is completed after the 408 is not written",
+    async (_, length, firstPart, rest) => {
+      const socket = dial(await open(SHORT_TIMEOUTS));
+      socket.write(`${PUT}${length}\r\n${firstPart}`);
+      await once(socket, "readable");
+      socket.write(rest);
+      expect(statuses(await text(socket))).toEqual(["408"]);
+      expect(written).toEqual([]);
+    },
+  );
 
   test.each([
     [
@@ -170,9 +173,9 @@ describe("a slow client", () => {
     ["nothing", "", `${PUT}Content-Length: 1\r\n\r\nv`],
   ])(
     "a write completed after the 408 is not applied (sent before it: %s)",
-    async (_, some, rest) => {
+    async (_, firstPart, rest) => {
       const socket = dial(await open(SHORT_TIMEOUTS));
-      socket.write(some);
+      socket.write(firstPart);
       await once(socket, "readable");
       socket.write(rest);
       expect(statuses(await text(socket))).toEqual(["408"]);
@@ -192,8 +195,8 @@ describe("a slow client", () => {
   });
 
   test("is disconnected silently after the idle timeout", async () => {
-    const to = await open({ clientIdleTimeoutMs: 50 });
-    const responses = await exchange(to, `GET /livez HTTP/1.1\r\n${HOST}\r\n`);
+    const server = await open({ clientIdleTimeoutMs: 50 });
+    const responses = await exchange(server, `GET /livez HTTP/1.1\r\n${HOST}\r\n`);
     expect(statuses(responses)).toEqual(["200"]);
   });
 
@@ -210,8 +213,8 @@ describe("a slow client", () => {
 });
 
 describe("pipelined requests", () => {
-  const put = (value: string, more = ""): string =>
-    `${PUT}${more}Content-Length: ${value.length}\r\n\r\n${value}`;
+  const put = (value: string, extra = ""): string =>
+    `${PUT}${extra}Content-Length: ${value.length}\r\n\r\n${value}`;
   const del = `DELETE /v1/kv/default/k HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
 
   test("apply in order: a write starts only after the earlier requests have completed", async () => {
@@ -234,9 +237,9 @@ describe("pipelined requests", () => {
   test("run concurrently if they are all reads", async () => {
     const reads: (() => void)[] = [];
     api = await openApi({
-      operations: { read: () => new Promise((resolve) => reads.push(() => resolve(SHORT))) },
+      operations: { read: () => new Promise((resolve) => reads.push(() => resolve(SMALL_RESULT))) },
     });
-    const get = (more = ""): string => `GET /v1/kv/default/k HTTP/1.1\r\n${HOST}${more}\r\n`;
+    const get = (extra = ""): string => `GET /v1/kv/default/k HTTP/1.1\r\n${HOST}${extra}\r\n`;
     const socket = dial(api);
     socket.write(get() + get() + get("Connection: close\r\n"));
     const responses = text(socket);
@@ -247,15 +250,15 @@ describe("pipelined requests", () => {
 });
 
 test("a rejected retry of a write has outcome 'unknown', unlike a rejected first attempt", async () => {
-  const to = await open();
+  const server = await open();
   const rawRequest = (attempt: string): string =>
     `PUT /v1/kv/none/k HTTP/1.1\r\n${HOST}${attempt}Connection: close\r\nContent-Length: 1\r\n\r\nv`;
-  expect(await exchange(to, rawRequest(""))).toContain('"outcome":"not-applied"');
-  expect(await exchange(to, rawRequest("KV-Attempt: 2\r\n"))).toContain('"outcome":"unknown"');
+  expect(await exchange(server, rawRequest(""))).toContain('"outcome":"not-applied"');
+  expect(await exchange(server, rawRequest("KV-Attempt: 2\r\n"))).toContain('"outcome":"unknown"');
 });
 
 test("the connection stays open after a request without a body is rejected", async () => {
-  const rawRequest = (more = ""): string => `GET /nowhere HTTP/1.1\r\n${HOST}${more}\r\n`;
+  const rawRequest = (extra = ""): string => `GET /nowhere HTTP/1.1\r\n${HOST}${extra}\r\n`;
   const responses = await exchange(
     await open(),
     rawRequest() + rawRequest("Connection: close\r\n"),
@@ -267,14 +270,14 @@ test("the connection stays open if a write is rejected after its body was read",
   api = await openApi({
     operations: { write: () => Promise.reject(new KvError("overloaded", "too much to do")) },
   });
-  const rawRequest = (more = ""): string => `${PUT}${more}Content-Length: 1\r\n\r\nv`;
+  const rawRequest = (extra = ""): string => `${PUT}${extra}Content-Length: 1\r\n\r\nv`;
   const responses = await exchange(api, rawRequest() + rawRequest("Connection: close\r\n"));
   expect(codes(responses)).toEqual(["overloaded", "overloaded"]);
 });
 
 test("the connection stays open if a write is rejected early but its body has already arrived", async () => {
-  const rawRequest = (more = ""): string =>
-    `PUT /v1/kv/none/k HTTP/1.1\r\n${HOST}${more}Content-Length: 1\r\n\r\nv`;
+  const rawRequest = (extra = ""): string =>
+    `PUT /v1/kv/none/k HTTP/1.1\r\n${HOST}${extra}Content-Length: 1\r\n\r\nv`;
   const responses = await exchange(
     await open(),
     rawRequest() + rawRequest("Connection: close\r\n"),
@@ -283,8 +286,8 @@ test("the connection stays open if a write is rejected early but its body has al
 });
 
 describe("Expect: 100-continue", () => {
-  const rawRequest = (bucket: string, more = ""): string =>
-    `PUT /v1/kv/${bucket}/k HTTP/1.1\r\n${HOST}Content-Length: 1\r\nConnection: close\r\nExpect: 100-continue\r\n${more}\r\n`;
+  const rawRequest = (bucket: string, extra = ""): string =>
+    `PUT /v1/kv/${bucket}/k HTTP/1.1\r\n${HOST}Content-Length: 1\r\nConnection: close\r\nExpect: 100-continue\r\n${extra}\r\n`;
 
   test("is ignored in HTTP/1.0, which has no interim responses", async () => {
     const old =
@@ -302,13 +305,13 @@ describe("Expect: 100-continue", () => {
   });
 
   test("gets the error instead of a 100 if the headers already rule out the write", async () => {
-    const to = await open();
+    const server = await open();
     const requests = [
       rawRequest("nothing"),
       rawRequest("default", "KV-Other: x\r\n"),
       rawRequest("default", "If-Match: *\r\n"),
     ];
-    const responses = await Promise.all(requests.map((head) => exchange(to, head)));
+    const responses = await Promise.all(requests.map((head) => exchange(server, head)));
     expect(responses.map(statuses)).toEqual([["404"], ["400"], ["409"]]);
     expect(written).toEqual([]);
   });
@@ -350,13 +353,13 @@ describe("an oversized body", () => {
 
 describe("large values that clients upload or download slowly", () => {
   const BUDGET = 64 * 1024;
-  const SMALL = `${PUT}Connection: close\r\nContent-Length: 1\r\n\r\nv`;
-  const LARGE = `${PUT}Connection: close\r\nContent-Length: ${2 * BUDGET}\r\n\r\n`;
+  const SMALL_PUT = `${PUT}Connection: close\r\nContent-Length: 1\r\n\r\nv`;
+  const LARGE_PUT_HEAD = `${PUT}Connection: close\r\nContent-Length: ${2 * BUDGET}\r\n\r\n`;
   const GET = `GET /v1/kv/default/long HTTP/1.1\r\n${HOST}`;
 
-  async function openBounded(options: Partial<HttpApiOptions> = {}, gate?: Promise<void>) {
+  async function openWithBudget(options: Partial<HttpApiOptions> = {}, gate?: Promise<void>) {
     const telemetry = new RecordingTelemetry();
-    const to = await openApi({
+    const server = await openApi({
       options: { clientBytesMax: BUDGET, ...options },
       telemetry,
       operations: {
@@ -366,20 +369,20 @@ describe("large values that clients upload or download slowly", () => {
         },
         read: async ({ key }) => {
           if (utf8Text(key) === "first") await gate;
-          return utf8Text(key) === "long" ? LONG : SHORT;
+          return utf8Text(key) === "long" ? LARGE_RESULT : SMALL_RESULT;
         },
       },
       scrape: () => Promise.resolve({ body: "# ".repeat(BUDGET), contentType: "text/plain" }),
     });
-    api = to;
-    return { to, refused: () => telemetry.count("refused", "clientBytesMax") };
+    api = server;
+    return { to: server, refused: () => telemetry.count("refused", "clientBytesMax") };
   }
 
   /** Waits until the byte budget is exhausted, which shows as a 429 for a large read. */
-  async function untilBudgetExhausted(to: HttpApi): Promise<void> {
+  async function untilBudgetExhausted(server: HttpApi): Promise<void> {
     const large = `${GET}Connection: close\r\n\r\n`;
     await eventually(async () => {
-      const socket = dial(to);
+      const socket = dial(server);
       socket.write(large);
       const [first] = (await once(socket, "data")) as [Buffer];
       socket.destroy();
@@ -387,25 +390,27 @@ describe("large values that clients upload or download slowly", () => {
     });
   }
 
-  async function untilBudgetFree(to: HttpApi): Promise<void> {
+  async function untilBudgetFree(server: HttpApi): Promise<void> {
     await eventually(async () => {
-      expect(statuses(await exchange(to, LARGE + "x".repeat(2 * BUDGET)))).toEqual(["204"]);
+      expect(statuses(await exchange(server, LARGE_PUT_HEAD + "x".repeat(2 * BUDGET)))).toEqual([
+        "204",
+      ]);
     });
   }
 
   test("are rejected beyond clientBytesMax while small ones pass; a disconnect frees the budget", async () => {
-    const { to, refused } = await openBounded();
-    const slow = dial(to);
-    slow.write(LARGE + "x".repeat(BUDGET + 16 * 1024));
-    await untilBudgetExhausted(to);
+    const { to: server, refused } = await openWithBudget();
+    const slow = dial(server);
+    slow.write(LARGE_PUT_HEAD + "x".repeat(BUDGET + 16 * 1024));
+    await untilBudgetExhausted(server);
     const before = refused();
-    const another = await exchange(to, LARGE + "x".repeat(2 * BUDGET));
+    const another = await exchange(server, LARGE_PUT_HEAD + "x".repeat(2 * BUDGET));
     expect([statuses(another), codes(another)]).toEqual([["429"], ["overloaded"]]);
     expect(another).toMatch(/^Retry-After: 1\r$/m);
     expect(refused()).toBe(before + 1);
-    expect(statuses(await exchange(to, SMALL))).toEqual(["204"]);
+    expect(statuses(await exchange(server, SMALL_PUT))).toEqual(["204"]);
     slow.resetAndDestroy();
-    await untilBudgetFree(to);
+    await untilBudgetFree(server);
   });
 
   test("hold their byte budget until the write completes, even if the client disconnects", async () => {
@@ -413,35 +418,40 @@ describe("large values that clients upload or download slowly", () => {
     const gate = new Promise<void>((resolve) => {
       release = resolve;
     });
-    const { to } = await openBounded({}, gate);
-    const gone = dial(to);
-    gone.write(LARGE + "x".repeat(2 * BUDGET));
-    await untilBudgetExhausted(to);
-    gone.resetAndDestroy();
-    await once(gone, "close");
-    expect(statuses(await exchange(to, LARGE + "x".repeat(2 * BUDGET)))).toEqual(["429"]);
+    const { to: server } = await openWithBudget({}, gate);
+    const disconnecting = dial(server);
+    disconnecting.write(LARGE_PUT_HEAD + "x".repeat(2 * BUDGET));
+    await untilBudgetExhausted(server);
+    disconnecting.resetAndDestroy();
+    await once(disconnecting, "close");
+    expect(statuses(await exchange(server, LARGE_PUT_HEAD + "x".repeat(2 * BUDGET)))).toEqual([
+      "429",
+    ]);
     release();
-    await untilBudgetFree(to);
+    await untilBudgetFree(server);
   });
 
   test("do not block /metrics", async () => {
-    const { to } = await openBounded();
-    const slow = dial(to);
+    const { to: server } = await openWithBudget();
+    const slow = dial(server);
     slow.pause();
     slow.write(`${GET}\r\n`);
-    await untilBudgetExhausted(to);
+    await untilBudgetExhausted(server);
     const scrape = `GET /metrics HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
-    expect(statuses(await exchange(to, scrape))).toEqual(["200"]);
+    expect(statuses(await exchange(server, scrape))).toEqual(["200"]);
     slow.resetAndDestroy();
   });
 
   test("release their byte budget after a 408", async () => {
-    const { to } = await openBounded({ clientHeadersTimeoutMs: 50, clientRequestTimeoutMs: 100 });
-    const late = dial(to);
-    late.write(LARGE + "x".repeat(BUDGET + 16 * 1024));
-    await untilBudgetExhausted(to);
+    const { to: server } = await openWithBudget({
+      clientHeadersTimeoutMs: 50,
+      clientRequestTimeoutMs: 100,
+    });
+    const late = dial(server);
+    late.write(LARGE_PUT_HEAD + "x".repeat(BUDGET + 16 * 1024));
+    await untilBudgetExhausted(server);
     expect(await text(late)).toMatch(/^HTTP\/1.1 408/);
-    await untilBudgetFree(to);
+    await untilBudgetFree(server);
   });
 
   test("share the byte budget with small pipelined responses queued behind a slow request", async () => {
@@ -449,27 +459,27 @@ describe("large values that clients upload or download slowly", () => {
     const gate = new Promise<void>((resolve) => {
       release = resolve;
     });
-    const { to, refused } = await openBounded({}, gate);
-    const slow = dial(to);
+    const { to: server, refused } = await openWithBudget({}, gate);
+    const slow = dial(server);
     const short = `GET /v1/kv/default/short HTTP/1.1\r\n${HOST}\r\n`;
     slow.write(`GET /v1/kv/default/first HTTP/1.1\r\n${HOST}\r\n${short.repeat(5)}`);
-    await untilBudgetExhausted(to);
+    await untilBudgetExhausted(server);
     expect(refused()).toBeGreaterThan(0);
     release();
-    await untilBudgetFree(to);
+    await untilBudgetFree(server);
     slow.resetAndDestroy();
   });
 
   test("count against the byte budget while the responses are unread, including pipelined ones", async () => {
-    const { to } = await openBounded();
-    const slow = dial(to);
+    const { to: server } = await openWithBudget();
+    const slow = dial(server);
     slow.pause();
     slow.write(`${GET}\r\n${GET}\r\n`);
-    await untilBudgetExhausted(to);
+    await untilBudgetExhausted(server);
     const batch = `POST /v1/batch HTTP/1.1\r\n${HOST}Connection: close\r\nContent-Length: 17\r\n\r\n{"operations":[]}`;
-    expect(codes(await exchange(to, batch))).toEqual(["overloaded"]);
+    expect(codes(await exchange(server, batch))).toEqual(["overloaded"]);
     slow.resetAndDestroy();
-    await untilBudgetFree(to);
+    await untilBudgetFree(server);
   });
 });
 
@@ -480,7 +490,7 @@ test("a large upload waits for byte budget until its timeout, while small ones p
   });
   const bytes = 100_000;
   const written: (number | undefined)[] = [];
-  const to = await openApi({
+  const server = await openApi({
     options: { clientBytesMax: 8 * bytes },
     operations: {
       write: async ({ content, timeoutMs }) => {
@@ -490,17 +500,17 @@ test("a large upload waits for byte budget until its timeout, while small ones p
       },
     },
   });
-  api = to;
-  const put = (length: number, query = "", more = ""): string =>
-    `PUT /v1/kv/default/k${query} HTTP/1.1\r\n${HOST}Connection: close\r\n${more}Content-Length: ${length}\r\n\r\n`;
-  const first = exchange(to, put(bytes) + "x".repeat(bytes));
+  api = server;
+  const put = (length: number, query = "", extra = ""): string =>
+    `PUT /v1/kv/default/k${query} HTTP/1.1\r\n${HOST}Connection: close\r\n${extra}Content-Length: ${length}\r\n\r\n`;
+  const first = exchange(server, put(bytes) + "x".repeat(bytes));
   await eventually(() => expect(written).toHaveLength(1));
-  const second = dial(to);
+  const second = dial(server);
   let received = "";
   second.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
   second.write(put(bytes, "?timeout=20000", "Expect: 100-continue\r\n"));
-  expect(statuses(await exchange(to, put(1) + "x"))).toEqual(["204"]);
-  const timedOut = await exchange(to, put(bytes, "?timeout=50") + "x".repeat(bytes));
+  expect(statuses(await exchange(server, put(1) + "x"))).toEqual(["204"]);
+  const timedOut = await exchange(server, put(bytes, "?timeout=50") + "x".repeat(bytes));
   expect([statuses(timedOut), codes(timedOut)]).toEqual([["429"], ["overloaded"]]);
   expect(received).toBe("");
   release();
@@ -513,9 +523,9 @@ test("a large upload waits for byte budget until its timeout, while small ones p
 });
 
 test("the node survives a connection reset after CONNECT", async () => {
-  const to = await open();
+  const server = await open();
   for (let nth = 0; nth < 20; nth++) {
-    const socket = dial(to);
+    const socket = dial(server);
     socket.pause();
     socket.write(`CONNECT n1:443 HTTP/1.1\r\n${HOST}\r\n`);
     await once(socket, "readable");
@@ -523,14 +533,14 @@ test("the node survives a connection reset after CONNECT", async () => {
     await once(socket, "close");
   }
   expect(
-    statuses(await exchange(to, `GET /livez HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`)),
+    statuses(await exchange(server, `GET /livez HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`)),
   ).toEqual(["200"]);
 });
 
 test("a client that pipelines too many requests is disconnected", async () => {
   const telemetry = new RecordingTelemetry();
-  const to = await open({}, { gate: new Promise(() => {}), telemetry });
-  const socket = dial(to);
+  const server = await open({}, { gate: new Promise(() => {}), telemetry });
+  const socket = dial(server);
   socket.write(
     `${PUT}Content-Length: 1\r\n\r\nv${`GET /livez HTTP/1.1\r\n${HOST}\r\n`.repeat(1_000)}`,
   );
@@ -585,13 +595,15 @@ describe("a request that a proxy could parse differently", () => {
   test("is served if its target is a valid absolute-form HTTP URL", async () => {
     const rawRequest = (target: string): string =>
       `GET ${target} HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
-    const to = await open();
-    expect(statuses(await exchange(to, rawRequest("http://elsewhere:1/livez")))).toEqual(["200"]);
+    const server = await open();
+    expect(statuses(await exchange(server, rawRequest("http://elsewhere:1/livez")))).toEqual([
+      "200",
+    ]);
     expect(
-      statuses(await exchange(to, rawRequest("HTTP://n1/v1/kv/default/http://x?r=0"))),
+      statuses(await exchange(server, rawRequest("HTTP://n1/v1/kv/default/http://x?r=0"))),
     ).toEqual(["400"]);
-    expect(statuses(await exchange(to, rawRequest("http:///livez")))).toEqual(["404"]);
-    expect(statuses(await exchange(to, rawRequest("ftp://n1/livez")))).toEqual(["404"]);
+    expect(statuses(await exchange(server, rawRequest("http:///livez")))).toEqual(["404"]);
+    expect(statuses(await exchange(server, rawRequest("ftp://n1/livez")))).toEqual(["404"]);
   });
 
   test("has every header validated, even after 2,500 others", async () => {

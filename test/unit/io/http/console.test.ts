@@ -5,7 +5,7 @@ import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import type { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { fetchFrom, openApi, statusOf } from "./api.ts";
+import { fetchFrom, openApi, problemOf } from "./api.ts";
 
 const PAGES = ["/", "/playground/"];
 
@@ -52,7 +52,7 @@ describe.each(PAGES)("the page at %s", (page) => {
     expect(policy.join()).not.toMatch(/unsafe|\*|sandbox/);
     const html = await response.text();
     expect(html).not.toMatch(/<script(?![^>]* src=)|<style| style=| on\w+=/);
-    expect((await statusOf(await fetchFullBody("/v1/cluster"))).code).toBe("unauthenticated");
+    expect((await problemOf(await fetchFullBody("/v1/cluster"))).code).toBe("unauthenticated");
   });
 
   test("has all its assets served, with the content-hashed ones marked immutable", async () => {
@@ -103,7 +103,7 @@ test("redirects common aliases to the pages, and rejects other paths and methods
     expect([typed, status, location]).toEqual([typed, 308, page]);
   }
   for (const path of ["/console/index.html", "/console/../package.json", "/playground/x.js"]) {
-    expect(await statusOf(await fetchFullBody(path))).toMatchObject({ code: "route-not-found" });
+    expect(await problemOf(await fetchFullBody(path))).toMatchObject({ code: "route-not-found" });
   }
   const posted = await fetchFullBody("/", { method: "POST" });
   expect([posted.status, posted.headers.get("allow")]).toEqual([405, "GET, HEAD"]);
@@ -114,7 +114,7 @@ test("a node without the console's files logs a warning and returns 404 for /", 
   expect(await Console.open(telemetry.log, "/nonexistent")).toBeUndefined();
   expect(telemetry.lines).toMatchObject([{ level: "warn" }]);
   const without = await openApi({});
-  const response = await statusOf(await fetchFrom(without, "/"));
+  const response = await problemOf(await fetchFrom(without, "/"));
   expect(response).toMatchObject({ status: 404, code: "route-not-found" });
   await without.drain();
 });

@@ -56,26 +56,28 @@ export class OpenApiDocument {
   }
 
   /** The ways in which a response violates the document; empty if it conforms. */
-  violations({ path, method }: Operation, answer: RawResponse, schema?: string): string[] {
+  violations({ path, method }: Operation, actual: RawResponse, schema?: string): string[] {
     const operation = (this.root["paths"] as Record<string, Json>)[path]?.[method.toLowerCase()];
     const responses = (operation as Json)["responses"] as Json;
-    const found = responses[String(answer.status)];
-    if (found === undefined) return [`status ${answer.status} is not described`];
+    const found = responses[String(actual.status)];
+    if (found === undefined) return [`status ${actual.status} is not described`];
     const response = this.#resolve(found) as Json;
     return [
-      ...this.#headerViolations(response, answer),
-      ...(method === "HEAD" ? bodiless(answer) : this.#bodyViolations(response, answer, schema)),
+      ...this.#headerViolations(response, actual),
+      ...(method === "HEAD"
+        ? unexpectedBody(actual)
+        : this.#bodyViolations(response, actual, schema)),
     ];
   }
 
   #headerViolations(response: Json, { headers, body }: RawResponse): string[] {
-    const ofBodies = Object.entries(this.root["x-headers-of-bodies"] as Json).map(
+    const bodyHeaders = Object.entries(this.root["x-headers-of-bodies"] as Json).map(
       ([name, value]) => [name.toLowerCase(), value] as const,
     );
-    const unguarded = ofBodies
+    const wrongBodyHeaders = bodyHeaders
       .filter(([name, value]) => headers[name] !== (body === "" ? headers[name] && value : value))
       .map(([name]) => `the header ${name} is ${String(headers[name])}`);
-    const known = new Set([...TRANSPORT, ...ofBodies.map(([name]) => name)]);
+    const known = new Set([...TRANSPORT, ...bodyHeaders.map(([name]) => name)]);
     const described = new Map(
       Object.entries((response["headers"] ?? {}) as Json).map(([name, header]) => [
         name.toLowerCase(),
@@ -94,19 +96,19 @@ export class OpenApiDocument {
       const typed = schema["type"] === "integer" ? Number(value) : value;
       return this.#mismatches(schema, typed, `header ${name}`);
     });
-    return [...missing, ...wrong, ...unguarded];
+    return [...missing, ...wrong, ...wrongBodyHeaders];
   }
 
-  #bodyViolations(response: Json, answer: RawResponse, schema: string | undefined): string[] {
+  #bodyViolations(response: Json, actual: RawResponse, schema: string | undefined): string[] {
     const content = response["content"] as Record<string, Json> | undefined;
-    if (content === undefined) return bodiless(answer);
-    const type = answer.headers["content-type"] ?? "";
+    if (content === undefined) return unexpectedBody(actual);
+    const type = actual.headers["content-type"] ?? "";
     const media = content[type] ?? content["*/*"];
     if (media === undefined) return [`the content type '${type}' is not described`];
     const wanted = schema === undefined ? media["schema"] : this.schema(schema);
     if (wanted === undefined) return [];
     const isJson = /[/+]json$/.test(type);
-    return this.#mismatches(wanted, isJson ? JSON.parse(answer.body) : answer.body, "body");
+    return this.#mismatches(wanted, isJson ? JSON.parse(actual.body) : actual.body, "body");
   }
 
   #mismatches(schema: unknown, value: unknown, what: string): string[] {
@@ -125,7 +127,7 @@ export class OpenApiDocument {
   }
 }
 
-function bodiless({ body }: RawResponse): string[] {
+function unexpectedBody({ body }: RawResponse): string[] {
   return body === "" ? [] : [`a body that is not described: ${body.slice(0, 80)}`];
 }
 

@@ -9,22 +9,24 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { Diagnostics } from "../../../../src/node/io/debug/diagnostics.ts";
 import { startNode } from "../../../../src/node/main.ts";
 import type { Change } from "../../../../src/ports/operations.ts";
-import { changes, configWithVoters, stubDevNodes, openApi } from "./api.ts";
+import { inMemoryConfigChanges, configWithVoters, stubDevNodes, openApi } from "./api.ts";
 
-export interface World extends AsyncDisposable {
+export interface TestNode extends AsyncDisposable {
   readonly port: number;
 }
 
-const ALONE = "n1=127.0.0.1:1";
+const SINGLE_PEER = "n1=127.0.0.1:1";
 /** A peer list in which n2 and n3 are unreachable. */
-const UNREACHABLE_PEERS = `${ALONE},n2=127.0.0.1:2,n3=127.0.0.1:3`;
+const UNREACHABLE_PEERS = `${SINGLE_PEER},n2=127.0.0.1:2,n3=127.0.0.1:3`;
 
 /** A complete in-process node with a real disk, clock and sockets, and a stub of `kv dev`. */
-export async function realNode(options: Partial<Record<OptionName, string>> = {}): Promise<World> {
+export async function realNode(
+  options: Partial<Record<OptionName, string>> = {},
+): Promise<TestNode> {
   const data = await mkdtemp(join(tmpdir(), "quorate-openapi-"));
   const texts = {
     id: "n1",
-    peers: ALONE,
+    peers: SINGLE_PEER,
     data,
     listen: "127.0.0.1:0",
     peerListen: "127.0.0.1:0",
@@ -48,25 +50,28 @@ export async function realNode(options: Partial<Record<OptionName, string>> = {}
 }
 
 /** One of three; the others are down. */
-export function nodeWithoutQuorum(): Promise<World> {
+export function nodeWithoutQuorum(): Promise<TestNode> {
   return realNode({ peers: UNREACHABLE_PEERS });
 }
 
 /** Its disk counts as full from the start. */
-export function fullNode(): Promise<World> {
+export function fullNode(): Promise<TestNode> {
   return realNode({ diskFreeBytesMin: String(2 ** 40) });
 }
 
 /** Only the HTTP API of one of four members, with support for plans. */
-export async function planningNode(): Promise<World> {
+export async function planningNode(): Promise<TestNode> {
   const clusterConfig = configWithVoters("n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4");
-  const api = await openApi({ change: changes(clusterConfig), view: { clusterConfig } });
+  const api = await openApi({
+    change: inMemoryConfigChanges(clusterConfig),
+    view: { clusterConfig },
+  });
   return { port: api.address.port, [Symbol.asyncDispose]: () => api.drain() };
 }
 
 /** Only the HTTP API. Its change feed returns these changes, and rejects every cursor as too old. */
-export async function nodeWithChangeFeed(changes: readonly Change[]): Promise<World> {
-  const tooOld = new KvError("cursor-too-old", "nobody remembers what was deleted since");
+export async function nodeWithChangeFeed(changes: readonly Change[]): Promise<TestNode> {
+  const tooOld = new KvError("cursor-too-old", "tombstones were garbage-collected");
   const api = await openApi({
     operations: {
       changes: ({ since }) =>
@@ -79,7 +84,7 @@ export async function nodeWithChangeFeed(changes: readonly Change[]): Promise<Wo
 }
 
 /** Only the HTTP API, with operations that all fail with this error. */
-export async function failing(error: unknown, clockProblem?: string): Promise<World> {
+export async function failingNode(error: unknown, clockProblem?: string): Promise<TestNode> {
   const fail = () => Promise.reject(error);
   const broken = {
     toJSON() {

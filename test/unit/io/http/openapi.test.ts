@@ -17,20 +17,22 @@ import { repeatsTitle } from "../../../support/wording.ts";
 import { OpenApiDocument } from "./openapi-document.ts";
 import type { Operation, Parameter } from "./openapi-document.ts";
 import {
-  failing,
+  failingNode,
   nodeWithChangeFeed,
   fullNode,
   nodeWithoutQuorum,
   planningNode,
   realNode,
 } from "./openapi-worlds.ts";
-import type { World } from "./openapi-worlds.ts";
+import type { TestNode } from "./openapi-worlds.ts";
 
 const api = new OpenApiDocument();
 const { operations } = api;
-const KEYS = operations.filter(({ path }) => path.includes("{key}"));
+const KEY_OPERATIONS = operations.filter(({ path }) => path.includes("{key}"));
 const READS = ["GET", "HEAD"];
 const WRITES = ["PUT", "DELETE"];
+/** Administrative routes accept bodies of up to 16 KiB. */
+const OVERSIZED_BODY = " ".repeat(17 * 1024);
 const SIBLINGS_TYPE = "application/vnd.kv.siblings+json";
 
 type RequestOverrides = Partial<Omit<RawRequest, "port" | "target">> & {
@@ -47,15 +49,15 @@ type RequestOverrides = Partial<Omit<RawRequest, "port" | "target">> & {
 function callOperation(
   operation: Operation,
   port: number,
-  about: RequestOverrides = {},
+  overrides: RequestOverrides = {},
 ): Promise<RawResponse> {
   const {
-    bucket = isUpdate(operation) ? "exact" : "default",
+    bucket = isUpdate(operation) ? "strong" : "default",
     key = "a/key ü",
     code = "overloaded",
     id = "n1",
     ...others
-  } = about;
+  } = overrides;
   const brief = operation.parameters.some(({ name }) => name === "seconds") ? "?seconds=0.01" : "";
   const { query: input = brief, release = FORMAT_RELEASE, ...rest } = others;
   const query = withRequired(operation, input);
@@ -144,7 +146,10 @@ describe("docs/openapi.yaml", () => {
       expect([status, codesOf(status)]).toEqual([
         status,
         table
-          .filter(([code, spec]) => spec.status === status || (status === 504 && code === DEADLINE))
+          .filter(
+            ([code, spec]) =>
+              spec.status === status || (status === 504 && code === CODE_ALSO_UNDER_504),
+          )
           .map(([code]) => code)
           .toSorted(),
       ]);
@@ -157,7 +162,7 @@ describe("docs/openapi.yaml", () => {
   });
 });
 
-const DEADLINE = "read-unconfirmed";
+const CODE_ALSO_UNDER_504 = "read-unconfirmed";
 
 function codesOf(status: number): readonly string[] {
   const [, { properties }] = api.schema(`Problem${status}`)["allOf"] as [
@@ -169,10 +174,10 @@ function codesOf(status: number): readonly string[] {
 }
 
 describe("a real node", () => {
-  let node: World;
-  let isolated: World;
-  let full: World;
-  let shortTimeout: World;
+  let node: TestNode;
+  let isolated: TestNode;
+  let full: TestNode;
+  let shortTimeout: TestNode;
   /** Counts the responses seen, by operation and status. */
   const produced = new Map<string, number>();
   beforeAll(async () => {
@@ -189,23 +194,24 @@ describe("a real node", () => {
     }
   });
   afterAll(async () => {
-    for (const world of [node, isolated, full, shortTimeout]) await world[Symbol.asyncDispose]();
+    for (const testNode of [node, isolated, full, shortTimeout])
+      await testNode[Symbol.asyncDispose]();
   });
 
   const BUCKETS = {
-    beside: { mode: "siblings", blindWrites: "sibling" },
-    narrow: { mode: "siblings", blindWrites: "sibling", siblingsMax: 1 },
-    careful: { mode: "siblings", blindWrites: "refuse" },
-    exact: { mode: "strong" },
+    siblings: { mode: "siblings", blindWrites: "sibling" },
+    "one-sibling": { mode: "siblings", blindWrites: "sibling", siblingsMax: 1 },
+    "needs-context": { mode: "siblings", blindWrites: "refuse" },
+    strong: { mode: "strong" },
   };
 
   /** Sends a request, validates the response against the document, and records it for the coverage test. */
   async function expectResponse(
     operation: Operation,
     status: number,
-    about: RequestOverrides & { readonly on?: World; readonly schema?: string } = {},
+    overrides: RequestOverrides & { readonly on?: TestNode; readonly schema?: string } = {},
   ): Promise<RawResponse> {
-    const { on = node, schema, ...rest } = about;
+    const { on = node, schema, ...rest } = overrides;
     return expectConforms(operation, status, await callOperation(operation, on.port, rest), schema);
   }
 
@@ -227,148 +233,172 @@ describe("a real node", () => {
     return response;
   }
 
-  const put = (operation: Operation): Operation => sibling(operation, "PUT");
-  const remove = (operation: Operation): Operation => sibling(operation, "DELETE");
+  const put = (operation: Operation): Operation => withMethod(operation, "PUT");
+  const remove = (operation: Operation): Operation => withMethod(operation, "DELETE");
 
-  describe.each(KEYS.filter(({ method }) => READS.includes(method)))("$id", (operation) => {
-    test("returns the value with its metadata, and 304 for a matching ETag", async () => {
-      const headers = { "content-type": "text/plain", "content-encoding": "x-none" };
-      await expectResponse(put(operation), 204, { headers, query: "?ttl=60" });
-      const response = await expectResponse(operation, 200);
-      expect(response.headers).toMatchObject({ ...headers, "kv-expires-at": expect.any(String) });
-      const etag = response.headers.etag ?? "";
-      await expectResponse(operation, 304, { headers: { "if-none-match": etag } });
-      await expectResponse(operation, 304, { headers: { "if-none-match": `"other", W/${etag}` } });
-      await expectResponse(operation, 200, { headers: { "if-none-match": '"other"' } });
-    });
-
-    test("returns all siblings, a single one by version, and 304 for a matching ETag", async () => {
-      const key = `siblings of ${operation.id}`;
-      await expectResponse(put(operation), 204, { bucket: "beside", key });
-      await expectResponse(put(operation), 204, { bucket: "beside", key });
-      const all = await expectResponse(operation, 300, { bucket: "beside", key });
-      const { etag = "" } = all.headers;
-      const accept = { accept: SIBLINGS_TYPE };
-      await expectResponse(operation, 200, { bucket: "beside", key, headers: accept });
-      await expectResponse(operation, 304, {
-        bucket: "beside",
-        key,
-        headers: { "if-none-match": etag },
+  describe.each(KEY_OPERATIONS.filter(({ method }) => READS.includes(method)))(
+    "$id",
+    (operation) => {
+      test("returns the value with its metadata, and 304 for a matching ETag", async () => {
+        const headers = { "content-type": "text/plain", "content-encoding": "x-none" };
+        await expectResponse(put(operation), 204, { headers, query: "?ttl=60" });
+        const response = await expectResponse(operation, 200);
+        expect(response.headers).toMatchObject({ ...headers, "kv-expires-at": expect.any(String) });
+        const etag = response.headers.etag ?? "";
+        await expectResponse(operation, 304, { headers: { "if-none-match": etag } });
+        await expectResponse(operation, 304, {
+          headers: { "if-none-match": `"other", W/${etag}` },
+        });
+        await expectResponse(operation, 200, { headers: { "if-none-match": '"other"' } });
       });
-      if (operation.method === "HEAD") return;
-      const [{ version }] = JSON.parse(all.body) as [{ version: string }];
-      await expectResponse(operation, 200, { bucket: "beside", key, query: `?version=${version}` });
-    });
 
-    test("returns the documented schemas for ?explain", async () => {
-      await expectResponse(operation, 200, { query: "?explain", schema: "Explanation" });
-      await expectResponse(operation, 200, { query: "?explain=placement", schema: "Placement" });
-      await expectResponse(operation, 200, {
-        query: "?explain",
-        on: isolated,
-        schema: "Explanation",
+      test("returns all siblings, a single one by version, and 304 for a matching ETag", async () => {
+        const key = `siblings of ${operation.id}`;
+        await expectResponse(put(operation), 204, { bucket: "siblings", key });
+        await expectResponse(put(operation), 204, { bucket: "siblings", key });
+        const all = await expectResponse(operation, 300, { bucket: "siblings", key });
+        const { etag = "" } = all.headers;
+        const accept = { accept: SIBLINGS_TYPE };
+        await expectResponse(operation, 200, { bucket: "siblings", key, headers: accept });
+        await expectResponse(operation, 304, {
+          bucket: "siblings",
+          key,
+          headers: { "if-none-match": etag },
+        });
+        if (operation.method === "HEAD") return;
+        const [{ version }] = JSON.parse(all.body) as [{ version: string }];
+        await expectResponse(operation, 200, {
+          bucket: "siblings",
+          key,
+          query: `?version=${version}`,
+        });
       });
-    });
 
-    test("returns 404 for a missing key, a deleted key and a missing bucket", async () => {
-      await expectResponse(operation, 404, { key: "nothing" });
-      await expectResponse(operation, 404, { bucket: "beside", key: "nothing" });
-      await expectResponse(remove(operation), 204, { key: "gone" });
-      const gone = await expectResponse(operation, 404, { key: "gone" });
-      expect(gone.headers["kv-deleted"]).toBe("true");
-      await expectResponse(operation, 404, { bucket: "none" });
-    });
-
-    test("rejects If-Match with 409", async () => {
-      await expectResponse(operation, 409, { headers: { "if-match": "x" } });
-    });
-
-    test("reads from a strong bucket, and rejects the r parameter there", async () => {
-      const about = { bucket: "exact", key: `read by ${operation.id}` };
-      await expectResponse(operation, 404, about);
-      const { headers } = await expectResponse(put(operation), 204, about);
-      const { headers: read } = await expectResponse(operation, 200, about);
-      expect(read.etag).toBe(headers.etag);
-      await expectResponse(operation, 304, {
-        ...about,
-        headers: { "if-none-match": String(headers.etag) },
+      test("returns the documented schemas for ?explain", async () => {
+        await expectResponse(operation, 200, { query: "?explain", schema: "Explanation" });
+        await expectResponse(operation, 200, { query: "?explain=placement", schema: "Placement" });
+        await expectResponse(operation, 200, {
+          query: "?explain",
+          on: isolated,
+          schema: "Explanation",
+        });
       });
-      await expectResponse(operation, 409, { ...about, query: "?r=1" });
-      await expectResponse(operation, 200, { ...about, query: "?explain" });
-    });
-  });
 
-  describe.each(KEYS.filter(({ method }) => WRITES.includes(method)))("$id", (operation) => {
-    test("returns 204, with a causal context in a siblings bucket", async () => {
-      await expectResponse(operation, 204);
-      const response = await expectResponse(operation, 204, { bucket: "beside" });
-      expect(response.headers["kv-context"]).toBeDefined();
-    });
-
-    test("rejects invalid writes with the documented 4xx statuses", async () => {
-      await expectResponse(operation, 400, { headers: { "kv-context": "AAAA" }, bucket: "beside" });
-      await expectResponse(operation, 404, { bucket: "none" });
-      await expectResponse(operation, 409, { headers: { "if-none-match": "*" } });
-      const key = `narrow ${operation.id}`;
-      await expectResponse(put(operation), 204, { bucket: "narrow", key });
-      // A delete leaves no sibling, so there are never too many for it.
-      await expectResponse(operation, operation.method === "PUT" ? 409 : 204, {
-        bucket: "narrow",
-        key,
+      test("returns 404 for a missing key, a deleted key and a missing bucket", async () => {
+        await expectResponse(operation, 404, { key: "nothing" });
+        await expectResponse(operation, 404, { bucket: "siblings", key: "nothing" });
+        await expectResponse(remove(operation), 204, { key: "gone" });
+        const gone = await expectResponse(operation, 404, { key: "gone" });
+        expect(gone.headers["kv-deleted"]).toBe("true");
+        await expectResponse(operation, 404, { bucket: "none" });
       });
-      await expectResponse(operation, 428, { bucket: "careful" });
-      const headers = { "kv-write-id": `id-of-${operation.id}` };
-      await expectResponse(put(operation), 204, { headers, body: "one" });
-      const body = operation.method === "PUT" ? { body: "other" } : {};
-      await expectResponse(operation, 422, { headers, ...body });
-      if (operation.method !== "PUT") return;
-      await expectResponse(operation, 413, { body: "x".repeat(1024 * 1024 + 1) });
-      // A resumed upload (curl -C 5 -T). If it were stored, the fragment would replace the whole value.
-      await expectResponse(operation, 400, { headers: { "content-range": "bytes 5-9/10" } });
-    });
 
-    test("applies in a strong bucket if its condition holds, and otherwise returns 412 with the current ETag", async () => {
-      const about = { bucket: "exact", key: `written by ${operation.id}` };
-      const absent = { ...about, headers: { "if-none-match": "*" } };
-      const { etag = "" } = (await expectResponse(put(operation), 204, absent)).headers;
-      const unmet = await expectResponse(operation, 412, absent);
-      expect(unmet.headers.etag).toBe(etag);
-      expect(JSON.parse(unmet.body)).toMatchObject({ etag, writeId: unmet.headers["kv-write-id"] });
-      await expectResponse(operation, 412, { ...about, headers: { "if-match": '"other"' } });
-      await expectResponse(operation, 412, { ...about, headers: { "if-match": `W/${etag}` } });
-      await expectResponse(operation, 412, {
-        ...about,
-        headers: { "if-none-match": `"a", W/${etag}` },
+      test("rejects If-Match with 409", async () => {
+        await expectResponse(operation, 409, { headers: { "if-match": "x" } });
       });
-      await expectResponse(operation, 400, { ...about, headers: { "if-match": "unquoted" } });
-      await expectResponse(operation, 409, { ...about, query: "?w=1" });
-      await expectResponse(operation, 204, {
-        ...about,
-        headers: { "if-match": `"other", ${etag}` },
+
+      test("reads from a strong bucket, and rejects the r parameter there", async () => {
+        const overrides = { bucket: "strong", key: `read by ${operation.id}` };
+        await expectResponse(operation, 404, overrides);
+        const { headers } = await expectResponse(put(operation), 204, overrides);
+        const { headers: read } = await expectResponse(operation, 200, overrides);
+        expect(read.etag).toBe(headers.etag);
+        await expectResponse(operation, 304, {
+          ...overrides,
+          headers: { "if-none-match": String(headers.etag) },
+        });
+        await expectResponse(operation, 409, { ...overrides, query: "?r=1" });
+        await expectResponse(operation, 200, { ...overrides, query: "?explain" });
       });
-      await expectResponse(remove(operation), 204, about);
-      const gone = await expectResponse(operation, 412, { ...about, headers: { "if-match": "*" } });
-      expect(gone.headers.etag).toBeUndefined();
-    });
+    },
+  );
 
-    test("returns 507 if the disk is full", async () => {
-      await expectResponse(operation, 507, { on: full });
-    });
-  });
+  describe.each(KEY_OPERATIONS.filter(({ method }) => WRITES.includes(method)))(
+    "$id",
+    (operation) => {
+      test("returns 204, with a causal context in a siblings bucket", async () => {
+        await expectResponse(operation, 204);
+        const response = await expectResponse(operation, 204, { bucket: "siblings" });
+        expect(response.headers["kv-context"]).toBeDefined();
+      });
 
-  describe.each(KEYS.filter(isUpdate))("$id", (operation) => {
-    const done = operation.method === "PATCH" ? 204 : 200;
+      test("rejects invalid writes with the documented 4xx statuses", async () => {
+        await expectResponse(operation, 400, {
+          headers: { "kv-context": "AAAA" },
+          bucket: "siblings",
+        });
+        await expectResponse(operation, 404, { bucket: "none" });
+        await expectResponse(operation, 409, { headers: { "if-none-match": "*" } });
+        const key = `narrow ${operation.id}`;
+        await expectResponse(put(operation), 204, { bucket: "one-sibling", key });
+        // A delete leaves no sibling, so there are never too many for it.
+        await expectResponse(operation, operation.method === "PUT" ? 409 : 204, {
+          bucket: "one-sibling",
+          key,
+        });
+        await expectResponse(operation, 428, { bucket: "needs-context" });
+        const headers = { "kv-write-id": `id-of-${operation.id}` };
+        await expectResponse(put(operation), 204, { headers, body: "one" });
+        const body = operation.method === "PUT" ? { body: "other" } : {};
+        await expectResponse(operation, 422, { headers, ...body });
+        if (operation.method !== "PUT") return;
+        await expectResponse(operation, 413, { body: "x".repeat(1024 * 1024 + 1) });
+        // A resumed upload (curl -C 5 -T). If it were stored, the fragment would replace the whole value.
+        await expectResponse(operation, 400, { headers: { "content-range": "bytes 5-9/10" } });
+      });
+
+      test("applies in a strong bucket if its condition holds, and otherwise returns 412 with the current ETag", async () => {
+        const overrides = { bucket: "strong", key: `written by ${operation.id}` };
+        const absent = { ...overrides, headers: { "if-none-match": "*" } };
+        const { etag = "" } = (await expectResponse(put(operation), 204, absent)).headers;
+        const unmet = await expectResponse(operation, 412, absent);
+        expect(unmet.headers.etag).toBe(etag);
+        expect(JSON.parse(unmet.body)).toMatchObject({
+          etag,
+          writeId: unmet.headers["kv-write-id"],
+        });
+        await expectResponse(operation, 412, { ...overrides, headers: { "if-match": '"other"' } });
+        await expectResponse(operation, 412, {
+          ...overrides,
+          headers: { "if-match": `W/${etag}` },
+        });
+        await expectResponse(operation, 412, {
+          ...overrides,
+          headers: { "if-none-match": `"a", W/${etag}` },
+        });
+        await expectResponse(operation, 400, { ...overrides, headers: { "if-match": "unquoted" } });
+        await expectResponse(operation, 409, { ...overrides, query: "?w=1" });
+        await expectResponse(operation, 204, {
+          ...overrides,
+          headers: { "if-match": `"other", ${etag}` },
+        });
+        await expectResponse(remove(operation), 204, overrides);
+        const gone = await expectResponse(operation, 412, {
+          ...overrides,
+          headers: { "if-match": "*" },
+        });
+        expect(gone.headers.etag).toBeUndefined();
+      });
+
+      test("returns 507 if the disk is full", async () => {
+        await expectResponse(operation, 507, { on: full });
+      });
+    },
+  );
+
+  describe.each(KEY_OPERATIONS.filter(isUpdate))("$id", (operation) => {
+    const successStatus = operation.method === "PATCH" ? 204 : 200;
 
     test("updates a value of a strong bucket if its condition holds", async () => {
       const key = `updated by ${operation.id}`;
-      const stored = { bucket: "exact", key, body: "1", query: "?ttl=60" };
+      const stored = { bucket: "strong", key, body: "1", query: "?ttl=60" };
       const { etag = "" } = (await expectResponse(put(operation), 204, stored)).headers;
       const conditional = { key, headers: { "if-match": etag } };
-      const { headers } = await expectResponse(operation, done, conditional);
+      const { headers } = await expectResponse(operation, successStatus, conditional);
       expect(headers["kv-expires-at"]).toBeDefined();
       await expectResponse(operation, 412, conditional);
       const reused = { key, headers: { "kv-write-id": `id-${operation.id}`, "kv-attempt": "1" } };
-      await expectResponse(operation, done, reused);
+      await expectResponse(operation, successStatus, reused);
       const query = operation.method === "PATCH" ? "?ttl=none" : "?increment=2";
       await expectResponse(operation, 422, { ...reused, query });
       if (operation.method === "POST")
@@ -378,7 +408,7 @@ describe("a real node", () => {
     test("is rejected in a non-strong bucket, in a missing bucket and on a full disk", async () => {
       await expectResponse(operation, 409, { bucket: "default" });
       await expectResponse(operation, 404, { bucket: "none" });
-      await using on = await failing(new KvError("no-space", "it fails"));
+      await using on = await failingNode(new KvError("no-space", "it fails"));
       await expectResponse(operation, 507, { on });
     });
   });
@@ -392,9 +422,9 @@ describe("a real node", () => {
   });
 
   test.each(["listKeys", "headKeys"])("%s lists keys by prefix, with pagination", async (id) => {
-    const [operation, bucket] = [named(id), "beside"];
+    const [operation, bucket] = [operationById(id), "siblings"];
     for (const key of ["list/a", "list/b", "list/\xff"]) {
-      await expectResponse(named("putKey"), 204, { bucket, key });
+      await expectResponse(operationById("putKey"), 204, { bucket, key });
     }
     const query = "?prefix=list%2F&limit=2";
     await expectResponse(operation, 200, { bucket, query });
@@ -410,25 +440,25 @@ describe("a real node", () => {
   });
 
   test.each(["getChanges", "headChanges"])("%s returns the change feed", async (id) => {
-    const operation = named(id);
+    const operation = operationById(id);
     const version = (text?: string) => {
       const content = text === undefined ? undefined : { value: utf8(text) };
       const actor = "a".repeat(24);
       return { timestamp: timestampOfMs(1_800_000_000_000), writeId: "w", actor, content } as never;
     };
-    const of = (key: string, about: object) => ({
+    const changeOf = (key: string, overrides: object) => ({
       key: Buffer.from(key, "latin1") as Uint8Array as Key,
       version: version("v"),
       expired: false,
       siblings: [],
-      ...about,
+      ...overrides,
     });
     await using on = await nodeWithChangeFeed([
-      of("value", {}),
-      of("\xff", { expired: true }),
-      of("deleted", { version: version() }),
-      of("both", { siblings: [version("v"), version("w")] }),
-      of("forgotten", { version: undefined }),
+      changeOf("value", {}),
+      changeOf("\xff", { expired: true }),
+      changeOf("deleted", { version: version() }),
+      changeOf("both", { siblings: [version("v"), version("w")] }),
+      changeOf("forgotten", { version: undefined }),
     ]);
     await expectResponse(operation, 200, { on });
     await expectResponse(operation, 200, { on, query: "?values" });
@@ -439,10 +469,10 @@ describe("a real node", () => {
   });
 
   test("runs batches", async () => {
-    const batch = named("batch");
+    const batch = operationById("batch");
     const operations = [
-      { op: "put", bucket: "beside", key: "of a batch", value: "1", contentType: "text/plain" },
-      { op: "get", bucket: "beside", key: "of a batch" },
+      { op: "put", bucket: "siblings", key: "of a batch", value: "1", contentType: "text/plain" },
+      { op: "get", bucket: "siblings", key: "of a batch" },
       { op: "get", key: "nothing" },
       { op: "nonsense" },
     ];
@@ -460,29 +490,31 @@ describe("a real node", () => {
       op,
       unheardOf: "",
     }));
-    const { body } = await expectResponse(named("batch"), 207, {
+    const { body } = await expectResponse(operationById("batch"), 207, {
       body: JSON.stringify({ operations }),
     });
-    const taken = [...body.matchAll(/'unheardOf' is not accepted: an? \w+ takes ([\w, ]+)/g)];
-    expect(taken).toHaveLength(operations.length);
-    const fields = new Set(taken.flatMap(([, list = ""]) => list.split(", ")));
+    const acceptedFields = [
+      ...body.matchAll(/'unheardOf' is not accepted: an? \w+ takes ([\w, ]+)/g),
+    ];
+    expect(acceptedFields).toHaveLength(operations.length);
+    const fields = new Set(acceptedFields.flatMap(([, list = ""]) => list.split(", ")));
     expect(new Set(Object.keys(api.schema("BatchOperation")["properties"] ?? {}))).toEqual(fields);
   });
 
   test("creates, updates, shows and removes buckets", async () => {
-    const [list, headList] = [named("listBuckets"), named("headBuckets")];
-    const [get, head] = [named("getBucket"), named("headBucket")];
-    const [change, drop] = [named("putBucket"), named("deleteBucket")];
+    const [list, headList] = [operationById("listBuckets"), operationById("headBuckets")];
+    const [get, head] = [operationById("getBucket"), operationById("headBucket")];
+    const [change, drop] = [operationById("putBucket"), operationById("deleteBucket")];
     const bucket = "made";
     await expectResponse(get, 404, { bucket });
     await expectResponse(head, 404, { bucket });
-    await expectResponse(named("getRouting"), 404, { bucket });
-    await expectResponse(named("getRouting"), 200, { bucket: "default" });
+    await expectResponse(operationById("getRouting"), 404, { bucket });
+    await expectResponse(operationById("getRouting"), 200, { bucket: "default" });
     await expectResponse(change, 404, { bucket, headers: { "if-match": "*" } });
     await expectResponse(change, 200, { bucket, body: JSON.stringify({ ttlSeconds: 60 }) });
     await expectResponse(change, 409, { bucket, headers: { "if-none-match": "*" } });
     await expectResponse(change, 400, { bucket, body: "[]" });
-    await expectResponse(change, 413, { bucket, body: " ".repeat(17 * 1024) });
+    await expectResponse(change, 413, { bucket, body: OVERSIZED_BODY });
     for (const operation of [get, head]) await expectResponse(operation, 200, { bucket });
     await expectResponse(drop, 204, { bucket });
     await expectResponse(drop, 204, { bucket });
@@ -492,26 +524,27 @@ describe("a real node", () => {
   });
 
   test("adds and removes members", async () => {
-    const [add, drop] = [named("addMember"), named("removeMember")];
+    const [add, drop] = [operationById("addMember"), operationById("removeMember")];
     const id = "n2";
     await expectResponse(drop, 404, { id });
     await expectResponse(add, 200, { id });
-    for (const list of ["listMembers", "headMembers"]) await expectResponse(named(list), 200);
-    await expectResponse(named("getCluster"), 200);
+    for (const list of ["listMembers", "headMembers"])
+      await expectResponse(operationById(list), 200);
+    await expectResponse(operationById("getCluster"), 200);
     // n2 is unreachable, so its report is missing.
     for (const id of ["getNodes", "headNodes", "getUsage", "headUsage"])
-      await expectResponse(named(id), 200);
+      await expectResponse(operationById(id), 200);
     const elsewhere = JSON.stringify({ address: "elsewhere:1" });
     await expectResponse(add, 409, { id, body: elsewhere });
     await expectResponse(drop, 200, { id });
     await expectResponse(drop, 409);
     await expectResponse(add, 400, { body: "[]" });
-    await expectResponse(add, 413, { body: " ".repeat(17 * 1024) });
+    await expectResponse(add, 413, { body: OVERSIZED_BODY });
   });
 
   test("creates, shows and cancels a plan", async () => {
     await using on = await planningNode();
-    const [make, cancel] = [named("makePlan"), named("cancelPlan")];
+    const [make, cancel] = [operationById("makePlan"), operationById("cancelPlan")];
     const wanted = {
       join: [{ id: "n5", address: "h5:5", zone: "a", weight: 2 }],
       dead: ["n4"],
@@ -521,85 +554,85 @@ describe("a real node", () => {
     const dry = { on, body: JSON.stringify({ ...wanted, dryRun: true }) };
     const { body } = await expectResponse(make, 200, dry);
     expect(JSON.parse(body)).toMatchObject({ plan: { stage: "planned", dead: ["n4"] } });
-    for (const id of ["getPlan", "headPlan"]) await expectResponse(named(id), 200, { on });
+    for (const id of ["getPlan", "headPlan"]) await expectResponse(operationById(id), 200, { on });
     await expectResponse(make, 200, { on, body: JSON.stringify(wanted) });
     await expectResponse(cancel, 200, { on });
     await expectResponse(cancel, 409, { on, headers: { "if-match": "*" } });
     await expectResponse(make, 400, { on, body: "{}" });
     await expectResponse(make, 404, { on, body: '{"leave": ["n9"]}' });
     await expectResponse(make, 409, { on, body: '{"dead": ["n2", "n3"]}' });
-    await expectResponse(make, 413, { on, body: " ".repeat(17 * 1024) });
+    await expectResponse(make, 413, { on, body: OVERSIZED_BODY });
   });
 
   test("sets and shows the transfer limit", async () => {
-    const set = named("setTransferLimit");
-    await expectResponse(named("finaliseUpgrade"), 200);
+    const set = operationById("setTransferLimit");
+    await expectResponse(operationById("finaliseUpgrade"), 200);
     await expectResponse(set, 200, { body: '{"bytesPerSecond": 4096}' });
-    const shown = await expectResponse(named("getTransferLimit"), 200);
+    const shown = await expectResponse(operationById("getTransferLimit"), 200);
     expect(JSON.parse(shown.body)).toEqual({ bytesPerSecond: 4_096 });
-    await expectResponse(named("headTransferLimit"), 200);
+    await expectResponse(operationById("headTransferLimit"), 200);
     await expectResponse(set, 200);
     for (const body of ["{}", '{"bytesPerSecond": 0}', '{"bytesPerSecond": 4096, "node": "n1"}']) {
       await expectResponse(set, 400, { body });
     }
     await expectResponse(set, 409, { headers: { "if-match": "*" } });
-    await expectResponse(set, 413, { body: " ".repeat(17 * 1024) });
+    await expectResponse(set, 413, { body: OVERSIZED_BODY });
   });
 
   test("kills, pauses, resumes and starts nodes of kv dev", async () => {
-    const act = named("actOnDevNode");
+    const act = operationById("actOnDevNode");
     for (const action of ["kill", "pause", "resume", "start"]) {
       await expectResponse(act, 204, { body: JSON.stringify({ action }) });
     }
     await expectResponse(act, 400, { body: '{"action": "stop"}' });
     await expectResponse(act, 404, { id: "n9" });
     await expectResponse(act, 409, { headers: { "if-match": "*" } });
-    await expectResponse(act, 413, { body: " ".repeat(17 * 1024) });
+    await expectResponse(act, 413, { body: OVERSIZED_BODY });
   });
 
   test("serves activity, debug state and profiles, and returns 409 while a profile is in progress", async () => {
-    const measured = expectResponse(named("getActivity"), 200, { query: "?seconds=0.3" });
-    for (const id of ["putKey", "putKey64"]) await expectResponse(named(id), 204);
+    const measured = expectResponse(operationById("getActivity"), 200, { query: "?seconds=0.3" });
+    for (const id of ["putKey", "putKey64"]) await expectResponse(operationById(id), 204);
     await measured;
-    await expectResponse(named("getDebugState"), 200);
+    await expectResponse(operationById("getDebugState"), 200);
     for (const id of ["getCpuProfile", "getHeapProfile"]) {
-      await expectResponse(named(id), 200);
-      await using on = await failing(new KvError("profile-in-progress", "it is busy"));
-      await expectResponse(named(id), 409, { on });
+      await expectResponse(operationById(id), 200);
+      await using on = await failingNode(new KvError("profile-in-progress", "it is busy"));
+      await expectResponse(operationById(id), 409, { on });
     }
   });
 
   test("starts a repair and reports it, also while members are down", async () => {
     for (const id of ["startRepair", "getRepair", "headRepair"]) {
-      await expectResponse(named(id), 200);
-      await expectResponse(named(id), 200, { on: isolated });
+      await expectResponse(operationById(id), 200);
+      await expectResponse(operationById(id), 200, { on: isolated });
     }
-    await expectResponse(named("startRepair"), 400, { body: '{"bucket": "default"}' });
-    await expectResponse(named("startRepair"), 413, { body: " ".repeat(17 * 1024) });
+    await expectResponse(operationById("startRepair"), 400, { body: '{"bucket": "default"}' });
+    await expectResponse(operationById("startRepair"), 413, { body: OVERSIZED_BODY });
   });
 
   test("adds, shows, compares and removes a mirror", async () => {
     await using on = await realNode();
-    const [change, replicate] = [named("changeMirror"), named("replicateMirror")];
-    const [compare, drop] = [named("compareMirror"), named("removeMirror")];
-    const reads = [named("getMirror"), named("headMirror"), replicate, compare];
-    await expectResponse(named("finaliseUpgrade"), 200, { on });
+    const [change, replicate] = [operationById("changeMirror"), operationById("replicateMirror")];
+    const [compare, drop] = [operationById("compareMirror"), operationById("removeMirror")];
+    const reads = [operationById("getMirror"), operationById("headMirror"), replicate, compare];
+    await expectResponse(operationById("finaliseUpgrade"), 200, { on });
     for (const operation of [...reads, change, drop]) await expectResponse(operation, 404, { on });
     // The node is its own peer, which is enough for a comparison.
     const add = { action: "add", direction: "to", peerUrls: [`http://127.0.0.1:${on.port}`] };
     await expectResponse(change, 200, { on, body: JSON.stringify(add) });
-    for (const operation of [...reads, named("listMirrors"), named("headMirrors")])
+    for (const operation of [...reads, operationById("listMirrors"), operationById("headMirrors")])
       await expectResponse(operation, 200, { on });
     for (const operation of [change, replicate])
-      await expectResponse(operation, 413, { on, body: " ".repeat(17 * 1024) });
+      await expectResponse(operation, 413, { on, body: OVERSIZED_BODY });
     await expectResponse(drop, 204, { on });
-    await using refusing = await failing(new KvError("mirror-refused", "it has just changed"));
-    for (const operation of [change, replicate, compare, drop, named("deleteBucket")])
+    await using refusing = await failingNode(new KvError("mirror-refused", "it has just changed"));
+    for (const operation of [change, replicate, compare, drop, operationById("deleteBucket")])
       await expectResponse(operation, 409, { on: refusing });
   });
 
   test("makes an upgrade final when all members run the release", async () => {
-    const operation = named("finaliseUpgrade");
+    const operation = operationById("finaliseUpgrade");
     const { body } = await expectResponse(operation, 200);
     expect(JSON.parse(body)).toMatchObject({ final: FORMAT_RELEASE, awaited: null, finalAt: null });
     await expectResponse(operation, 400, { release: "latest" });
@@ -627,9 +660,10 @@ describe("a real node", () => {
   test.each(["getError", "headError"])(
     "%s returns 200 for every error code and 404 for an unknown one",
     async (id) => {
-      for (const code of Object.keys(ERRORS)) await expectResponse(named(id), 200, { code });
-      await expectResponse(named(id), 404, { code: "nonsense" });
-      await expectResponse(named(id), 404, { code: "nonsense/internal" });
+      for (const code of Object.keys(ERRORS))
+        await expectResponse(operationById(id), 200, { code });
+      await expectResponse(operationById(id), 404, { code: "nonsense" });
+      await expectResponse(operationById(id), 404, { code: "nonsense/internal" });
     },
   );
 
@@ -674,8 +708,8 @@ describe("a real node", () => {
         const error = status === 500 ? new Error("a bug") : new KvError(code, "it fails", data);
         // The 503 of /readyz has other causes; see the next test.
         if (operation.path === "/readyz" && status === 503) continue;
-        await using world = await failing(error);
-        await expectResponse(operation, status, { on: world });
+        await using testNode = await failingNode(error);
+        await expectResponse(operation, status, { on: testNode });
       }
     },
   );
@@ -683,8 +717,8 @@ describe("a real node", () => {
   test.each(["getReadiness", "headReadiness"])(
     "%s is 503 on a node whose clock is wrong",
     async (id) => {
-      await using world = await failing(new Error("never asked"), "n2 is 2000 ms behind");
-      await expectResponse(named(id), 503, { on: world });
+      await using testNode = await failingNode(new Error("never asked"), "n2 is 2000 ms behind");
+      await expectResponse(operationById(id), 503, { on: testNode });
     },
   );
 
@@ -694,9 +728,9 @@ describe("a real node", () => {
     const anywhere = api.root["x-headers-anywhere"] as readonly string[];
     for (const operation of operations) {
       for (const [id, parameter] of known) {
-        const about = requestWith(parameter, operation);
-        if (about === undefined) continue;
-        const { body, status } = await callOperation(withBody(operation), node.port, about);
+        const overrides = requestWith(parameter, operation);
+        if (overrides === undefined) continue;
+        const { body, status } = await callOperation(withBody(operation), node.port, overrides);
         const isAnywhere = anywhere.includes(parameter.name) && operation.id !== "batch";
         const described =
           isAnywhere || operation.parameters.some((it) => `${it.in} ${it.name}` === id);
@@ -725,7 +759,7 @@ describe("a real node", () => {
   test("has produced every documented response in the tests above", () => {
     const described = operations.flatMap(({ id, statuses }) => statuses.map((it) => `${id} ${it}`));
     expect(described.filter((id) => !produced.has(id))).toEqual([]);
-    console.info(`${operations.length} operations, ${described.length} answers described`);
+    console.info(`${operations.length} operations, ${described.length} responses described`);
   });
 });
 
@@ -738,14 +772,14 @@ function styleFaults({ headers, body }: RawResponse): string[] {
   ];
 }
 
-function named(id: string): Operation {
+function operationById(id: string): Operation {
   const found = operations.find((operation) => operation.id === id);
   if (found === undefined) throw new Error(`no operation ${id}`);
   return found;
 }
 
 /** The same path, another method. */
-function sibling({ path }: Operation, method: string): Operation {
+function withMethod({ path }: Operation, method: string): Operation {
   const found = operations.find((it) => it.path === path && it.method === method);
   if (found === undefined) throw new Error(`${path} has no ${method}`);
   return found;
@@ -760,17 +794,17 @@ function requestWith(
   { name, in: place, example }: Parameter,
   { id }: Operation,
 ): RequestOverrides | undefined {
-  const about = { bucket: "beside", key: "of parameters" };
-  if (name === "wait") return { ...about, query: "?wait&timeout=1" };
+  const overrides = { bucket: "siblings", key: "of parameters" };
+  if (name === "wait") return { ...overrides, query: "?wait&timeout=1" };
   if (name === "lease") {
     const headers = id.startsWith("putKey") ? { "If-Match": "*" } : {};
-    return { ...about, query: "?lease&ttl=1", headers };
+    return { ...overrides, query: "?lease&ttl=1", headers };
   }
-  if (place === "query") return { ...about, query: `?${name}=${example ?? ""}` };
+  if (place === "query") return { ...overrides, query: `?${name}=${example ?? ""}` };
   // A retried increment needs a write id.
-  if (name === "KV-Attempt") return { ...about, headers: { [name]: "1" } };
+  if (name === "KV-Attempt") return { ...overrides, headers: { [name]: "1" } };
   if (place === "header" && name.startsWith("KV-")) {
-    return { ...about, headers: { [name]: String(example) } };
+    return { ...overrides, headers: { [name]: String(example) } };
   }
   return undefined;
 }

@@ -19,7 +19,7 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
 import { kv } from "../../../support/processes/shell.ts";
-import { changes, fetchFrom, FIRST, openApi, statusOf } from "./api.ts";
+import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "./api.ts";
 
 let folder: string;
 let file: string;
@@ -44,7 +44,7 @@ beforeEach(async () => {
   api = await openApi({
     telemetry,
     users,
-    change: changes(),
+    change: inMemoryConfigChanges(),
     view: { bucket: () => defaultBucketProperties(3), clusterConfig: CLUSTER_CONFIG },
     operations: {
       batch: async ({ items }) => items.map(() => ({ kind: "failed", error: NOT_EXECUTED })),
@@ -65,17 +65,20 @@ const CHANGES: readonly ConfigChange[] = [
 ];
 const CLUSTER_CONFIG = CHANGES.reduce(
   (clusterConfig, change) => changedConfig(clusterConfig, change),
-  FIRST,
+  INITIAL_CONFIG,
 );
 
-const NOT_EXECUTED = new KvError("internal", "what was allowed is not done here");
+const NOT_EXECUTED = new KvError("internal", "authorised, but the stub executes nothing");
 
 /** Adds a user with `kv user add` and waits for the reload. @returns the user's token */
-async function add(name: string, ...flags: readonly string[]): Promise<string> {
-  const taken = telemetry.lines.length;
+async function addUser(name: string, ...flags: readonly string[]): Promise<string> {
+  const linesBefore = telemetry.lines.length;
   const { stdout, stderr, exitCode } = await kv(["user", "add", name, ...flags, "--users", file]);
   expect([exitCode, stderr]).toEqual([0, expect.stringContaining(`'${name}' is a`)]);
-  await waitFor("the users file is reloaded", () => telemetry.lines.length > taken || undefined);
+  await waitFor(
+    "the users file is reloaded",
+    () => telemetry.lines.length > linesBefore || undefined,
+  );
   return stdout.toString().trim();
 }
 
@@ -130,15 +133,15 @@ async function deniedRequests(token: string | undefined): Promise<readonly strin
 
 test.each([0o600, 0o664])("kv user preserves the file's permissions: mode %o", async (mode) => {
   await chmod(file, mode);
-  await add("ada", "--role", "reader");
+  await addUser("ada", "--role", "reader");
   expect((await stat(file)).mode & 0o777).toBe(mode);
 });
 
 describe("a node with a users file", () => {
   test("returns 401 with WWW-Authenticate if there is no token, except on public routes", async () => {
-    const answer = await fetchFrom(api, "/v1/kv/default/k");
-    expect(answer.headers.get("www-authenticate")).toBe('Bearer realm="quorate"');
-    expect(await statusOf(answer)).toMatchObject({
+    const reply = await fetchFrom(api, "/v1/kv/default/k");
+    expect(reply.headers.get("www-authenticate")).toBe('Bearer realm="quorate"');
+    expect(await problemOf(reply)).toMatchObject({
       status: 401,
       code: "unauthenticated",
       outcome: "not-applied",
@@ -154,7 +157,9 @@ describe("a node with a users file", () => {
   });
 
   test("lets a reader read only its own buckets and the cluster status", async () => {
-    expect(await deniedRequests(await add("r", "--role", "reader", "--buckets", "carts"))).toEqual([
+    expect(
+      await deniedRequests(await addUser("r", "--role", "reader", "--buckets", "carts")),
+    ).toEqual([
       "PUT /v1/kv/carts/k",
       "DELETE /v1/kv64/carts/aw",
       "PATCH /v1/kv/carts/k?ttl=1",
@@ -176,7 +181,7 @@ describe("a node with a users file", () => {
   });
 
   test("does not reveal to a restricted reader whether other buckets exist", async () => {
-    const token = await add("r", "--role", "reader", "--buckets", "default");
+    const token = await addUser("r", "--role", "reader", "--buckets", "default");
     const namesFor = async (path: string, headers = { authorization: `Bearer ${token}` }) => {
       const { buckets, ...others } = (await (await fetchFrom(api, path, { headers })).json()) as {
         readonly buckets: readonly { readonly name: string }[];
@@ -186,7 +191,7 @@ describe("a node with a users file", () => {
     };
     expect(await namesFor("/v1/buckets")).toEqual([["default"], []]);
     expect(await namesFor("/v1/cluster")).toEqual([["default"], undefined]);
-    const all = { authorization: `Bearer ${await add("o", "--role", "operator")}` };
+    const all = { authorization: `Bearer ${await addUser("o", "--role", "operator")}` };
     expect(await namesFor("/v1/buckets", all)).toEqual([["carts", "default"], ["gone"]]);
     expect(await namesFor("/v1/cluster", all)).toEqual([["default", "carts"], undefined]);
     for (const name of ["carts", "gone", "never"]) {
@@ -196,14 +201,14 @@ describe("a node with a users file", () => {
   });
 
   test("lets a writer see the repair status, but only an operator start a repair", async () => {
-    const writer = await add("w", "--role", "writer");
+    const writer = await addUser("w", "--role", "writer");
     expect(await statusFor(writer, "GET /v1/repair")).toBe(200);
     expect(await statusFor(writer, "POST /v1/repair")).toBe(403);
-    expect(await statusFor(await add("o", "--role", "operator"), "POST /v1/repair")).toBe(200);
+    expect(await statusFor(await addUser("o", "--role", "operator"), "POST /v1/repair")).toBe(200);
   });
 
   test("denies administration to a writer, and allows an operator everything", async () => {
-    expect(await deniedRequests(await add("w", "--role", "writer"))).toEqual([
+    expect(await deniedRequests(await addUser("w", "--role", "writer"))).toEqual([
       "GET /v1/kv/carts/k?explain",
       "PUT /v1/buckets/carts",
       "DELETE /v1/buckets/carts",
@@ -215,11 +220,11 @@ describe("a node with a users file", () => {
       "PUT /v1/plan/limit",
       "POST /v1/dev/n1",
     ]);
-    expect(await deniedRequests(await add("o", "--role", "operator"))).toEqual([]);
+    expect(await deniedRequests(await addUser("o", "--role", "operator"))).toEqual([]);
   });
 
   test("logs which operator changed the cluster configuration", async () => {
-    const token = await add("o", "--role", "operator");
+    const token = await addUser("o", "--role", "operator");
     expect(await statusFor(token, "PUT /v1/buckets/carts", "{}")).toBe(200);
     expect(telemetry.lines.at(-1)).toMatchObject({
       message: "a user changed the cluster configuration",
@@ -228,19 +233,19 @@ describe("a node with a users file", () => {
   });
 
   test("authorises each operation of a batch separately", async () => {
-    const token = await add("r", "--role", "reader", "--buckets", "carts");
+    const token = await addUser("r", "--role", "reader", "--buckets", "carts");
     const operations = [
       { op: "get", bucket: "carts", key: "k" },
       { op: "put", bucket: "carts", key: "k", value: "v" },
       { op: "get", key: "k" },
       { op: "increment", bucket: "carts", key: "k" },
     ];
-    const answer = await fetchFrom(api, "/v1/batch", {
+    const reply = await fetchFrom(api, "/v1/batch", {
       method: "POST",
       headers: { authorization: `Bearer ${token}` },
       body: JSON.stringify({ operations }),
     });
-    const { results } = (await answer.json()) as { results: { error: { detail: string } }[] };
+    const { results } = (await reply.json()) as { results: { error: { detail: string } }[] };
     expect(results.map(({ error }) => error.detail)).toEqual([
       NOT_EXECUTED.message,
       "user 'r' has the role reader, but this request needs writer",
@@ -254,15 +259,15 @@ describe("a node with a users file", () => {
     ["Bearer", "the Authorization header must be `Bearer TOKEN`"],
     ["Bearer other", "the token belongs to no user in this node's users file"],
   ])("returns 401 for 'Authorization: %s': %s", async (authorization, detail) => {
-    await add("o", "--role", "operator");
-    const answer = await fetchFrom(api, "/metrics", { headers: { authorization } });
-    expect(await statusOf(answer)).toMatchObject({ status: 401, detail });
+    await addUser("o", "--role", "operator");
+    const reply = await fetchFrom(api, "/metrics", { headers: { authorization } });
+    expect(await problemOf(reply)).toMatchObject({ status: 401, detail });
   });
 });
 
 describe("the users file", () => {
   test("is reloaded, so that a removed user is rejected", async () => {
-    const token = await add("o", "--role", "operator");
+    const token = await addUser("o", "--role", "operator");
     expect(await statusFor(token, "GET /metrics")).toBe(200);
     expect((await kv(["user", "rm", "o", "--users", file])).exitCode).toBe(0);
     await waitFor(
@@ -272,7 +277,7 @@ describe("the users file", () => {
   });
 
   test("is ignored while it is invalid: the old users stay, and the error is logged once", async () => {
-    const token = await add("o", "--role", "operator");
+    const token = await addUser("o", "--role", "operator");
     const valid = await readFile(file);
     const unusable = () => telemetry.gauge("unusableFiles", "users");
     expect(unusable()).toBe(0);
@@ -281,8 +286,8 @@ describe("the users file", () => {
     await writeFile(`${file}.new`, "{");
     await rename(`${file}.new`, file);
     await waitFor("the error is logged", () => errorLines().length > 0 || undefined);
-    const seen = polls;
-    await waitFor("the file is polled again", () => polls > seen + 2 || undefined);
+    const pollsBefore = polls;
+    await waitFor("the file is polled again", () => polls > pollsBefore + 2 || undefined);
     expect(await statusFor(token, "GET /metrics")).toBe(200);
     expect(errorLines()).toHaveLength(1);
     expect(errorLines()[0]?.message).toBe("the new users cannot be used; the old ones stay in use");
@@ -323,7 +328,7 @@ test.for([
 ] as const)(
   "once a user's rate limit is used up, %s k%s with If-Match gets a 429: %s",
   async ([method, query, isLimited]) => {
-    const token = await add("holder", "--role", "writer", "--requests-per-second", "1");
+    const token = await addUser("holder", "--role", "writer", "--requests-per-second", "1");
     const authorization = `Bearer ${token}`;
     const operations = Array.from({ length: 256 }, () => ({
       op: "get",
@@ -339,8 +344,8 @@ test.for([
 );
 
 test("a batch's items use up a rate limit, which then rejects only that user's data requests", async () => {
-  const other = await add("other", "--role", "writer");
-  const shop = await add("shop", "--role", "writer", "--requests-per-second", "1");
+  const other = await addUser("other", "--role", "writer");
+  const shop = await addUser("shop", "--role", "writer", "--requests-per-second", "1");
   const send = (token: string, path: string, operations?: readonly object[]) =>
     fetchFrom(api, path, {
       headers: { authorization: `Bearer ${token}` },
@@ -381,7 +386,7 @@ test("status reports, including those of peers, list only the mirrors of the use
   const peer = { node: parseNodeId("n2"), report: utf8(JSON.stringify({ status: { mirrors } })) };
   await api.drain();
   api = await openApi({ users, view: { mirrors, reports: async () => [peer] } });
-  const token = await add("shop", "--role", "reader", "--buckets", "carts");
+  const token = await addUser("shop", "--role", "reader", "--buckets", "carts");
   const bucketsIn = async (path: string): Promise<readonly string[] | null> => {
     const response = await fetchFrom(api, path, { headers: { authorization: `Bearer ${token}` } });
     return (await response.text()).match(/carts|orders/g);

@@ -6,11 +6,11 @@ import type { Operations, ReadResult } from "../../../../src/ports/operations.ts
 import { waitFor as until } from "../../../support/processes/real-kv.ts";
 import { fetchFrom, openApi } from "./api.ts";
 import { realNode } from "./openapi-worlds.ts";
-import type { World } from "./openapi-worlds.ts";
+import type { TestNode } from "./openapi-worlds.ts";
 
-const LONG = "wait&timeout=20000";
+const LONG_WAIT = "wait&timeout=20000";
 
-const NOTHING: ReadResult = {
+const ABSENT: ReadResult = {
   version: undefined,
   expired: false,
   siblings: [],
@@ -18,53 +18,56 @@ const NOTHING: ReadResult = {
   quorum: { needed: 2, acked: 2, epoch: 1 },
 };
 
-let node: World;
+let node: TestNode;
 beforeAll(async () => {
   node = await realNode();
 });
 afterAll(() => node[Symbol.asyncDispose]());
 
-const on = (key: string, method: "GET" | "PUT" | "DELETE", about: object = {}) =>
-  send({ port: node.port, method, target: `/v1/kv/default/${key}`, ...about });
+const sendToKey = (key: string, method: "GET" | "PUT" | "DELETE", overrides: object = {}) =>
+  send({ port: node.port, method, target: `/v1/kv/default/${key}`, ...overrides });
 
-function waitFor(key: string, query: string, etag?: string): Promise<RawResponse> {
+function longPoll(key: string, query: string, etag?: string): Promise<RawResponse> {
   const headers = etag === undefined ? {} : { "If-None-Match": etag };
   return send({ port: node.port, target: `/v1/kv/default/${key}?${query}`, headers });
 }
 
 describe("GET …?wait", () => {
   test("returns when the key is created, updated or deleted", async () => {
-    const first = waitFor("k", LONG);
-    await on("k", "PUT", { body: "a" });
+    const first = longPoll("k", LONG_WAIT);
+    await sendToKey("k", "PUT", { body: "a" });
     const { status, body, headers } = await first;
     expect([status, body]).toEqual([200, "a"]);
-    const second = waitFor("k", LONG, headers.etag);
-    await on("k", "PUT", { body: "b" });
+    const second = longPoll("k", LONG_WAIT, headers.etag);
+    await sendToKey("k", "PUT", { body: "b" });
     expect(await second).toMatchObject({ status: 200, body: "b" });
-    const third = waitFor("k", LONG, "*");
-    await on("k", "DELETE");
+    const third = longPoll("k", LONG_WAIT, "*");
+    await sendToKey("k", "DELETE");
     expect(await third).toMatchObject({ status: 404 });
   });
 
   test("returns immediately if the key already differs from the client's version", async () => {
-    await on("there", "PUT", { body: "a" });
-    expect((await waitFor("there", LONG)).status).toBe(200);
-    expect((await waitFor("there", LONG, '"other"')).status).toBe(200);
-    expect((await waitFor("nowhere", LONG, '"other"')).status).toBe(404);
+    await sendToKey("there", "PUT", { body: "a" });
+    expect((await longPoll("there", LONG_WAIT)).status).toBe(200);
+    expect((await longPoll("there", LONG_WAIT, '"other"')).status).toBe(200);
+    expect((await longPoll("nowhere", LONG_WAIT, '"other"')).status).toBe(404);
   });
 
   test("returns 304 or 404 at the timeout if nothing has changed", async () => {
-    const { headers } = await on("same", "PUT", { body: "a" });
-    expect((await waitFor("same", "wait&timeout=300", headers.etag)).status).toBe(304);
-    expect((await waitFor("nowhere", "wait&timeout=300")).status).toBe(404);
+    const { headers } = await sendToKey("same", "PUT", { body: "a" });
+    expect((await longPoll("same", "wait&timeout=300", headers.etag)).status).toBe(304);
+    expect((await longPoll("nowhere", "wait&timeout=300")).status).toBe(404);
   });
 
-  test.each(["wait=5", "wait&version=0123456789abcdef01234567-1"])("rejects ?%s with 400", async (query) => {
-    expect(await waitFor("k", query)).toMatchObject({
-      status: 400,
-      body: expect.stringContaining("parameter-invalid"),
-    });
-  });
+  test.each(["wait=5", "wait&version=0123456789abcdef01234567-1"])(
+    "rejects ?%s with 400",
+    async (query) => {
+      expect(await longPoll("k", query)).toMatchObject({
+        status: 400,
+        body: expect.stringContaining("parameter-invalid"),
+      });
+    },
+  );
 
   test("stops waiting when the client disconnects", async () => {
     let endsWait: ((found: ReadResult) => boolean) | undefined;
@@ -78,16 +81,16 @@ describe("GET …?wait", () => {
     await until("the request arrives", () => endsWait);
     // A round trip, so that the events fired at the end of the first request have been handled.
     expect((await fetchFrom(api, "/livez")).status).toBe(200);
-    expect(endsWait?.(NOTHING)).toBe(false);
+    expect(endsWait?.(ABSENT)).toBe(false);
     client.abort();
     await expect(pending).rejects.toThrow("aborted");
-    await until("the disconnect is noticed", () => endsWait?.(NOTHING) || undefined);
+    await until("the disconnect is noticed", () => endsWait?.(ABSENT) || undefined);
     api.abort();
   });
 
   test("does not delay the node's shutdown", async () => {
     await using other = await realNode();
-    const waiting = send({ port: other.port, target: `/v1/kv/default/k?${LONG}` });
+    const waiting = send({ port: other.port, target: `/v1/kv/default/k?${LONG_WAIT}` });
     await send({ port: other.port, target: "/livez" });
     await other[Symbol.asyncDispose]();
     expect((await waiting).status).toBe(404);

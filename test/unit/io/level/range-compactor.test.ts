@@ -19,13 +19,13 @@ let compactor: RangeCompactor;
 /** The compacted ranges of partitions, as "first-last". */
 let compacted: string[];
 let hasSpace: boolean;
-let saved: GarbageCounts;
+let savedGarbage: GarbageCounts;
 
 beforeEach(() => {
   time = new VirtualTime({ drain });
   compacted = [];
   hasSpace = true;
-  saved = [];
+  savedGarbage = [];
   const clock = time.clock();
   compactor = new RangeCompactor({
     clock,
@@ -36,13 +36,13 @@ beforeEach(() => {
       compacted.push(`${start[2]}-${end[2]}`);
       return sleep(clock, 1_000);
     },
-    save: async (counts) => void (saved = counts),
+    save: async (counts) => void (savedGarbage = counts),
     onError: (error) => expect.unreachable(String(error)),
   });
 });
 
 /** Overwrites this many MiB in each partition with `value`, or deletes them if there is none. */
-function change(partitions: readonly number[], mebibytes: number, value?: Uint8Array): void {
+function overwrite(partitions: readonly number[], mebibytes: number, value?: Uint8Array): void {
   for (const partition of partitions) {
     const write = { key: recordKeyPrefix(partition), value, replacedBytes: MiB };
     compactor.written(Array.from({ length: mebibytes }, () => write));
@@ -50,19 +50,19 @@ function change(partitions: readonly number[], mebibytes: number, value?: Uint8A
 }
 
 test("compacts a partition once a quarter of it is garbage, and adjacent partitions together", async () => {
-  change([255, 1, 2, 3], 26);
-  change([9], 26, new Uint8Array(40));
-  change([20], 24);
+  overwrite([255, 1, 2, 3], 26);
+  overwrite([9], 26, new Uint8Array(40));
+  overwrite([20], 24);
   await time.advance(60_000);
   expect(compacted.splice(0)).toEqual(["1-2", "3-3", "9-9", "255-255"]);
-  change([20], 2);
+  overwrite([20], 2);
   await time.advance(60_000);
   expect(compacted).toEqual(["20-20"]);
 });
 
 test("a compaction that does not fit on the disk waits until it does", async () => {
   hasSpace = false;
-  change([1], 50);
+  overwrite([1], 50);
   await time.advance(60_000);
   expect(compacted).toEqual([]);
   hasSpace = true;
@@ -73,11 +73,11 @@ test("a compaction that does not fit on the disk waits until it does", async () 
 test("a bulk load is compacted only while writes pause", async () => {
   const keepWriting = async (): Promise<void> => {
     for (let second = 0; second < 20; second++) {
-      change([99], 1, VALUE);
+      overwrite([99], 1, VALUE);
       await time.advance(1_000);
     }
   };
-  change([1, 2, 3, 4, 5], 100, VALUE);
+  overwrite([1, 2, 3, 4, 5], 100, VALUE);
   await keepWriting();
   expect(compacted).toEqual([]);
   await time.runUntil(() => compacted.length > 0);
@@ -88,7 +88,7 @@ test("a bulk load is compacted only while writes pause", async () => {
 });
 
 test("stop() waits for the running compaction and starts no other", async () => {
-  change([1, 10], 50);
+  overwrite([1, 10], 50);
   await time.runUntil(() => compacted.length > 0);
   await time.settled(compactor.stop());
   await time.advance(60_000);
@@ -97,12 +97,12 @@ test("stop() waits for the running compaction and starts no other", async () => 
 
 test("persists the garbage counts, except that of the partition being compacted", async () => {
   hasSpace = false;
-  change([1, 10], 50);
+  overwrite([1, 10], 50);
   await time.advance(6_000);
-  expect(saved.map(([range]) => range)).toEqual([1, 10]);
+  expect(savedGarbage.map(([range]) => range)).toEqual([1, 10]);
   hasSpace = true;
   await time.runUntil(() => compacted.length > 0);
-  expect(saved.map(([range]) => range)).toEqual([10]);
+  expect(savedGarbage.map(([range]) => range)).toEqual([10]);
 });
 
 test("garbage counts restored after a restart start no compaction without a write", async () => {
@@ -131,15 +131,15 @@ test.each([false, true])(
         sizes.push(sizeOf(range));
         return sleep(clock, 1_000);
       },
-      save: async (counts) => void (saved = counts),
+      save: async (counts) => void (savedGarbage = counts),
       onError: (error) => expect.unreachable(String(error)),
     });
-    change([1], 500);
+    overwrite([1], 500);
     await time.runUntil(() => sizes.length > 0);
     if (isStopped) await time.settled(compactor.stop());
     await time.advance(60_000);
     expect(Math.max(...sizes)).toBeLessThanOrEqual(256 * MiB);
     expect(sizes.reduce((sum, bytes) => sum + bytes)).toBe(isStopped ? sizes[0] : 1_000 * MiB);
-    expect(saved).toHaveLength(isStopped ? 1 : 0);
+    expect(savedGarbage).toHaveLength(isStopped ? 1 : 0);
   },
 );

@@ -38,6 +38,9 @@ test.each([
   ["traceidratio", "0.2", [0.2, 0.2, 0.2]],
   ["always_on", "", [1, 1, 1]],
   ["always_off", "", [0, 0, 0]],
-])("the sampler %s %s samples the fractions %j of requests with no, a sampled and an unsampled parent", (sampler, ratio, fractions) => {
-  expect(sampledFractions(sampler, ratio)).toEqual(fractions);
-});
+])(
+  "the sampler %s %s samples the fractions %j of requests with no, a sampled and an unsampled parent",
+  (sampler, ratio, fractions) => {
+    expect(sampledFractions(sampler, ratio)).toEqual(fractions);
+  },
+);

@@ -8,12 +8,12 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 type Op = "read" | "write" | "delete" | "list" | "changes" | "explain";
 
-function served({ metrics }: SystemTelemetry, op: Op, seconds: number, result = "ok"): void {
+function recordRequest({ metrics }: SystemTelemetry, op: Op, seconds: number, result = "ok"): void {
   metrics.requests.with(op, "lww", result).add();
   metrics.requestDuration.with(op, "lww").observe(seconds);
 }
 
-function bench() {
+function setUp() {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const time = new VirtualTime({ drain });
   const clock = time.clock();
@@ -32,39 +32,40 @@ function bench() {
 }
 
 test("each interval has a latency histogram of the requests served in it", async () => {
-  const { telemetry, time, traffic } = bench();
-  served(telemetry, "read", 0.000_4);
-  served(telemetry, "list", 0.003);
-  served(telemetry, "delete", 60);
-  served(telemetry, "changes", 20);
+  const { telemetry, time, traffic } = setUp();
+  recordRequest(telemetry, "read", 0.000_4);
+  recordRequest(telemetry, "list", 0.003);
+  recordRequest(telemetry, "delete", 60);
+  recordRequest(telemetry, "changes", 20);
   await time.advance(10_000);
   // A scrape must not reset the counts.
   await telemetry.scrape();
-  served(telemetry, "read", 0.003);
+  recordRequest(telemetry, "read", 0.003);
   await time.advance(10_000);
   const { boundsMs, endedAtMs, intervalMs, samples } = traffic.recent;
   expect([intervalMs, endedAtMs]).toEqual([10_000, time.wallMs()]);
   expect(boundsMs.slice(0, 5)).toEqual([0.5, 1, 2.5, 5, 10]);
-  const none = boundsMs.map(() => 0);
+  const zeros = boundsMs.map(() => 0);
   expect(samples).toEqual([
-    { reads: [1, 0, 0, 1, ...none.slice(3)], writes: [...none, 1], failed: 0 },
-    { reads: [0, 0, 0, 1, ...none.slice(3)], writes: [...none, 0], failed: 0 },
+    { reads: [1, 0, 0, 1, ...zeros.slice(3)], writes: [...zeros, 1], failed: 0 },
+    { reads: [0, 0, 0, 1, ...zeros.slice(3)], writes: [...zeros, 0], failed: 0 },
   ]);
 });
 
 test("client errors do not count as failures", async () => {
-  const { sums, telemetry, time } = bench();
-  const results = ["write-unavailable", "no-space", "overloaded", "internal"];
-  const own = ["condition-unmet", "value-too-large", "too-many-siblings"];
-  for (const result of [...results, ...own]) served(telemetry, "write", 0.1, result);
+  const { sums, telemetry, time } = setUp();
+  const serverErrors = ["write-unavailable", "no-space", "overloaded", "internal"];
+  const clientErrors = ["condition-unmet", "value-too-large", "too-many-siblings"];
+  for (const result of [...serverErrors, ...clientErrors])
+    recordRequest(telemetry, "write", 0.1, result);
   await time.advance(10_000);
   expect(sums()).toEqual([[0, 7, 4]]);
 });
 
 test("keeps only the last five minutes", async () => {
-  const { sums, telemetry, time } = bench();
+  const { sums, telemetry, time } = setUp();
   for (let interval = 0; interval < 40; interval += 1) {
-    for (let nth = 0; nth < interval; nth += 1) served(telemetry, "read", 0.1);
+    for (let nth = 0; nth < interval; nth += 1) recordRequest(telemetry, "read", 0.1);
     await time.advance(10_000);
   }
   expect(sums()).toEqual(Array.from({ length: 30 }, (_, at) => [10 + at, 0, 0]));
@@ -80,14 +81,14 @@ test.each([
   ],
   [3_600_000, Array.from({ length: 30 }, () => [0, 0, 0])],
 ])("records empty intervals for a process pause of %i ms", async (pausedMs, expected) => {
-  const { clock, sums, telemetry, time } = bench();
-  served(telemetry, "read", 0.1);
+  const { clock, sums, telemetry, time } = setUp();
+  recordRequest(telemetry, "read", 0.1);
   clock.pause();
   await time.advance(pausedMs);
   // Read before the traffic log's overdue timer fires.
   expect(sums()).toEqual(expected);
   clock.resume();
-  served(telemetry, "read", 0.1);
+  recordRequest(telemetry, "read", 0.1);
   await time.advance(10_000);
   expect(sums().at(-1)).toEqual([1, 0, 0]);
 });

@@ -17,14 +17,14 @@ function bucket(name: string, overrides: Parameters<typeof newBucket>[0] = {}): 
 
 describe("the bucket form", () => {
   test("converts the entered fields to JSON types, and omits those that the mode does not support", () => {
-    const typed = { mode: "strong", n: " 5 ", r: "2", ttlSeconds: "none", changes: "on" };
-    expect(propertiesFrom(typed)).toEqual({
+    const entered = { mode: "strong", n: " 5 ", r: "2", ttlSeconds: "none", changes: "on" };
+    expect(propertiesFrom(entered)).toEqual({
       mode: "strong",
       n: 5,
       ttlSeconds: null,
       changes: "on",
     });
-    expect(propertiesFrom({ ...typed, mode: "lww" })).toMatchObject({ mode: "lww", r: 2 });
+    expect(propertiesFrom({ ...entered, mode: "lww" })).toMatchObject({ mode: "lww", r: 2 });
   });
 
   test("omits unchanged fields", () => {
@@ -45,6 +45,7 @@ describe("the bucket form", () => {
   );
 
   test("previews the resulting properties, or the reason why the nodes would reject them", () => {
+    // The cluster has 5 members.
     expect(outcomeOf({ n: 5 }, 5)).toMatchObject({ n: 5, r: 3, w: 3 });
     expect(outcomeOf({ n: 9 }, 5)).toBe("n: 9 replicas need 9 members, but there are 5");
     const carts = bucket("carts", { changes: "on" });
@@ -57,7 +58,7 @@ describe("the bucket form", () => {
 });
 
 describe("a change to a bucket with N=3 R=2 W=2 on 3 members", () => {
-  const lostBy = (overrides: Parameters<typeof newBucket>[0]): readonly string[] =>
+  const warningsFor = (overrides: Parameters<typeof newBucket>[0]): readonly string[] =>
     lostGuarantees(bucket("b", { changes: "on" }), bucket("b", { changes: "on", ...overrides }), 3);
 
   test.each([
@@ -70,11 +71,11 @@ describe("a change to a bucket with N=3 R=2 W=2 on 3 members", () => {
     [{ durability: "async" }, "A power failure can lose"],
     [{ changes: "off" }, "The change feed stops"],
   ] as const)("%j warns: %s", (overrides, warning) => {
-    expect(lostBy(overrides).join(" ")).toContain(warning);
+    expect(warningsFor(overrides).join(" ")).toContain(warning);
   });
 
   test("has no warning if it weakens nothing", () => {
-    expect([lostBy({}), lostBy({ n: 5 })]).toEqual([[], []]);
+    expect([warningsFor({}), warningsFor({ n: 5 })]).toEqual([[], []]);
   });
 });
 

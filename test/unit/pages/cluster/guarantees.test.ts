@@ -20,14 +20,14 @@ function guaranteesFor(overrides: Partial<BucketProperties>) {
 }
 
 /** All subsets of this size, as bit masks. */
-function subsets(size: number, of: number): readonly number[] {
-  return Array.from({ length: 2 ** of }, (_, set) => set).filter(
+function subsets(size: number, total: number): readonly number[] {
+  return Array.from({ length: 2 ** total }, (_, set) => set).filter(
     (set) => set.toString(2).replaceAll("0", "").length === size,
   );
 }
 
 /** Every R and W that a bucket with this N can have. */
-function sizesOf(n: number): readonly Pick<BucketProperties, "n" | "r" | "w">[] {
+function quorumSizes(n: number): readonly Pick<BucketProperties, "n" | "r" | "w">[] {
   return Array.from({ length: n * n }, (_, at) => ({
     n,
     r: 1 + (at % n),
@@ -38,7 +38,7 @@ function sizesOf(n: number): readonly Pick<BucketProperties, "n" | "r" | "w">[] 
 /** How many of the N members can be down while every key stays readable, and writable. */
 function toleratedFailures(
   layout: Layout,
-  sizes: ReturnType<typeof sizesOf>[number],
+  sizes: ReturnType<typeof quorumSizes>[number],
   status: Partial<ClusterStatus>,
 ) {
   const count = (what: "isReadable" | "isWritable"): number =>
@@ -57,7 +57,7 @@ const FINAL = { release: "0.5.0", final: "0.5.0", identity: null, awaited: null,
 
 describe.each([1, 2, 3, 4, 5])("the guarantees shown for N=%i and every R and W", (n) => {
   test("say that reads see earlier writes exactly when read and write quorums intersect", () => {
-    for (const sizes of sizesOf(n)) {
+    for (const sizes of quorumSizes(n)) {
       const [reads, writes] = [subsets(sizes.r, n), subsets(sizes.w, n)];
       const intersects = reads.every((read) => writes.every((write) => (read & write) > 0));
       expect([sizes, guaranteesFor(sizes).main[1].startsWith("A read sees every write")]).toEqual([
@@ -68,7 +68,7 @@ describe.each([1, 2, 3, 4, 5])("the guarantees shown for N=%i and every R and W"
   });
 
   test("include monotonic reads exactly when read quorums intersect and read repair is blocking", () => {
-    for (const sizes of sizesOf(n)) {
+    for (const sizes of quorumSizes(n)) {
       const reads = subsets(sizes.r, n);
       const intersects = reads.every((read) => reads.every((later) => (read & later) > 0));
       const isMonotonic = (readRepair: "background" | "blocking"): boolean =>
@@ -88,7 +88,7 @@ describe.each([1, 2, 3, 4, 5])("the guarantees shown for N=%i and every R and W"
       address: { host: "h", port: 1 },
     }));
     const layout = new Layout({ number: 1, members });
-    for (const sizes of sizesOf(n)) {
+    for (const sizes of quorumSizes(n)) {
       const text = guaranteesFor(sizes).more.find((one) => /down|need/.test(one)) ?? "";
       const [most, least = most] = [...text.matchAll(/any (\w+)|need|unavailable/g)].map(
         ([, numeral]) => NUMERALS.indexOf(numeral ?? "none"),

@@ -4,10 +4,10 @@ import type { ClusterStatus } from "../../../../src/client/calls/cluster-status.
 import { memberStateOf } from "../../../../src/pages/console/cluster/members/member-state.ts";
 import type { NodeReport } from "../../../../src/pages/console/node/nodes-response.ts";
 
-type Seen = ClusterStatus["members"][number];
+type PeerView = ClusterStatus["members"][number];
 
 /** Reports with n1's own status and n2's view of n1. `own` is undefined if n1 does not respond. */
-function nodesOf(own: Partial<ClusterStatus> | undefined, seen: Partial<Seen> = {}) {
+function nodesOf(own: Partial<ClusterStatus> | undefined, viewFromN2: Partial<PeerView> = {}) {
   const status = {
     node: "n1",
     state: "ready",
@@ -16,7 +16,7 @@ function nodesOf(own: Partial<ClusterStatus> | undefined, seen: Partial<Seen> = 
     members: [],
     ...own,
   };
-  const peerView = { id: "n1", state: "connected", reason: null, ...seen };
+  const peerView = { id: "n1", state: "connected", reason: null, ...viewFromN2 };
   const other = { ...status, node: "n2", members: [peerView] };
   const silent = {
     node: "n1",

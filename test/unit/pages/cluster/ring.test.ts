@@ -89,9 +89,9 @@ describe("the ring diagram", () => {
 
   test("has captions that name a partition's replicas and say if it is unavailable", () => {
     const ring = ringOf(new Layout({ number: 1, members: membersOf(3) }), { n: 3 });
-    const fine = { isReadable: true, isWritable: true, isLost: false };
+    const available = { isReadable: true, isWritable: true, isLost: false };
     const [one, two, three] = ring.slots[7]?.now ?? [];
-    const captionFor = (focus: Parameters<typeof captionOf>[0], availability = fine): string =>
+    const captionFor = (focus: Parameters<typeof captionOf>[0], availability = available): string =>
       captionOf(
         focus,
         ring,
@@ -101,7 +101,7 @@ describe("the ring diagram", () => {
       `Partition 7, stored on ${one}, ${two} and ${three} (in preference order).`,
     );
     const key = { kind: "partition", partition: 7, key: "Ada" } as const;
-    expect(captionFor(key, { ...fine, isWritable: false })).toMatch(
+    expect(captionFor(key, { ...available, isWritable: false })).toMatch(
       /^'Ada' is in partition 7.*cannot be written: too few/,
     );
     expect(captionFor({ kind: "member", id: "n1" })).toMatch(

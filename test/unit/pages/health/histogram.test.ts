@@ -6,19 +6,19 @@ import { onBounds, quantile, total } from "../../../../src/health/traffic/histog
 const BOUNDS = [1, 2, 5, 10, 100];
 
 function countsOf(times: readonly number[], bounds: readonly number[]): readonly number[] {
-  const places = times.map((ms) => bounds.findIndex((bound) => ms <= bound));
+  const bucketIndexes = times.map((ms) => bounds.findIndex((bound) => ms <= bound));
   return [...bounds, Infinity].map(
-    (_, at) => places.filter((place) => (place < 0 ? bounds.length : place) === at).length,
+    (_, at) => bucketIndexes.filter((place) => (place < 0 ? bounds.length : place) === at).length,
   );
 }
 
 test("an estimated quantile lies in the same histogram bucket as the exact one", () => {
   const times = fc.array(fc.double({ min: 0.01, max: 200, noNaN: true }), { minLength: 1 });
   fc.assert(
-    fc.property(times, fc.constantFrom(0.5, 0.9, 0.99), (all, share) => {
+    fc.property(times, fc.constantFrom(0.5, 0.9, 0.99), (all, fraction) => {
       const sorted = all.toSorted((a, b) => a - b);
-      const exact = sorted[Math.ceil(share * all.length) - 1] ?? 0;
-      const found = quantile(countsOf(all, BOUNDS), BOUNDS, share) ?? 0;
+      const exact = sorted[Math.ceil(fraction * all.length) - 1] ?? 0;
+      const found = quantile(countsOf(all, BOUNDS), BOUNDS, fraction) ?? 0;
       const upper = BOUNDS.find((bound) => exact <= bound) ?? Infinity;
       const lower = BOUNDS.findLast((bound) => bound < exact) ?? 0;
       expect(found).toBeGreaterThanOrEqual(upper === Infinity ? Infinity : lower);

@@ -7,24 +7,27 @@ import { merge } from "../../../../src/pages/console/health/traffic/merge.ts";
 import type { Traffic } from "../../../../src/pages/console/node/nodes-response.ts";
 import { INTERVAL_MS, NOW, trafficOf } from "./traffic.ts";
 
-function readsOf(traffics: readonly Traffic[], length: number): readonly (number | undefined)[] {
+function mergedReads(
+  traffics: readonly Traffic[],
+  length: number,
+): readonly (number | undefined)[] {
   const { slots = [] } = merge(traffics, length) ?? {};
   return slots.map((slot) => slot && Math.round(1e6 * total(slot.reads)) / 1e6);
 }
 
 test("samples that end together are added up", () => {
-  expect(readsOf([trafficOf([1, 2, 3]), trafficOf([10, 20, 30])], 3)).toEqual([11, 22, 33]);
+  expect(mergedReads([trafficOf([1, 2, 3]), trafficOf([10, 20, 30])], 3)).toEqual([11, 22, 33]);
 });
 
 test("a sample is split between time slots in proportion to its overlap", () => {
   // The last sample ends 4 s after the last 10 s slot.
-  expect(readsOf([trafficOf([10, 20, 30], NOW + 4_000)], 3)).toEqual([6, 16, 26]);
+  expect(mergedReads([trafficOf([10, 20, 30], NOW + 4_000)], 3)).toEqual([6, 16, 26]);
 });
 
 test("the time slots do not change when only one node reports a newer sample", () => {
   const slow = trafficOf([10, 20, 30, 40], NOW + 3_000);
-  const before = readsOf([slow, trafficOf([1, 2, 3, 4], NOW + 1_000)], 2);
-  const after = readsOf([slow, trafficOf([2, 3, 4, 5], NOW + 1_000 + INTERVAL_MS)], 2);
+  const before = mergedReads([slow, trafficOf([1, 2, 3, 4], NOW + 1_000)], 2);
+  const after = mergedReads([slow, trafficOf([2, 3, 4, 5], NOW + 1_000 + INTERVAL_MS)], 2);
   expect(after).toEqual(before);
 });
 
@@ -37,7 +40,7 @@ test("merging two nodes' samples preserves the request count at any time offset"
         // End with idle samples, so that all requests fall in slots that both nodes have reported.
         trafficOf([...reads, 0, 0], NOW + lateMs),
       );
-      const sum = readsOf(traffics, 9).reduce<number>((all, reads = 0) => all + reads, 0);
+      const sum = mergedReads(traffics, 9).reduce<number>((all, reads = 0) => all + reads, 0);
       expect(sum).toBeCloseTo([...one.counts, ...other.counts].reduce((a, b) => a + b));
     }),
   );
@@ -45,10 +48,10 @@ test("merging two nodes' samples preserves the request count at any time offset"
 
 test("a node that is down does not hold back newer slots, and its earlier samples still count", () => {
   const down = trafficOf([5, 5], NOW - 3 * INTERVAL_MS);
-  expect(readsOf([trafficOf([1, 1, 1, 1, 1]), down], 6)).toEqual([undefined, 6, 6, 1, 1, 1]);
+  expect(mergedReads([trafficOf([1, 1, 1, 1, 1]), down], 6)).toEqual([undefined, 6, 6, 1, 1, 1]);
 });
 
 test("a time slot without any sample is undefined", () => {
-  expect(readsOf([trafficOf([7])], 3)).toEqual([undefined, undefined, 7]);
+  expect(mergedReads([trafficOf([7])], 3)).toEqual([undefined, undefined, 7]);
   expect(merge([], 3)).toBeUndefined();
 });

@@ -7,10 +7,10 @@ import { nodeStateOf } from "../../../../src/pages/console/node/node-state.ts";
 import { DOWN, ready } from "./reports.ts";
 
 test("a node's state label shows its most severe condition", () => {
-  const wordOf = (fields: Parameters<typeof ready>[1]) => nodeStateOf(ready("n1", fields)).word;
-  expect(wordOf({})).toBe("Ready");
-  expect(wordOf({ state: "read-only" })).toBe("Disk full");
-  expect(wordOf({ state: "read-only", clockProblem: "ahead" })).toBe("Clock skew");
+  const labelOf = (fields: Parameters<typeof ready>[1]) => nodeStateOf(ready("n1", fields)).word;
+  expect(labelOf({})).toBe("Ready");
+  expect(labelOf({ state: "read-only" })).toBe("Disk full");
+  expect(labelOf({ state: "read-only", clockProblem: "ahead" })).toBe("Clock skew");
   expect(nodeStateOf(DOWN).word).toBe("Down");
   expect(nodeStateOf({ ...DOWN, state: "ready" }).word).toBe("Ready");
   const dev = { node: "n3", url: "", state: "paused" } as const;
@@ -50,9 +50,9 @@ test("kv dev processes are matched to node cards, including coordinator-only and
 });
 
 test("releases are shown per node only if they differ", () => {
-  const [old, young] = [ready("n1", { version: "0.4.0" }), ready("n2", { version: "0.5.0" })];
+  const [old, newer] = [ready("n1", { version: "0.4.0" }), ready("n2", { version: "0.5.0" })];
   expect(factsOf([old, DOWN])).toEqual({ release: "0.4.0", byNode: new Map() });
-  expect(factsOf([old, young]).byNode.get("n2")).toBe("0.5.0");
+  expect(factsOf([old, newer]).byNode.get("n2")).toBe("0.5.0");
 });
 
 test("the column count is chosen to fill the last row of cards as far as possible", () => {

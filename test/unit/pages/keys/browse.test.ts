@@ -33,7 +33,7 @@ function pagesOf(keys: readonly string[], limit: number): ReadPage & { requests:
   return pages;
 }
 
-async function allOf(pages: ReadPage, collector: RowCollector): Promise<Listing> {
+async function listAll(pages: ReadPage, collector: RowCollector): Promise<Listing> {
   const listing = new Listing(pages, collector);
   for (let times = 0; !listing.listed.value.isComplete && times < 1_000; times++)
     await listing.more();
@@ -51,7 +51,7 @@ describe("the folder view", () => {
       ),
       fc.integer({ min: 1, max: 7 }),
       async (keys, limit) => {
-        const { rows } = (await allOf(pagesOf(keys, limit), inFolder("", "/"))).listed.value;
+        const { rows } = (await listAll(pagesOf(keys, limit), inFolder("", "/"))).listed.value;
         const names = keys.map((name) => name.replace(/\/.*$/s, "/"));
         const found = rows.map((row) => (row.kind === "key" ? row.key : row.prefix));
         expect(found).toEqual([...new Set(names)].toSorted((a, b) => (a < b ? -1 : 1)));
@@ -63,7 +63,7 @@ describe("the folder view", () => {
   test("skips the rest of a subfolder of 200,000 keys after one page", async () => {
     const keys = Array.from({ length: 200_000 }, (_, i) => `big/${String(i).padStart(6, "0")}`);
     const pages = pagesOf([...keys, "small/1", "top"], 1_000);
-    const { rows, keysRead } = (await allOf(pages, inFolder("", undefined))).listed.value;
+    const { rows, keysRead } = (await listAll(pages, inFolder("", undefined))).listed.value;
     expect(rows).toEqual([
       { kind: "folder", prefix: "big/", keys: 1_000, hasMore: true },
       { kind: "folder", prefix: "small/", keys: 1, hasMore: false },
@@ -100,7 +100,7 @@ describe("a listing", () => {
 
   test("keeps at most ROWS_MAX rows and counts the earlier ones that it dropped", async () => {
     const keys = Array.from({ length: 12_000 }, (_, i) => `k${String(i).padStart(6, "0")}`);
-    const listing = await allOf(pagesOf(keys, 1_000), each);
+    const listing = await listAll(pagesOf(keys, 1_000), each);
     const { rows, rowsBefore } = listing.listed.value;
     expect(rows.length).toBeLessThanOrEqual(ROWS_MAX);
     expect(rowsBefore + rows.length).toBe(12_000);
@@ -127,7 +127,7 @@ describe("a search", () => {
   test("matches a substring of the names under the folder, excluding exact prefix matches", async () => {
     const keys = ["ada/x", "in/Ada", "in/adam", "in/x/ada", "in/zoe"];
     const below = keys.filter((key) => key.startsWith("in/"));
-    const { rows } = (await allOf(pagesOf(below, 2), containing("ada", { in: "in/" }))).listed
+    const { rows } = (await listAll(pagesOf(below, 2), containing("ada", { in: "in/" }))).listed
       .value;
     expect(rows).toEqual([
       { kind: "key", key: "in/Ada" },

@@ -3,7 +3,7 @@ import { changeOf } from "../../../../src/pages/console/keys/changes/change.ts";
 import { CHANGES_MAX, Subscriber } from "../../../../src/pages/console/keys/changes/subscriber.ts";
 import type { ChangesResponse } from "../../../../src/pages/console/keys/changes/subscriber.ts";
 
-const END = new AbortController().signal;
+const SIGNAL = new AbortController().signal;
 const written = (key: string, second: number, value = "v") => ({
   key,
   value,
@@ -14,14 +14,14 @@ const written = (key: string, second: number, value = "v") => ({
 /** Polls once per response. Returns the subscriber, its request parameters and its keys. */
 async function pollThrough(...responses: readonly ChangesResponse[]) {
   const params: unknown[] = [];
-  const left = [...responses];
+  const remaining = [...responses];
   const subscriber = new Subscriber(async (since, values) => {
     params.push([since, values]);
-    const response = left.shift();
+    const response = remaining.shift();
     if (response === undefined) throw new Error("nothing more was expected");
     return response;
   });
-  for (const _ of responses) await subscriber.poll(END);
+  for (const _ of responses) await subscriber.poll(SIGNAL);
   return { params, subscriber, keys: subscriber.changes.value.map(({ key }) => key) };
 }
 
@@ -65,8 +65,8 @@ test("a change shows whether the key was written or deleted, with a preview of i
     what: "written",
     preview: "two lines",
   });
-  const gone = { key: "a", etag: '"1"', deleted: true };
-  expect(changeOf(gone)).toMatchObject({ what: "deleted", preview: "" });
+  const deleted = { key: "a", etag: '"1"', deleted: true };
+  expect(changeOf(deleted)).toMatchObject({ what: "deleted", preview: "" });
   expect(changeOf({ key64: "_w", value64: "/w==" } as never)).toMatchObject({
     key: "\xff",
     preview: "binary, 1 byte",

@@ -27,7 +27,7 @@ const bytes = fc.oneof(
     .array(fc.constantFrom("/", "?", "#", "%", "&", "=", "a"), { minLength: 1 })
     .map((it) => it.join("")),
 );
-const afterKeys = (link: string): string => link.replace(/^#\/keys/, "");
+const withoutRoutePrefix = (link: string): string => link.replace(/^#\/keys/, "");
 
 describe("the bytes of a key", () => {
   test("convert to and from text and base64url, and can be percent-encoded", () => {
@@ -64,11 +64,18 @@ describe("a link to a key or folder", () => {
   test("round-trips for keys with arbitrary bytes", () => {
     forAll([bytes, fc.constantFrom("value", "replicas")], (key, pane) => {
       const link = linkToKey("shop", key, pane);
-      expect(placeOf(afterKeys(link))).toEqual({ bucket: "shop", key, prefix: undefined, pane });
+      expect(placeOf(withoutRoutePrefix(link))).toEqual({
+        bucket: "shop",
+        key,
+        prefix: undefined,
+        pane,
+      });
       expect(link).toMatch(/^#[\x21-\x7e]+$/);
     });
     forAll([bytes], (prefix) => {
-      const { bucket, ...rest } = placeOf(afterKeys(linkToFolder("shop", prefix, "changes")));
+      const { bucket, ...rest } = placeOf(
+        withoutRoutePrefix(linkToFolder("shop", prefix, "changes")),
+      );
       expect([bucket, rest]).toEqual(["shop", { key: undefined, prefix, pane: "changes" }]);
     });
   });

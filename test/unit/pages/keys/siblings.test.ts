@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { compared, merged } from "../../../../src/pages/console/keys/siblings/merge.ts";
 import { forAll } from "../../core/support/for-all.ts";
 
-const textOf = (...siblings: string[]): string => merged(siblings).text;
+const mergedText = (...siblings: string[]): string => merged(siblings).text;
 const numbered = (prefix: string): string =>
   Array.from({ length: 2_100 }, (_, line) => `${prefix} ${line}\n`).join("");
 
@@ -19,16 +19,16 @@ describe("the suggested merge of siblings", () => {
       ],
     });
     expect(merged(["[]", "{}"]).dropped).toEqual([{ path: "", kept: "[]", dropped: "{}" }]);
-    expect(textOf('[\n  "a"\n]\n', '["b"]')).toBe('[\n  "a",\n  "b"\n]\n');
+    expect(mergedText('[\n  "a"\n]\n', '["b"]')).toBe('[\n  "a",\n  "b"\n]\n');
   });
 
   test("keeps repeated items of an array", () => {
-    expect(textOf('["a"]', '["a","a","b"]')).toBe('["a","a","b"]');
+    expect(mergedText('["a"]', '["a","a","b"]')).toBe('["a","a","b"]');
   });
 
   test("is one JSON document, with numbers, escapes and names as they were written", () => {
     const older = '{"price":9.90,"id":12345678901234567890,"\\u00e4":[2],"__proto__":1}';
-    expect(textOf('{"price":9.90,"ä":[1.0]}', "", older)).toBe(
+    expect(mergedText('{"price":9.90,"ä":[1.0]}', "", older)).toBe(
       '{"price":9.90,"ä":[1.0,2],"id":12345678901234567890,"__proto__":1}',
     );
   });
@@ -52,8 +52,8 @@ describe("the suggested merge of siblings", () => {
   });
 
   test("joins the lines of non-JSON texts in order", () => {
-    expect(textOf("apples\nmilk", "apples\nbread\npears")).toBe("apples\nmilk\nbread\npears");
-    expect(textOf("a\nb\nc", "a\nx\nc", "a\nc\ny")).toBe("a\nb\nx\nc\ny");
+    expect(mergedText("apples\nmilk", "apples\nbread\npears")).toBe("apples\nmilk\nbread\npears");
+    expect(mergedText("a\nb\nc", "a\nx\nc", "a\nc\ny")).toBe("a\nb\nx\nc\ny");
   });
 
   test("keeps every line of texts with 2,100 lines, and warns if it cannot compare them", () => {
@@ -79,7 +79,7 @@ describe("the suggested merge of siblings", () => {
   test("keeps each text's lines in order, and is no longer than both texts together", () => {
     const text = fc.array(fc.constantFrom("a", "b", "c", "d"), { minLength: 1, maxLength: 8 });
     forAll([text, text], (newer, older) => {
-      const lines = textOf(newer.join("\n"), older.join("\n")).split("\n");
+      const lines = mergedText(newer.join("\n"), older.join("\n")).split("\n");
       for (const own of [newer, older]) {
         let at = 0;
         for (const line of lines) if (line === own[at]) at += 1;

@@ -97,7 +97,7 @@ test("saving unedited text preserves its line endings", () => {
 
 describe("a write", () => {
   const error = new Error("why");
-  const SEEN = found('"1"');
+  const ORIGINAL = found('"1"');
 
   /** A write whose reads return `readResults` in order, and whose attempts end as in `attempts`. */
   function setUpWrite(
@@ -107,7 +107,7 @@ describe("a write", () => {
   ) {
     const sent: unknown[] = [];
     const [readings, outcomes] = [readResults.values(), attempts.values()];
-    const plan = { bucket: "b", key: "k", mode, seen: SEEN, content: undefined };
+    const plan = { bucket: "b", key: "k", mode, seen: ORIGINAL, content: undefined };
     const write = new Write(plan, "w1", {
       read: async () => readings.next().value ?? absent(),
       write: async (_, headers) => {
@@ -118,7 +118,7 @@ describe("a write", () => {
     });
     return { write, sent };
   }
-  const own = { ...found('"2"'), writeId: "w1" } as ReadResult;
+  const ownVersion = { ...found('"2"'), writeId: "w1" } as ReadResult;
 
   test("is not sent if the key changed since it was read (lww)", async () => {
     const { write, sent } = setUpWrite("lww", [found('"2"')], []);
@@ -146,7 +146,7 @@ describe("a write", () => {
   test.each(["lww", "strong"])(
     "succeeds on retry if the key already has its write id (%s)",
     async (mode) => {
-      const readResults = mode === "lww" ? [SEEN, own] : [own];
+      const readResults = mode === "lww" ? [ORIGINAL, ownVersion] : [ownVersion];
       const { write } = setUpWrite(mode, readResults, ["in-doubt", "unmet"]);
       await expect(write.send()).rejects.toThrow(error);
       await write.send();
@@ -154,7 +154,7 @@ describe("a write", () => {
   );
 
   test("warns that it may have been applied if a retry finds another writer's version", async () => {
-    const { write } = setUpWrite("lww", [SEEN, found('"3"')], ["in-doubt"]);
+    const { write } = setUpWrite("lww", [ORIGINAL, found('"3"')], ["in-doubt"]);
     await expect(write.send()).rejects.toThrow(error);
     await expect(write.send()).rejects.toThrow("may have been applied before that");
   });

@@ -21,13 +21,13 @@ test("replaying a link restores the same state, including messages in flight", a
   await run.take({ kind: "clock", node: 3, aheadMs: -2_000 });
   await run.take({ kind: "crowd", isRunning: true });
   await run.advance(333);
-  const again = await replay(recordingOf(run), drain);
-  expect(again.isSame).toBe(true);
-  expect(again.run.cluster.flights.length).toBeGreaterThan(0);
-  expect(again.run.cluster.flights).toEqual(run.cluster.flights);
-  expect(again.run.log.entries).toEqual(run.log.entries);
-  expect(pictureOf(again.run)).toEqual(pictureOf(run));
-  expect(addressOf(again.run)).toBe(addressOf(run));
+  const replayed = await replay(recordingOf(run), drain);
+  expect(replayed.isSame).toBe(true);
+  expect(replayed.run.cluster.flights.length).toBeGreaterThan(0);
+  expect(replayed.run.cluster.flights).toEqual(run.cluster.flights);
+  expect(replayed.run.log.entries).toEqual(run.log.entries);
+  expect(pictureOf(replayed.run)).toEqual(pictureOf(run));
+  expect(addressOf(replayed.run)).toBe(addressOf(run));
 });
 
 test("a replay detects that it has diverged from the recorded run", async () => {

@@ -9,37 +9,37 @@ const GET = "GET /v1/kv/default/k HTTP/1.1\r\n";
 const PUT = "PUT /v1/kv/default/k HTTP/1.1\r\n";
 const HOST = "Host: n1\r\n";
 
-const read = (bytes: string) => {
+const parse = (bytes: string) => {
   const request = new RequestReader(new Socket()).read(latin1(bytes));
   return request === "begun" ? undefined : request;
 };
 
 test("parses complete, simple key requests", () => {
-  expect(read(`${GET}${HOST}Kv-Session: s\r\n\r\n`)).toMatchObject({
+  expect(parse(`${GET}${HOST}Kv-Session: s\r\n\r\n`)).toMatchObject({
     method: "GET",
     url: "/v1/kv/default/k",
     headers: { host: "n1", "kv-session": "s" },
     rawHeaders: ["Host", "n1", "Kv-Session", "s"],
   });
-  const put = read(`${PUT}${HOST}Content-Length: 4\r\n\r\n\r\n\r\n`);
+  const put = parse(`${PUT}${HOST}Content-Length: 4\r\n\r\n\r\n\r\n`);
   expect(put?.method).toBe("PUT");
   expect(latin1Text(put?.takeBody() ?? new Uint8Array())).toBe("\r\n\r\n");
-  expect(read(`DELETE /v1/kv64/b/YQ?w=1 HTTP/1.1\r\n${HOST}\r\n`)?.url).toBe("/v1/kv64/b/YQ?w=1");
+  expect(parse(`DELETE /v1/kv64/b/YQ?w=1 HTTP/1.1\r\n${HOST}\r\n`)?.url).toBe("/v1/kv64/b/YQ?w=1");
 });
 
 test("parses a small POST /v1/batch, but not similar methods and paths", () => {
   const rest = ` HTTP/1.1\r\n${HOST}Content-Length: 2\r\n\r\n{}`;
-  expect(read(`POST /v1/batch?timeout=9${rest}`)?.takeBody()).toHaveLength(2);
+  expect(parse(`POST /v1/batch?timeout=9${rest}`)?.takeBody()).toHaveLength(2);
   for (const line of ["POST /v1/batches", "GET /v1/batch", "POST /v1/kv/b/k"]) {
-    expect(read(line + rest)).toBeUndefined();
+    expect(parse(line + rest)).toBeUndefined();
   }
 });
 
 test("parses a request from Java's HttpClient, and ignores its HTTP/2 upgrade offer", () => {
   const offer =
     "Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AAEAAEAA\r\nUpgrade: h2c\r\n";
-  expect(read(`${GET}${HOST}Content-Length: 0\r\n${offer}\r\n`)?.method).toBe("GET");
-  expect(read(`${PUT}${HOST}Content-Length: 1\r\n${offer}\r\nv`)?.method).toBe("PUT");
+  expect(parse(`${GET}${HOST}Content-Length: 0\r\n${offer}\r\n`)?.method).toBe("GET");
+  expect(parse(`${PUT}${HOST}Content-Length: 1\r\n${offer}\r\nv`)?.method).toBe("PUT");
 });
 
 test("reuses the parsed headers only if they are identical to the previous request's", () => {
@@ -80,5 +80,5 @@ test.each([
   ["a long header section", `${GET}${HOST}X: ${"x".repeat(4_096)}\r\n\r\n`],
   ["a long body", `${PUT}${HOST}Content-Length: 16385\r\n\r\n${"x".repeat(16_385)}`],
 ])("%s is left to node:http", (_, bytes) => {
-  expect(read(bytes)).toBeUndefined();
+  expect(parse(bytes)).toBeUndefined();
 });

@@ -27,25 +27,25 @@ afterEach(() => api?.drain());
 
 /** Opens a node whose writes complete only when the test releases them. */
 async function open(options: Partial<HttpApiOptions> = {}) {
-  const begun = new Map<string, () => void>();
+  const startedWrites = new Map<string, () => void>();
   const node = await openApi({
     options,
     operations: {
       write: ({ key }) =>
-        new Promise((resolve) => begun.set(latin1Text(key), () => resolve(WRITTEN))),
+        new Promise((resolve) => startedWrites.set(latin1Text(key), () => resolve(WRITTEN))),
     },
   });
   api = node;
   const socket = connect({ port: node.address.port, host: node.address.host, noDelay: true });
   /** Waits for the write to start. @returns a function that completes it */
-  const writeOf = async (key: string): Promise<() => void> => {
+  const waitForWrite = async (key: string): Promise<() => void> => {
     for (;;) {
-      const end = begun.get(key);
-      if (end !== undefined) return end;
+      const complete = startedWrites.get(key);
+      if (complete !== undefined) return complete;
       await new Promise(setImmediate);
     }
   };
-  return { node, socket, begun, writeOf };
+  return { node, socket, begun: startedWrites, writeOf: waitForWrite };
 }
 
 const nextStatusLine = async (socket: Socket): Promise<string> => {
@@ -54,18 +54,18 @@ const nextStatusLine = async (socket: Socket): Promise<string> => {
 };
 
 test("a pipelined write starts only after the previous one has completed", async () => {
-  const { socket, begun, writeOf } = await open();
+  const { socket, begun: startedWrites, writeOf: waitForWrite } = await open();
   socket.write(put("a"));
-  const endFirst = await writeOf("a");
+  const completeFirst = await waitForWrite("a");
   socket.write(put("b"));
   socket.write(put("c"));
   for (let turn = 0; turn < 20; turn += 1) await new Promise(setImmediate);
-  expect([...begun.keys()]).toEqual(["a"]);
-  endFirst();
+  expect([...startedWrites.keys()]).toEqual(["a"]);
+  completeFirst();
   expect(await nextStatusLine(socket)).toBe("HTTP/1.1 204 No Content");
-  (await writeOf("b"))();
+  (await waitForWrite("b"))();
   expect(await nextStatusLine(socket)).toBe("HTTP/1.1 204 No Content");
-  (await writeOf("c"))();
+  (await waitForWrite("c"))();
   expect(await nextStatusLine(socket)).toBe("HTTP/1.1 204 No Content");
   socket.destroy();
 });
@@ -74,25 +74,25 @@ test.each([
   ["another write", put("b"), "204"],
   ["non-HTTP input", "\x16\x03\x01\r\n\r\n", "400"],
 ])("%s followed by a half-close is handled after the write in flight", async (_, rest, next) => {
-  const { socket, begun, writeOf } = await open();
+  const { socket, begun: startedWrites, writeOf: waitForWrite } = await open();
   socket.write(put("a"));
-  const end = await writeOf("a");
+  const complete = await waitForWrite("a");
   socket.end(rest, "latin1");
   for (let turn = 0; turn < 20; turn += 1) await new Promise(setImmediate);
-  expect([...begun.keys()]).toEqual(["a"]);
-  end();
-  if (next === "204") (await writeOf("b"))();
+  expect([...startedWrites.keys()]).toEqual(["a"]);
+  complete();
+  if (next === "204") (await waitForWrite("b"))();
   expect((await text(socket)).match(/(?<=^HTTP\/1.1 )\d+/gm)).toEqual(["204", next]);
 });
 
 test("accepts a body that arrives in a separate packet from its headers", async () => {
-  const { socket, writeOf } = await open();
+  const { socket, writeOf: waitForWrite } = await open();
   for (const key of ["a", "b"]) {
     const bytes = put(key);
     socket.write(bytes.slice(0, -1));
     for (let turn = 0; turn < 5; turn += 1) await new Promise(setImmediate);
     socket.write(bytes.slice(-1));
-    (await writeOf(key))();
+    (await waitForWrite(key))();
     expect(await nextStatusLine(socket)).toBe("HTTP/1.1 204 No Content");
   }
   socket.destroy();
@@ -172,35 +172,35 @@ test("rejects a write with an invalid key even if its body never arrives", async
 });
 
 test("responds with 400 and writes nothing if the client half-closes before the body is complete", async () => {
-  const { socket, begun } = await open();
+  const { socket, begun: startedWrites } = await open();
   socket.end(put("a").slice(0, -1));
   expect(await text(socket)).toMatch(/^HTTP\/1.1 400 /);
-  expect([...begun.keys()]).toEqual([]);
+  expect([...startedWrites.keys()]).toEqual([]);
 });
 
 test("the idle timeout does not interrupt an operation in flight", async () => {
-  const { socket, writeOf } = await open({ clientIdleTimeoutMs: 10 });
+  const { socket, writeOf: waitForWrite } = await open({ clientIdleTimeoutMs: 10 });
   socket.write(put("a"));
-  const end = await writeOf("a");
+  const complete = await waitForWrite("a");
   // The actual idle timeout is one second longer than the advertised one.
-  setTimeout(end, 1_200);
+  setTimeout(complete, 1_200);
   expect(await text(socket)).toMatch(/^HTTP\/1.1 204 /);
 });
 
 test("drain completes the write in flight, then closes the connection", async () => {
-  const { node, socket, writeOf } = await open();
+  const { node, socket, writeOf: waitForWrite } = await open();
   socket.write(put("a"));
-  const end = await writeOf("a");
+  const complete = await waitForWrite("a");
   const drained = node.drain();
-  end();
+  complete();
   expect(await text(socket)).toMatch(/^HTTP\/1.1 204 /);
   await drained;
 });
 
 test("abort closes the connection without waiting for the write in flight", async () => {
-  const { node, socket, writeOf } = await open();
+  const { node, socket, writeOf: waitForWrite } = await open();
   socket.write(put("a"));
-  await writeOf("a");
+  await waitForWrite("a");
   const drained = node.drain();
   node.abort();
   expect(await text(socket)).toBe("");

@@ -13,7 +13,7 @@ import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { openApi } from "../api.ts";
 
 const HOST = "Host: n1\r\n";
-const LAST = `GET /livez HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
+const CLOSING_REQUEST = `GET /livez HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
 const quorum = { needed: 2, acked: 2, epoch: 1 };
 const LARGE = "x".repeat(100_000);
 
@@ -53,7 +53,7 @@ async function dial({ address }: HttpApi): Promise<Socket> {
 interface Sent {
   readonly bytes: string;
   /** If set, the bytes are sent in two pieces, split here within the first request's headers. */
-  readonly cut: number | undefined;
+  readonly splitAt: number | undefined;
 }
 
 /** All responses on one connection, with dates and durations removed. */
@@ -65,16 +65,16 @@ async function responsesTo(sent: readonly Sent[], socket: Socket): Promise<strin
     socket.write(bytes, "latin1");
     await answered;
   };
-  for (const { bytes, cut } of sent) {
+  for (const { bytes, splitAt } of sent) {
     if (socket.destroyed) break;
-    const at = cut === undefined ? 0 : cut % (bytes.indexOf("\r\n\r\n") + 1);
+    const at = splitAt === undefined ? 0 : splitAt % (bytes.indexOf("\r\n\r\n") + 1);
     if (at > 0) {
       socket.write(bytes.slice(0, at), "latin1");
       for (let turn = 0; turn < 3; turn += 1) await new Promise(setImmediate);
     }
     await write(bytes.slice(at));
   }
-  socket.write(LAST);
+  socket.write(CLOSING_REQUEST);
   return (await responses).replaceAll(/^(Date: ).*/gm, "$1").replaceAll(/(dur=)[\d.]+/g, "$1");
 }
 
@@ -86,10 +86,10 @@ async function dialNodeHttp(node: HttpApi): Promise<Socket> {
   return socket;
 }
 
-const from = (...texts: string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
+const oneOf = (...texts: string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
 const target = fc
   .tuple(
-    from(
+    oneOf(
       "/v1/kv/default/",
       "/v1/kv64/default/",
       "/v1/kv/other/",
@@ -97,7 +97,7 @@ const target = fc
       "/livez",
       "http://n1/v1/kv/default/",
     ),
-    from(
+    oneOf(
       "a",
       "b",
       "large",
@@ -115,7 +115,7 @@ const target = fc
       "{a}",
       "a|b",
     ),
-    from(
+    oneOf(
       "",
       "",
       "",
@@ -131,7 +131,7 @@ const target = fc
     ),
   )
   .map((parts) => parts.join(""));
-const field = from(
+const headerLine = oneOf(
   "KV-Write-Id: w-1",
   "KV-Request-Id: mine",
   "kv-request-id: MINE",
@@ -169,7 +169,7 @@ const field = from(
   "Content-Range: bytes 0-1/2",
   "TE: trailers",
 );
-const body = from(
+const body = oneOf(
   "",
   "v",
   "value",
@@ -181,21 +181,21 @@ const body = from(
 const request = fc
   .record({
     method: fc.oneof(
-      { weight: 6, arbitrary: from("GET", "PUT", "DELETE") },
-      { weight: 1, arbitrary: from("HEAD", "POST", "get", "OPTIONS") },
+      { weight: 6, arbitrary: oneOf("GET", "PUT", "DELETE") },
+      { weight: 1, arbitrary: oneOf("HEAD", "POST", "get", "OPTIONS") },
     ),
     target,
     version: fc.oneof(
-      { weight: 12, arbitrary: from("HTTP/1.1") },
-      { weight: 1, arbitrary: from("HTTP/1.0", "HTTP/2.0") },
+      { weight: 12, arbitrary: oneOf("HTTP/1.1") },
+      { weight: 1, arbitrary: oneOf("HTTP/1.0", "HTTP/2.0") },
     ),
     host: fc.oneof(
-      { weight: 12, arbitrary: from(HOST) },
-      { weight: 1, arbitrary: from("", "host: n1\r\n", "Host:  n1\r\n") },
+      { weight: 12, arbitrary: oneOf(HOST) },
+      { weight: 1, arbitrary: oneOf("", "host: n1\r\n", "Host:  n1\r\n") },
     ),
-    fields: fc.array(field, { maxLength: 3 }),
+    fields: fc.array(headerLine, { maxLength: 3 }),
     body,
-    coding: from("length", "length", "length", "length", "chunks", "both"),
+    coding: oneOf("length", "length", "length", "length", "chunks", "both"),
   })
   .map(({ method, target: url, version, host, fields, body: value, coding }) => {
     const head = `${method} ${url} ${version}\r\n${host}${fields.map((one) => `${one}\r\n`).join("")}`;
@@ -209,7 +209,7 @@ const request = fc
 /** Pipelines contain only valid requests, because the timing of node:http's parse errors depends on chunking. */
 const pipelined = fc
   .array(
-    from(
+    oneOf(
       `GET /v1/kv/default/a HTTP/1.1\r\n${HOST}\r\n`,
       `PUT /v1/kv/default/a HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nv`,
       `DELETE /v1/kv/default/a HTTP/1.1\r\n${HOST}\r\n`,
@@ -221,7 +221,7 @@ const pipelined = fc
 const sequence = fc.array(
   fc.record<Sent>({
     bytes: fc.oneof({ weight: 6, arbitrary: request }, { weight: 1, arbitrary: pipelined }),
-    cut: fc.option(fc.nat(), { nil: undefined, freq: 4 }),
+    splitAt: fc.option(fc.nat(), { nil: undefined, freq: 4 }),
   }),
   { minLength: 1, maxLength: 5 },
 );
@@ -230,7 +230,7 @@ const sequence = fc.array(
 const AFTER_UPGRADE: Sent[] = [
   `GET /v1/kv/default/a HTTP/1.1\r\n${HOST}Connection: upgrade\r\nUpgrade: h2c\r\n\r\n`,
   `get /livez HTTP/1.1\r\n${HOST}\r\n`,
-].map((bytes) => ({ bytes, cut: undefined }));
+].map((bytes) => ({ bytes, splitAt: undefined }));
 
 test("the direct path responds to random requests with the same bytes as node:http", async () => {
   await fc.assert(

@@ -26,10 +26,13 @@ describe("conditional headers on requests other than single-key writes", () => {
 });
 
 describe("the condition of a write", () => {
-  const of = (headers: Readonly<Record<string, string>>) => conditionOf(requestWith(headers));
+  const parseCondition = (headers: Readonly<Record<string, string>>) =>
+    conditionOf(requestWith(headers));
 
   test("is undefined without If-Match or If-None-Match", () => {
-    expect(of({ "If-Modified-Since": "Fri, 18 Dec 2026 05:00:00 GMT" })).toBeUndefined();
+    expect(
+      parseCondition({ "If-Modified-Since": "Fri, 18 Dec 2026 05:00:00 GMT" }),
+    ).toBeUndefined();
   });
 
   test.each([
@@ -40,11 +43,14 @@ describe("the condition of a write", () => {
     ['""', ['""']],
     [" * ", ["*"]],
   ])("If-Match: %s is parsed as %j", (text, etags) => {
-    expect(of({ "If-Match": text })).toEqual({ ifMatch: etags, ifNoneMatch: undefined });
+    expect(parseCondition({ "If-Match": text })).toEqual({
+      ifMatch: etags,
+      ifNoneMatch: undefined,
+    });
   });
 
   test("keeps the W/ prefix in If-Match, where it never matches, and strips it in If-None-Match", () => {
-    expect(of({ "If-Match": 'W/"a"', "If-None-Match": 'W/"a", "b"' })).toEqual({
+    expect(parseCondition({ "If-Match": 'W/"a"', "If-None-Match": 'W/"a", "b"' })).toEqual({
       ifMatch: ['W/"a"'],
       ifNoneMatch: ['"a"', '"b"'],
     });
@@ -65,7 +71,7 @@ describe("the condition of a write", () => {
     '"a"b',
   ])("rejects the malformed ETag list %j", (text) => {
     for (const name of ["If-Match", "If-None-Match"]) {
-      const error = thrownBy(() => of({ [name]: text }));
+      const error = thrownBy(() => parseCondition({ [name]: text }));
       expect(error).toMatchObject({ code: "header-invalid" });
       expect(String(error)).toContain(name);
     }
@@ -73,17 +79,24 @@ describe("the condition of a write", () => {
 
   test("accepts up to 8 KiB of ETags, and rejects a longer or a long malformed list", () => {
     const many = '"a",'.repeat(2_048);
-    expect(of({ "If-Match": many })?.ifMatch).toHaveLength(2_048);
-    expect(outcomeOf(() => of({ "If-Match": `${many} ` }))).toEqual({ error: "header-invalid" });
-    expect(outcomeOf(() => of({ "If-Match": `${", ".repeat(4_000)}x` }))).toEqual({
+    expect(parseCondition({ "If-Match": many })?.ifMatch).toHaveLength(2_048);
+    expect(outcomeOf(() => parseCondition({ "If-Match": `${many} ` }))).toEqual({
+      error: "header-invalid",
+    });
+    expect(outcomeOf(() => parseCondition({ "If-Match": `${", ".repeat(4_000)}x` }))).toEqual({
       error: "header-invalid",
     });
   });
 
   test("rejects If-Unmodified-Since, but ignores it if If-Match is present", () => {
     const since = { "If-Unmodified-Since": "Fri, 18 Dec 2026 05:00:00 GMT" };
-    expect(outcomeOf(() => of(since))).toEqual({ error: "conditional-needs-strong-bucket" });
-    expect(of({ ...since, "If-Match": "*" })).toEqual({ ifMatch: ["*"], ifNoneMatch: undefined });
+    expect(outcomeOf(() => parseCondition(since))).toEqual({
+      error: "conditional-needs-strong-bucket",
+    });
+    expect(parseCondition({ ...since, "If-Match": "*" })).toEqual({
+      ifMatch: ["*"],
+      ifNoneMatch: undefined,
+    });
   });
 });
 
@@ -94,29 +107,28 @@ test.each([
   ["*", true],
   ['"b"', false],
   ["a", false],
-])('If-None-Match: %s matches the ETag "a": %s', (text, known) => {
-  expect(readerHas(requestWith({ "If-None-Match": text }), '"a"')).toBe(known);
+])('If-None-Match: %s matches the ETag "a": %s', (text, isMatch) => {
+  expect(readerHas(requestWith({ "If-None-Match": text }), '"a"')).toBe(isMatch);
 });
 
 describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
   const MODIFIED_MS = Date.UTC(2026, 0, 1, 12, 0, 0, 700);
-  const of = (headers: Readonly<Record<string, string>>) => requestWith(headers);
 
   test.each([
     ["Thu, 01 Jan 2026 12:00:00 GMT", true],
     ["Thu, 01 Jan 2026 12:00:01 GMT", true],
     ["Thu, 01 Jan 2026 11:59:59 GMT", false],
     ["yesterday", false],
-  ])("since %s, a value written at 12:00:00.7 counts as unmodified: %s", (since, known) => {
-    const request = of({ "If-Modified-Since": since });
-    expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(known);
+  ])("since %s, a value written at 12:00:00.7 counts as unmodified: %s", (since, isMatch) => {
+    const request = requestWith({ "If-Modified-Since": since });
+    expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(isMatch);
     expect(readerHas(request, '"a"')).toBe(false);
     expect(namesVersion(request)).toBe(since !== "yesterday");
   });
 
   test("is ignored if If-None-Match is present", () => {
     const since = "Thu, 01 Jan 2026 13:00:00 GMT";
-    const request = of({ "If-Modified-Since": since, "If-None-Match": '"b"' });
+    const request = requestWith({ "If-Modified-Since": since, "If-None-Match": '"b"' });
     expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(false);
   });
 });

@@ -4,7 +4,7 @@ import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
 import { checkDigests } from "../../../../../src/node/io/http/request/digests.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
-import { fetchFrom, openApi, statusOf } from "../api.ts";
+import { fetchFrom, openApi, problemOf } from "../api.ts";
 import { requestWith } from "../request-with.ts";
 
 /** The example of RFC 9530, appendix B.1, with its digests. */
@@ -74,5 +74,5 @@ test.each([
   api = await openApi({});
   const init = { method, body: "{}", headers: { "content-digest": WRONG } };
   const expected = { status: 400, code: "digest-unmet", outcome: "not-applied" };
-  expect(await statusOf(await fetchFrom(api, path, init))).toMatchObject(expected);
+  expect(await problemOf(await fetchFrom(api, path, init))).toMatchObject(expected);
 });

@@ -7,10 +7,10 @@ import { openApi } from "../api.ts";
 
 const KEY = "/v1/kv/default/k";
 const BATCH = "/v1/batch";
-const PUBLIC = "kv.example.com:7080";
+const PUBLIC_HOST = "kv.example.com:7080";
 /** Chromium's headers. It sends the Sec-Fetch ones only over HTTPS or to localhost. */
 const BROWSER = { connection: "keep-alive", "accept-language": "en" };
-const fetched = (site: string) => ({
+const secFetchHeaders = (site: string) => ({
   ...BROWSER,
   "sec-fetch-site": site,
   "sec-fetch-mode": "cors",
@@ -44,15 +44,15 @@ async function isAllowed(method: string, target: string, headers: OutgoingHttpHe
 }
 
 describe("non-browser clients", () => {
-  test.each([PUBLIC, "kv1:7080", "anything.example"])(
+  test.each([PUBLIC_HOST, "kv1:7080", "anything.example"])(
     "are accepted with Host: %s",
     async (host) => {
       for (const program of [{}, DENO, NODE, { connection: "keep-alive" }]) {
         const headers = { host, ...program };
         for (const type of ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"]) {
-          const typed = { ...headers, "content-type": type };
-          expect(await isAllowed("POST", BATCH, typed)).toBe(true);
-          expect(await isAllowed("PUT", KEY, typed)).toBe(true);
+          const withType = { ...headers, "content-type": type };
+          expect(await isAllowed("POST", BATCH, withType)).toBe(true);
+          expect(await isAllowed("PUT", KEY, withType)).toBe(true);
         }
         expect(await isAllowed("GET", KEY, headers)).toBe(true);
       }
@@ -65,28 +65,32 @@ describe("a cross-origin page", () => {
     { origin: "https://evil.example" },
     { origin: "null" },
     { origin: "http://127.0.0.1:3000" },
-    { origin: "http://127.0.0.1:3000", ...fetched("same-site") },
-    { origin: "https://evil.example", ...fetched("cross-site") },
-    fetched("cross-site"),
+    { origin: "http://127.0.0.1:3000", ...secFetchHeaders("same-site") },
+    { origin: "https://evil.example", ...secFetchHeaders("cross-site") },
+    secFetchHeaders("cross-site"),
   ];
   test.each(foreign)("cannot write: %j", async (headers) => {
-    const typed = { ...headers, "content-type": "text/plain" };
+    const withType = { ...headers, "content-type": "text/plain" };
     for (const host of ["127.0.0.1:7080", "localhost:7080"]) {
-      expect(await isAllowed("POST", BATCH, { ...typed, host })).toBe(false);
-      expect(await isAllowed("PUT", KEY, { ...typed, host })).toBe(false);
+      expect(await isAllowed("POST", BATCH, { ...withType, host })).toBe(false);
+      expect(await isAllowed("PUT", KEY, { ...withType, host })).toBe(false);
       expect(await isAllowed("DELETE", KEY, { ...headers, host })).toBe(false);
     }
   });
 
   test("can POST only JSON, which needs a preflight, if a proxy strips the port from Host", async () => {
     const headers = { ...PROXIED, host: "kv.example.com", origin: "http://kv.example.com:8080" };
-    const typed = (type: string) => ({ ...headers, "content-type": type });
-    expect(await isAllowed("POST", BATCH, typed("text/plain"))).toBe(false);
-    expect(await isAllowed("POST", BATCH, typed("application/json; charset=utf-8"))).toBe(true);
+    const withType = (type: string) => ({ ...headers, "content-type": type });
+    expect(await isAllowed("POST", BATCH, withType("text/plain"))).toBe(false);
+    expect(await isAllowed("POST", BATCH, withType("application/json; charset=utf-8"))).toBe(true);
   });
 
   test("can read and write if it is listed in --cors-origins", async () => {
-    const headers = { origin: "https://app.example.com", host: PUBLIC, ...fetched("cross-site") };
+    const headers = {
+      origin: "https://app.example.com",
+      host: PUBLIC_HOST,
+      ...secFetchHeaders("cross-site"),
+    };
     for (const method of ["GET", "PUT", "DELETE"]) {
       expect(await isAllowed(method, KEY, headers)).toBe(true);
     }
@@ -94,15 +98,15 @@ describe("a cross-origin page", () => {
 });
 
 describe("DNS rebinding protection", () => {
-  const headers = { ...BROWSER, host: PUBLIC };
-  const origin = `http://${PUBLIC}`;
+  const headers = { ...BROWSER, host: PUBLIC_HOST };
+  const origin = `http://${PUBLIC_HOST}`;
 
   test("blocks a browser's reads and writes under an unknown public host name", async () => {
     expect(await isAllowed("GET", KEY, headers)).toBe(false);
     expect(await isAllowed("GET", "/v1/cluster", headers)).toBe(false);
     expect(await isAllowed("POST", BATCH, { ...headers, origin })).toBe(false);
     expect(await isAllowed("PUT", KEY, { ...headers, origin })).toBe(false);
-    expect(await isAllowed("PUT", "/v1/buckets/b", { host: PUBLIC, origin })).toBe(false);
+    expect(await isAllowed("PUT", "/v1/buckets/b", { host: PUBLIC_HOST, origin })).toBe(false);
     // Headers that a page can forge do not bypass the guard.
     expect(await isAllowed("GET", KEY, { ...headers, ...PROXIED, via: "1.1 x" })).toBe(false);
   });
@@ -119,7 +123,9 @@ describe("DNS rebinding protection", () => {
 
   test("allows health checks, and requests with the Sec-Fetch headers that browsers send over TLS", async () => {
     expect(await isAllowed("GET", "/livez", headers)).toBe(true);
-    expect(await isAllowed("GET", KEY, { ...fetched("none"), host: PUBLIC })).toBe(true);
+    expect(await isAllowed("GET", KEY, { ...secFetchHeaders("none"), host: PUBLIC_HOST })).toBe(
+      true,
+    );
   });
 });
 
@@ -131,6 +137,10 @@ test("allows a page served by the same proxy as the nodes, whichever Host the pr
     }
   }
   // Over HTTPS, the browser itself marks the request as same-origin.
-  const headers = { ...PROXIED, ...fetched("same-origin"), origin: "https://app.example.org" };
+  const headers = {
+    ...PROXIED,
+    ...secFetchHeaders("same-origin"),
+    origin: "https://app.example.org",
+  };
   expect(await isAllowed("POST", BATCH, { ...headers, host: "kv_backend" })).toBe(true);
 });

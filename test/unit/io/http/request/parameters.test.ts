@@ -12,7 +12,7 @@ import { forAll } from "../../../core/support/for-all.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
 import { requestWith } from "../request-with.ts";
 
-const NONE = {
+const DEFAULTS = {
   r: undefined,
   w: undefined,
   timeoutMs: undefined,
@@ -39,7 +39,7 @@ const WELL_FORMED: Readonly<Record<string, RegExp>> = {
   version: /^[0-9a-f]{24}-[0-9a-z]{1,11}$/,
   wait: /^$/,
 };
-const TAKES = {
+const ALLOWED_PARAMETERS = {
   read: ["r", "timeout", "version", "wait"],
   put: ["w", "timeout", "durability", "ttl", "wait"],
   delete: ["w", "timeout", "durability"],
@@ -54,18 +54,18 @@ describe("the query string", () => {
   );
 
   test.each(["read", "put", "delete"] as const)("may be empty on a %s", (kind) => {
-    expect(parseQuery("", kind)).toEqual(NONE);
+    expect(parseQuery("", kind)).toEqual(DEFAULTS);
   });
 
   test("accepts r and timeout on a read; w, timeout and durability on a write; and ttl on a put", () => {
-    expect(parseQuery("r=2&timeout=500", "read")).toEqual({ ...NONE, r: 2, timeoutMs: 500 });
+    expect(parseQuery("r=2&timeout=500", "read")).toEqual({ ...DEFAULTS, r: 2, timeoutMs: 500 });
     expect(parseQuery("durability=async&w=all&timeout=1", "delete")).toEqual({
-      ...NONE,
+      ...DEFAULTS,
       w: "all",
       timeoutMs: 1,
       durability: "async",
     });
-    expect(parseQuery("ttl=60", "put")).toEqual({ ...NONE, ttlSeconds: 60 });
+    expect(parseQuery("ttl=60", "put")).toEqual({ ...DEFAULTS, ttlSeconds: 60 });
   });
 
   test.each([
@@ -114,9 +114,9 @@ describe("the query string", () => {
       ["1", "0.001", "1.5", "86400", "316224000"],
       ["", "0", "-1", "0.0009", ".5", "1.", "60s", "316224001", "1e3"],
     ],
-  ] as const)("'%s' accepts %j and rejects %j", (name, taken, refused) => {
+  ] as const)("'%s' accepts %j and rejects %j", (name, accepted, refused) => {
     const kind = name === "r" ? "read" : "put";
-    for (const text of taken) {
+    for (const text of accepted) {
       const value = /^[\d.]+$/.test(text) ? Number(text) : text;
       expect(Object.values(parseQuery(`${name}=${text}`, kind))).toContain(value);
     }
@@ -139,9 +139,9 @@ describe("the query string", () => {
       [query, fc.constantFrom("read" as const, "put" as const, "delete" as const)],
       (pairs, kind) => {
         fc.pre(pairs.join("&") !== "");
-        const known: readonly string[] = TAKES[kind];
+        const known: readonly string[] = ALLOWED_PARAMETERS[kind];
         const names = pairs.map((it) => it.split("=")[0] ?? "");
-        const good =
+        const isValid =
           new Set(names).size === names.length &&
           pairs.every((it, i) => {
             const name = names[i] ?? "";
@@ -152,7 +152,7 @@ describe("the query string", () => {
           });
         const outcome = outcomeOf(() => parseQuery(pairs.join("&"), kind));
         const refused = "error" in outcome ? outcome.error : undefined;
-        expect(refused).toBe(good ? undefined : "parameter-invalid");
+        expect(refused).toBe(isValid ? undefined : "parameter-invalid");
       },
       1_000,
     );

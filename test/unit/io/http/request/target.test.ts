@@ -178,9 +178,9 @@ describe("/v1/kv64/{bucket}/{base64url}", () => {
       bytes({ minLength: 1, maxLength: 30 }),
       fc.constantFrom(".", "..", "a/../b", "\0", "%2e").map(utf8),
     );
-    forAll([key], (of) => {
-      const target = parseKeyTarget(`/v1/kv64/default/${base64url(of)}`);
-      expect([...target.key]).toEqual([...of]);
+    forAll([key], (original) => {
+      const target = parseKeyTarget(`/v1/kv64/default/${base64url(original)}`);
+      expect([...target.key]).toEqual([...original]);
     });
   });
 
@@ -262,8 +262,8 @@ describe("the request target", () => {
     ["/v1//kv/default/k", false],
     ["/", false],
     ["", false],
-  ])("'%s' is a key route: %s", (url, is) => {
-    expect(routeOf(url)?.path.includes("{key}") ?? false).toBe(is);
+  ])("'%s' is a key route: %s", (url, isKeyRoute) => {
+    expect(routeOf(url)?.path.includes("{key}") ?? false).toBe(isKeyRoute);
   });
 });
 

@@ -15,7 +15,7 @@ afterEach(() => api?.drain());
 
 async function sendRequest(
   origin: string | undefined,
-  about: Partial<RawRequest> = {},
+  overrides: Partial<RawRequest> = {},
   corsOrigins = [APP],
 ): Promise<RawResponse> {
   await api?.drain();
@@ -23,9 +23,9 @@ async function sendRequest(
   const { port } = api.address;
   const headers = {
     ...(origin !== undefined && { origin }),
-    ...about.headers,
+    ...overrides.headers,
   };
-  return send({ port, target: "/v1/kv/default/k", ...about, headers });
+  return send({ port, target: "/v1/kv/default/k", ...overrides, headers });
 }
 
 test("a preflight from an allowed origin permits the write", async () => {

@@ -25,15 +25,15 @@ function sibling(name: string, value: string | undefined): Version {
   };
 }
 
-const TWO: ReadResult = {
+const TWO_SIBLINGS: ReadResult = {
   version: undefined,
   expired: false,
   siblings: [sibling("one", "1"), sibling("three", "3")],
   context: "the-context",
   quorum,
 };
-const [ONE, THREE] = TWO.siblings;
-const DELETE = sibling("the-delete", undefined);
+const [FIRST_SIBLING, SECOND_SIBLING] = TWO_SIBLINGS.siblings;
+const TOMBSTONE = sibling("the-delete", undefined);
 
 let api: HttpApi | undefined;
 const written: WriteRequest[] = [];
@@ -41,10 +41,10 @@ const written: WriteRequest[] = [];
 afterEach(() => api?.drain());
 
 async function sendRequest(
-  about: { result?: ReadResult; mode?: Mode; query?: string },
+  overrides: { result?: ReadResult; mode?: Mode; query?: string },
   init: RequestInit = {},
 ): Promise<Response> {
-  const { result = TWO, mode = "siblings", query = "" } = about;
+  const { result = TWO_SIBLINGS, mode = "siblings", query = "" } = overrides;
   const properties = { ...defaultBucketProperties(3), mode };
   api = await openApi({
     operations: {
@@ -67,13 +67,16 @@ describe("siblings", () => {
     expect(response.headers.get("content-type")).toBe("application/json");
     expect(await response.json()).toEqual([
       {
-        version: ONE && dotText(ONE),
+        version: FIRST_SIBLING && dotText(FIRST_SIBLING),
         value: "MQ==",
         contentType: "text/x",
         writeId: "one",
         lastModified: "2023-11-14T22:13:20.003Z",
       },
-      expect.objectContaining({ version: THREE && dotText(THREE), value: "Mw==" }),
+      expect.objectContaining({
+        version: SECOND_SIBLING && dotText(SECOND_SIBLING),
+        value: "Mw==",
+      }),
     ]);
   });
 
@@ -90,9 +93,9 @@ describe("siblings", () => {
     expect([same.status, same.headers.get("kv-context")]).toEqual([304, "the-context"]);
     await api?.drain();
     const siblings = [sibling("one", "1"), sibling("others", "3")];
-    expect((await sendRequest({ result: { ...TWO, siblings } })).headers.get("etag")).not.toBe(
-      etag,
-    );
+    expect(
+      (await sendRequest({ result: { ...TWO_SIBLINGS, siblings } })).headers.get("etag"),
+    ).not.toBe(etag);
   });
 
   test("HEAD returns the status and context without a body", async () => {
@@ -104,14 +107,16 @@ describe("siblings", () => {
 
 describe("?version=", () => {
   test("returns that sibling without the context", async () => {
-    const response = await sendRequest({ query: `?version=${ONE && dotText(ONE)}` });
+    const response = await sendRequest({
+      query: `?version=${FIRST_SIBLING && dotText(FIRST_SIBLING)}`,
+    });
     expect([response.status, await response.text()]).toEqual([200, "1"]);
     expect(response.headers.get("kv-context")).toBeNull();
   });
 
   test("returns 404 for an unknown version, and 409 in an lww bucket", async () => {
     const query = `?version=${"b".repeat(24)}-1`;
-    const none = await sendRequest({ query, result: { ...TWO, session: "s" } });
+    const none = await sendRequest({ query, result: { ...TWO_SIBLINGS, session: "s" } });
     expect([none.status, none.headers.get("kv-session")]).toEqual([404, "s"]);
     await api?.drain();
     expect((await sendRequest({ query, mode: "lww" })).status).toBe(409);
@@ -120,15 +125,17 @@ describe("?version=", () => {
 
 describe("KV-Context", () => {
   test("is set on the 404 for a deleted or absent key", async () => {
-    for (const version of [DELETE, undefined]) {
-      const response = await sendRequest({ result: { ...TWO, version, siblings: [] } });
+    for (const version of [TOMBSTONE, undefined]) {
+      const response = await sendRequest({ result: { ...TWO_SIBLINGS, version, siblings: [] } });
       expect([response.status, response.headers.get("kv-context")]).toEqual([404, "the-context"]);
       await api?.drain();
     }
   });
 
   test("is set on a single value; a PUT passes it to the coordinator and returns the new one", async () => {
-    const one = await sendRequest({ result: { ...TWO, version: ONE, siblings: [] } });
+    const one = await sendRequest({
+      result: { ...TWO_SIBLINGS, version: FIRST_SIBLING, siblings: [] },
+    });
     expect([one.status, one.headers.get("kv-context")]).toEqual([200, "the-context"]);
     await api?.drain();
     const init = { method: "PUT", body: "v", headers: { "kv-context": "mine" } };
@@ -139,7 +146,12 @@ describe("KV-Context", () => {
 });
 
 describe("a key that was deleted", () => {
-  const result: ReadResult = { ...TWO, version: DELETE, siblings: [], context: undefined };
+  const result: ReadResult = {
+    ...TWO_SIBLINGS,
+    version: TOMBSTONE,
+    siblings: [],
+    context: undefined,
+  };
 
   test("returns 404 with the delete's write id, unlike a key that never existed", async () => {
     const deleted = await sendRequest({ result, mode: "lww" });

@@ -219,21 +219,24 @@ describe("POST /v1/batch", () => {
     [{ op: "put", key: "k", value: "v", ifNoneMatch: "" }, 400, "header-invalid"],
     [{ op: "put", key: "k", value: "v", ifMatch: '"a",'.repeat(10_000) }, 400, "header-invalid"],
     [{ op: "get", key: "k", ifNoneMatch: "*" }, 400, "parameter-invalid"],
-  ])("the invalid operation %j fails without affecting the others", async (wrong, status, code) => {
-    const get = { op: "get", key: "k" };
-    const response = await post(
-      { operations: [get, wrong, get] },
-      { results: [found(utf8("first")), found(utf8("last"))] },
-    );
-    expect(await resultsOf(response)).toMatchObject([
-      { status: 200, value: "first" },
-      { status, error: { code, outcome: "not-applied" } },
-      { status: 200, value: "last" },
-    ]);
-    expect(requests[0]?.items).toHaveLength(2);
-  });
+  ])(
+    "the invalid operation %j fails without affecting the others",
+    async (invalid, status, code) => {
+      const get = { op: "get", key: "k" };
+      const response = await post(
+        { operations: [get, invalid, get] },
+        { results: [found(utf8("first")), found(utf8("last"))] },
+      );
+      expect(await resultsOf(response)).toMatchObject([
+        { status: 200, value: "first" },
+        { status, error: { code, outcome: "not-applied" } },
+        { status: 200, value: "last" },
+      ]);
+      expect(requests[0]?.items).toHaveLength(2);
+    },
+  );
 
-  const SHAPES: readonly unknown[] = [
+  const JSON_VALUES: readonly unknown[] = [
     null,
     true,
     2,
@@ -250,22 +253,22 @@ describe("POST /v1/batch", () => {
   test.each(FIELDS.split(" "))(
     "returns every result and no internal error for any JSON type in '%s'",
     async (field) => {
-      const odd = SHAPES.map(
+      const malformed = JSON_VALUES.map(
         (shape) => `{"op":"put","key":"k","value":"v","${field}":${JSON.stringify(shape)}}`,
       );
-      const response = await post(`{"operations":[${odd.join()},{"op":"get","key":"k"}]}`, {
-        results: Array<BatchResult>(odd.length + 1).fill(WRITTEN),
+      const response = await post(`{"operations":[${malformed.join()},{"op":"get","key":"k"}]}`, {
+        results: Array<BatchResult>(malformed.length + 1).fill(WRITTEN),
       });
       const results = await resultsOf(response);
-      expect(results).toHaveLength(odd.length + 1);
+      expect(results).toHaveLength(malformed.length + 1);
       expect(results.at(-1)).toMatchObject({ status: 204 });
       expect(JSON.stringify(results)).not.toContain("internal");
     },
   );
 
   test("reports outcome 'unknown' for an invalid write that is a retry", async () => {
-    const wrong = { op: "put", key: "k", value: "v", ttl: 0 };
-    const operations = [wrong, { ...wrong, attempt: 1 }, { ...wrong, attempt: 2 }];
+    const invalid = { op: "put", key: "k", value: "v", ttl: 0 };
+    const operations = [invalid, { ...invalid, attempt: 1 }, { ...invalid, attempt: 2 }];
     expect(await resultsOf(await post({ operations }))).toMatchObject(
       ["not-applied", "not-applied", "unknown"].map((outcome) => ({ error: { outcome } })),
     );
@@ -273,9 +276,9 @@ describe("POST /v1/batch", () => {
 
   test("applies KV-Attempt as the minimum attempt of every write", async () => {
     const headers = { "KV-Attempt": "3" };
-    const wrong = { op: "put", key: "k", value: "v", ttl: 0 };
+    const invalid = { op: "put", key: "k", value: "v", ttl: 0 };
     const put = { op: "put", key: "k", value: "v" };
-    const operations = [wrong, { ...put, attempt: 2 }, { ...put, attempt: 4 }];
+    const operations = [invalid, { ...put, attempt: 2 }, { ...put, attempt: 4 }];
     const [refused] = (await resultsOf(
       await post({ operations }, { headers, results: [WRITTEN, WRITTEN] }),
     )) as unknown[];
@@ -335,7 +338,7 @@ describe("POST /v1/batch with KV-Write-Id", () => {
   });
   const draining = failed("starting-or-draining", "draining", { reason: "draining", writeId: "w" });
   const paused = failed("starting-or-draining", "paused", { outcome: "unknown" });
-  const late = failed("read-timeout", "late");
+  const timedOut = failed("read-timeout", "late");
 
   // A write id has at most 64 characters, so a batch id of more than 60 is hashed.
   test.each([
@@ -372,9 +375,9 @@ describe("POST /v1/batch with KV-Write-Id", () => {
   });
 
   test.each([
-    [[put, null, get], [draining, late], { reason: "draining", outcome: "not-applied" }],
+    [[put, null, get], [draining, timedOut], { reason: "draining", outcome: "not-applied" }],
     [[{ ...put, attempt: 2 }], [paused], { code: "starting-or-draining", outcome: "unknown" }],
-    [[get], [late], { code: "read-unavailable", outcome: "not-applied" }],
+    [[get], [timedOut], { code: "read-unavailable", outcome: "not-applied" }],
   ])(
     "returns a single 503 if all of %j can be retried on another node",
     async (operations, results, problem) => {
@@ -387,7 +390,7 @@ describe("POST /v1/batch with KV-Write-Id", () => {
 
   test.each([
     ["a write succeeded", headers, [draining, WRITTEN]],
-    ["a first attempt is in doubt", headers, [draining, paused]],
+    ["a first attempt has an unknown outcome", headers, [draining, paused]],
     ["a write timed out", headers, [draining, failed("write-unknown", "late")]],
     ["the header is absent", {}, [draining, draining]],
   ])("returns 207 if %s", async (_why, sent, results) => {

@@ -3,14 +3,14 @@ import { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { changes, fetchFrom, FIRST, openApi, statusOf } from "../api.ts";
+import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "../api.ts";
 
 let api: HttpApi | undefined;
 afterEach(() => api?.drain());
 
 /** Opens a node with a private, in-memory cluster configuration. */
 async function open(): Promise<(path: string, init?: RequestInit) => Promise<Response>> {
-  const opened = await openApi({ change: changes() });
+  const opened = await openApi({ change: inMemoryConfigChanges() });
   api = opened;
   return (path, init) => fetchFrom(opened, path, init);
 }
@@ -61,7 +61,7 @@ describe("PUT /v1/buckets/{bucket}", () => {
       put({ r: 1 }, { ...absent, ...present }),
       put({ r: 1 }, { "if-match": '"an-etag"' }),
     ]) {
-      const { status, code } = await statusOf(await sendRequest("/v1/buckets/b", init));
+      const { status, code } = await problemOf(await sendRequest("/v1/buckets/b", init));
       codes.push([status, code]);
     }
     expect(codes).toEqual([
@@ -83,7 +83,7 @@ describe("PUT /v1/buckets/{bucket}", () => {
     [`{"r":${"1".repeat(17_000)}}`, 413, "value-too-large", /16384/],
   ])("rejects %j and says what is invalid", async (body, status, code, detail) => {
     const sendRequest = await open();
-    const response = await statusOf(await sendRequest("/v1/buckets/b", put(body)));
+    const response = await problemOf(await sendRequest("/v1/buckets/b", put(body)));
     expect(response).toMatchObject({ status, code, detail: expect.stringMatching(detail) });
   });
 });
@@ -98,14 +98,14 @@ test.each([
   ["DELETE", "/v1/buckets/default", 400, "bucket-property-invalid"],
 ])("%s %s returns %i %s", async (method, path, status, code) => {
   const sendRequest = await open();
-  expect(await statusOf(await sendRequest(path, { method }))).toMatchObject({ status, code });
+  expect(await problemOf(await sendRequest(path, { method }))).toMatchObject({ status, code });
 });
 
 test("DELETE rejects If-Match instead of ignoring it, and keeps the bucket", async () => {
   const sendRequest = await open();
   await sendRequest("/v1/buckets/carts", { method: "PUT" });
   const init = { method: "DELETE", headers: { "if-match": '"as-i-saw-it"' } };
-  const refused = await statusOf(await sendRequest("/v1/buckets/carts", init));
+  const refused = await problemOf(await sendRequest("/v1/buckets/carts", init));
   expect(refused.code).toBe("conditional-needs-strong-bucket");
   expect((await sendRequest("/v1/buckets/carts", put({}, { "if-match": "*" }))).status).toBe(200);
 });
@@ -125,7 +125,7 @@ test.each(["/v1/buckets", "/v1/buckets/default", "/v1/members"])(
 
 test("GET /v1/buckets lists existing and removed buckets; HEAD has no body", async () => {
   const removed = changedConfig(
-    changedConfig(FIRST, {
+    changedConfig(INITIAL_CONFIG, {
       kind: "put",
       name: parseBucketName("gone"),
       properties: {},
@@ -147,6 +147,6 @@ test("GET /v1/buckets lists existing and removed buckets; HEAD has no body", asy
 test("a failed configuration change is returned with its code and outcome", async () => {
   const failed = new KvError("change-unknown", "missing: n3 (deadline)");
   api = await openApi({ change: () => Promise.reject(failed) });
-  const response = await statusOf(await fetchFrom(api, "/v1/buckets/b", put({})));
+  const response = await problemOf(await fetchFrom(api, "/v1/buckets/b", put({})));
   expect(response).toMatchObject({ status: 504, code: "change-unknown", outcome: "unknown" });
 });

@@ -6,7 +6,7 @@ import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
 import { longestChangesRequest } from "../../../../support/longest-changes-request.ts";
-import { fetchFrom, openApi, statusOf } from "../api.ts";
+import { fetchFrom, openApi, problemOf } from "../api.ts";
 
 const TIMESTAMP = timestampOfMs(1_700_000_000_000);
 
@@ -16,9 +16,9 @@ function version(text: string | Uint8Array | undefined, n = 0): Version {
   return { timestamp: TIMESTAMP + n, actor: 1, writeId: `w${n}`, content } as unknown as Version;
 }
 
-function change(key: string | Uint8Array, about: Partial<Change> = {}): Change {
+function change(key: string | Uint8Array, fields: Partial<Change> = {}): Change {
   const name = parseKey(typeof key === "string" ? Buffer.from(key) : key);
-  return { key: name, version: version(""), expired: false, siblings: [], ...about };
+  return { key: name, version: version(""), expired: false, siblings: [], ...fields };
 }
 
 const PAGE: ChangesResult = { changes: [change("a")], cursor: "c1", isCurrent: true };
@@ -59,18 +59,18 @@ describe("GET /v1/changes/{bucket}", () => {
       change(Buffer.from([0xff]), { version: version(undefined, 1) }),
       change("late", { version: version("", 2), expired: true }),
       change("both", { version: undefined, siblings: both }),
-      change("forgotten", { version: undefined }),
+      change("garbage-collected", { version: undefined }),
     ];
     const response = await sendRequest("", { changes, cursor: "c1", isCurrent: false });
     expect([response.status, response.headers.get("cache-control")]).toEqual([200, "no-store"]);
-    const about = { lastModified: "2023-11-14T22:13:20.000Z", etag: expect.stringContaining("-") };
+    const fields = { lastModified: "2023-11-14T22:13:20.000Z", etag: expect.stringContaining("-") };
     expect(await response.json()).toEqual({
       changes: [
-        { key: "ü", ...about, writeId: "w0" },
-        { key64: "_w", ...about, writeId: "w1", deleted: true },
-        { key: "late", ...about, writeId: "w2", expired: true },
+        { key: "ü", ...fields, writeId: "w0" },
+        { key64: "_w", ...fields, writeId: "w1", deleted: true },
+        { key: "late", ...fields, writeId: "w2", expired: true },
         { key: "both", etag: expect.stringMatching(/^"\w+"$/) },
-        { key: "forgotten", deleted: true },
+        { key: "garbage-collected", deleted: true },
       ],
       cursor: "c1",
       current: false,
@@ -123,7 +123,7 @@ describe("GET /v1/changes/{bucket}", () => {
   test.each(["cursor=c", "wait=5", "values=1", "limit=0", "limit=1001", "r=1", "since=a&since=b"])(
     "rejects %s without reading the feed",
     async (query) => {
-      expect(await statusOf(await sendRequest(`?${query}`))).toMatchObject({ status: 400 });
+      expect(await problemOf(await sendRequest(`?${query}`))).toMatchObject({ status: 400 });
       expect(requests).toEqual([]);
     },
   );
@@ -131,7 +131,7 @@ describe("GET /v1/changes/{bucket}", () => {
   test("returns 410 if the cursor is too old", async () => {
     const changes = () => Promise.reject(new KvError("cursor-too-old", "take a new snapshot"));
     api = await openApi({ operations: { changes } });
-    const response = await statusOf(await fetchFrom(api, "/v1/changes/b?since=x"));
+    const response = await problemOf(await fetchFrom(api, "/v1/changes/b?since=x"));
     expect(response).toMatchObject({ status: 410, code: "cursor-too-old" });
   });
 });

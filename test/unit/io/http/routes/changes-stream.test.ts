@@ -9,13 +9,13 @@ import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { KnownUsers } from "../../../../../src/node/io/http/known-users.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
-import { fetchFrom, openApi, statusOf } from "../api.ts";
+import { fetchFrom, openApi, problemOf } from "../api.ts";
 import { eventually } from "../../../../support/eventually.ts";
 
-function change(name: string, n = 1, about: Partial<Change> = {}): Change {
+function change(name: string, n = 1, overrides: Partial<Change> = {}): Change {
   const content = { value: Buffer.from(name), contentType: undefined, contentEncoding: undefined };
   const version = { timestamp: n, actor: 1, writeId: `w${n}`, content } as unknown as Version;
-  return { key: parseKey(Buffer.from(name)), version, expired: false, siblings: [], ...about };
+  return { key: parseKey(Buffer.from(name)), version, expired: false, siblings: [], ...overrides };
 }
 
 function page(cursor: string, ...changes: readonly Change[]): ChangesResult {
@@ -27,17 +27,17 @@ afterEach(() => api?.drain());
 
 /** A change feed that returns these pages or errors in order, and then blocks. */
 function stubFeed(...responses: readonly (ChangesResult | KvError)[]) {
-  const asked: ChangesRequest[] = [];
-  const changes = (about: ChangesRequest): Promise<ChangesResult> => {
-    const answer = responses[asked.push(about) - 1];
-    if (answer === undefined) return new Promise(() => {});
-    return answer instanceof KvError ? Promise.reject(answer) : Promise.resolve(answer);
+  const requests: ChangesRequest[] = [];
+  const changes = (overrides: ChangesRequest): Promise<ChangesResult> => {
+    const response = responses[requests.push(overrides) - 1];
+    if (response === undefined) return new Promise(() => {});
+    return response instanceof KvError ? Promise.reject(response) : Promise.resolve(response);
   };
-  return { asked, operations: { changes } };
+  return { requests, operations: { changes } };
 }
 
 interface Subscriber {
-  readonly answer: IncomingMessage;
+  readonly response: IncomingMessage;
   /** The text received so far. */
   readonly text: () => string;
   readonly ended: Promise<void>;
@@ -45,17 +45,17 @@ interface Subscriber {
 
 async function subscribe(path = "/v1/changes/b", headers = {}): Promise<Subscriber> {
   const { host, port } = api?.address ?? {};
-  const about = { host, port, path, agent: false };
-  const sent = request({ ...about, headers: { accept: "text/event-stream", ...headers } });
-  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+  const overrides = { host, port, path, agent: false };
+  const sent = request({ ...overrides, headers: { accept: "text/event-stream", ...headers } });
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
     sent.once("response", resolve).on("error", reject).end();
   });
   let text = "";
-  answer.setEncoding("utf8").on("data", (piece: string) => (text += piece));
+  response.setEncoding("utf8").on("data", (piece: string) => (text += piece));
   const ended = new Promise<void>((resolve) => {
-    answer.once("close", resolve).on("error", () => {});
+    response.once("close", resolve).on("error", () => {});
   });
-  return { answer, text: () => text, ended };
+  return { response, text: () => text, ended };
 }
 
 /** The lines of the stream, with each change's data reduced to its key. */
@@ -67,7 +67,7 @@ function linesOf({ text }: Subscriber): readonly string[] {
 
 describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   test("sends one event per change, with the page's cursor as the id of its last event", async () => {
-    const { asked, operations } = stubFeed(
+    const { requests, operations } = stubFeed(
       { ...page("c1", change("a"), change("b")), isCurrent: false },
       page("c2", change("c")),
       page("c3"),
@@ -78,13 +78,13 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     expect(linesOf(subscriber).join("|")).toBe(
       'retry: 1000|id: c0|a||id: c1|b||id: c2|c||id: c2|event: current|data: {"cursor":"c2"}||:|',
     );
-    const { headers } = subscriber.answer;
+    const { headers } = subscriber.response;
     expect(headers).toMatchObject({
       "content-type": "text/event-stream",
       "x-accel-buffering": "no",
       "cache-control": "no-store",
     });
-    expect(asked.map(({ since, waitMs }) => [since, waitMs])).toEqual([
+    expect(requests.map(({ since, waitMs }) => [since, waitMs])).toEqual([
       ["c0", 0],
       // No wait while catching up, so that the client learns immediately when it is current.
       ["c1", 0],
@@ -101,10 +101,10 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   });
 
   test("resumes from Last-Event-ID, which overrides ?since", async () => {
-    const { asked, operations } = stubFeed(page("c8"));
+    const { requests, operations } = stubFeed(page("c8"));
     api = await openApi({ operations });
     await subscribe("/v1/changes/b?since=now", { "last-event-id": "c7" });
-    expect(asked[0]?.since).toBe("c7");
+    expect(requests[0]?.since).toBe("c7");
   });
 
   test("does not resend a version it has just sent, but reports its expiry", async () => {
@@ -128,7 +128,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     const { operations } = stubFeed(tooOld, page("c1"), tooOld);
     api = await openApi({ operations });
     const accept = { headers: { accept: "text/event-stream" } };
-    expect(await statusOf(await fetchFrom(api, "/v1/changes/b", accept))).toMatchObject({
+    expect(await problemOf(await fetchFrom(api, "/v1/changes/b", accept))).toMatchObject({
       status: 410,
       code: "cursor-too-old",
     });
@@ -149,7 +149,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       api = await openApi({ operations: { changes } });
       const subscriber = await subscribe("/v1/changes/b?since=now", { "last-event-id": "c7" });
       await subscriber.ended;
-      expect(subscriber.answer.statusCode).toBe(200);
+      expect(subscriber.response.statusCode).toBe(200);
       expect(subscriber.text()).toMatch(
         new RegExp(`^retry: 1000\nid: c7\nevent: problem\ndata: {.*"code":"${code}".*}\n\n$`),
       );
@@ -165,20 +165,20 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     api = await openApi({ operations: { changes } });
     const subscriber = await subscribe();
     await Promise.all([subscriber.ended, drained]);
-    expect(subscriber.answer.complete).toBe(true);
+    expect(subscriber.response.complete).toBe(true);
   });
 
   test("retries transient errors from the same cursor", async () => {
-    const { asked, operations } = stubFeed(
-      new KvError("starting-or-draining", "a moment"),
+    const { requests, operations } = stubFeed(
+      new KvError("starting-or-draining", "transient"),
       page("c1"),
-      new KvError("read-unavailable", "a moment"),
+      new KvError("read-unavailable", "transient"),
       page("c2", change("a")),
     );
     api = await openApi({ operations });
     const subscriber = await subscribe();
     await eventually(() => expect(subscriber.text()).toContain("id: c2"));
-    expect(asked.map(({ since }) => since)).toEqual([undefined, undefined, "c1", "c1", "c2"]);
+    expect(requests.map(({ since }) => since)).toEqual([undefined, undefined, "c1", "c1", "c2"]);
   });
 
   test("ends cleanly when the node drains, and a disconnected client does not block the drain", async () => {
@@ -186,11 +186,11 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       since === undefined ? Promise.resolve(page("c1")) : new Promise(() => {});
     api = await openApi({ operations: { changes } });
     const leaving = await subscribe();
-    leaving.answer.destroy();
+    leaving.response.destroy();
     const subscriber = await subscribe();
     await api.drain();
     await subscriber.ended;
-    expect(subscriber.answer.complete).toBe(true);
+    expect(subscriber.response.complete).toBe(true);
   });
 
   test("stops sending changes to a user who has lost access", async () => {
@@ -223,7 +223,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     };
     api = await openApi({ operations: { changes } });
     const subscriber = await subscribe("/v1/changes/b?values");
-    subscriber.answer.pause();
+    subscriber.response.pause();
     // Wait until the socket buffers are full and the page count stops growing.
     let before = -1;
     await eventually(async () => {
@@ -232,9 +232,9 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       expect(count).toBe(before);
     });
     expect(count).toBeLessThan(200);
-    subscriber.answer.resume();
+    subscriber.response.resume();
     await eventually(() => expect(count).toBeGreaterThan(before + 50));
-    subscriber.answer.destroy();
+    subscriber.response.destroy();
   });
 
   test.each(["wait", "timeout=5", "limit=3"])(
@@ -242,8 +242,8 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     async (query) => {
       api = await openApi({ operations: stubFeed(page("c1")).operations });
       const accept = { headers: { accept: "text/event-stream" } };
-      const answer = await fetchFrom(api, `/v1/changes/b?${query}`, accept);
-      expect(await statusOf(answer)).toMatchObject({ status: 400, code: "parameter-invalid" });
+      const response = await fetchFrom(api, `/v1/changes/b?${query}`, accept);
+      expect(await problemOf(response)).toMatchObject({ status: 400, code: "parameter-invalid" });
     },
   );
 
@@ -251,7 +251,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     const origin = "https://app.example.com";
     const { operations } = stubFeed(page("c1"));
     api = await openApi({ operations, options: { corsOrigins: [origin] } });
-    const { answer } = await subscribe("/v1/changes/b", { origin });
-    expect(answer.headers["access-control-allow-origin"]).toBe(origin);
+    const { response } = await subscribe("/v1/changes/b", { origin });
+    expect(response.headers["access-control-allow-origin"]).toBe(origin);
   });
 });

@@ -83,7 +83,7 @@ async function sendRequest(path: string, init: RequestInit = {}): Promise<Respon
   return fetchFrom(api, path, init);
 }
 
-const WHERE = {
+const PLACEMENT_JSON = {
   node: "n1",
   partition: 17,
   epoch: 1,
@@ -112,7 +112,7 @@ describe("GET ?explain", () => {
     expect(response.status).toBe(200);
     expect(response.headers.get("cache-control")).toBe("no-store");
     expect(await response.json()).toEqual({
-      ...WHERE,
+      ...PLACEMENT_JSON,
       clock: "2026-11-25T00:00:02.000Z",
       newest: [DOT],
       replicas: [
@@ -177,7 +177,9 @@ describe("GET ?explain", () => {
   });
 
   test("explain=placement returns the placement without querying replicas", async () => {
-    expect(await (await sendRequest("/v1/kv/default/k?explain=placement")).json()).toEqual(WHERE);
+    expect(await (await sendRequest("/v1/kv/default/k?explain=placement")).json()).toEqual(
+      PLACEMENT_JSON,
+    );
     expect(requests).toEqual([]);
   });
 

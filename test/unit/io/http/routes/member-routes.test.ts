@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { changes, fetchFrom, FIRST, openApi, statusOf } from "../api.ts";
+import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "../api.ts";
 
-const THREE = ["n1", "n2", "n3"].map((id, at) => ({
+const THREE_MEMBERS = ["n1", "n2", "n3"].map((id, at) => ({
   id,
   zone: null,
   weight: 1,
@@ -17,7 +17,7 @@ afterEach(() => api?.drain());
 async function open(
   peers?: string,
 ): Promise<(path: string, init?: RequestInit) => Promise<Response>> {
-  const opened = await openApi({ change: changes(peers) });
+  const opened = await openApi({ change: inMemoryConfigChanges(peers) });
   api = opened;
   return (path, init) => fetchFrom(opened, path, init);
 }
@@ -29,7 +29,7 @@ function put(body: unknown): RequestInit {
 test("GET /v1/members lists the members; HEAD has no body", async () => {
   const sendRequest = await open();
   const list: unknown = await (await sendRequest("/v1/members")).json();
-  expect(list).toEqual({ documentVersion: 1, epoch: 1, members: THREE, transfer: null });
+  expect(list).toEqual({ documentVersion: 1, epoch: 1, members: THREE_MEMBERS, transfer: null });
   const head = await sendRequest("/v1/members", { method: "HEAD" });
   expect([head.status, await head.text()]).toEqual([200, ""]);
 });
@@ -43,13 +43,17 @@ describe("/v1/members/{id}", () => {
       documentVersion: 2,
       epoch: 2,
       members: [
-        ...THREE,
+        ...THREE_MEMBERS,
         { id: "n4", zone: "a", weight: 1, peerAddress: "h4:4", state: "joining" },
       ],
       transfer: { stage: "planned" },
     });
-    const back = await sendRequest("/v1/members/n4", { method: "DELETE" });
-    expect(await back.json()).toMatchObject({ epoch: 3, members: THREE, transfer: null });
+    const cancelled = await sendRequest("/v1/members/n4", { method: "DELETE" });
+    expect(await cancelled.json()).toMatchObject({
+      epoch: 3,
+      members: THREE_MEMBERS,
+      transfer: null,
+    });
   });
 
   test("DELETE starts a decommission, and PUT cancels it", async () => {
@@ -58,11 +62,11 @@ describe("/v1/members/{id}", () => {
     expect(removed.status).toBe(200);
     const n4 = { id: "n4", zone: "a", peerAddress: "h4:4" };
     const transfer = { stage: "planned" };
-    const leaving = { members: [...THREE, { ...n4, state: "leaving" }], transfer };
+    const leaving = { members: [...THREE_MEMBERS, { ...n4, state: "leaving" }], transfer };
     expect(await removed.json()).toMatchObject(leaving);
-    const back = await sendRequest("/v1/members/n4", put({ address: "h4:4", zone: "a" }));
-    const stays = { members: [...THREE, { ...n4, state: "member" }], transfer: null };
-    expect(await back.json()).toMatchObject(stays);
+    const cancelled = await sendRequest("/v1/members/n4", put({ address: "h4:4", zone: "a" }));
+    const stays = { members: [...THREE_MEMBERS, { ...n4, state: "member" }], transfer: null };
+    expect(await cancelled.json()).toMatchObject(stays);
   });
 
   test("DELETE ?dead=true removes a dead member, and accepts data loss only with acceptDataLoss", async () => {
@@ -70,7 +74,7 @@ describe("/v1/members/{id}", () => {
     api = await openApi({
       change: async (change) => {
         requests.push(change);
-        return FIRST;
+        return INITIAL_CONFIG;
       },
     });
     for (const query of ["dead=true", "dead=true&acceptDataLoss=true", "acceptDataLoss=true"]) {
@@ -87,7 +91,7 @@ describe("/v1/members/{id}", () => {
     const sendRequest = await open();
     const headers = { "if-match": '"as-i-saw-it"' };
     for (const init of [put({ address: "h4:4" }), { method: "DELETE" }]) {
-      const refused = await statusOf(await sendRequest("/v1/members/n4", { ...init, headers }));
+      const refused = await problemOf(await sendRequest("/v1/members/n4", { ...init, headers }));
       expect(refused.code).toBe("conditional-needs-strong-bucket");
     }
     expect(await (await sendRequest("/v1/members")).json()).toMatchObject({ documentVersion: 1 });
@@ -95,7 +99,7 @@ describe("/v1/members/{id}", () => {
 
   test("DELETE is rejected, naming the bucket, if fewer than N members would remain", async () => {
     const sendRequest = await open();
-    const refused = await statusOf(await sendRequest("/v1/members/n3", { method: "DELETE" }));
+    const refused = await problemOf(await sendRequest("/v1/members/n3", { method: "DELETE" }));
     expect(refused).toMatchObject({ status: 409, code: "members-refused" });
     expect(refused.detail).toContain("'default' keeps 3 replicas");
   });
@@ -112,7 +116,7 @@ describe("/v1/members/{id}", () => {
     ["N4", { address: "h4:4" }, /'N4' is not a node id/],
   ])("rejects a PUT of %s with %j and says what is invalid", async (id, body, detail) => {
     const sendRequest = await open();
-    const response = await statusOf(await sendRequest(`/v1/members/${id}`, put(body)));
+    const response = await problemOf(await sendRequest(`/v1/members/${id}`, put(body)));
     expect(response).toMatchObject({ status: 400, code: "request-invalid" });
     expect(response.detail).toMatch(detail);
   });
@@ -126,7 +130,7 @@ test.each([
   ["DELETE", "/v1/members/", 400, "request-invalid"],
 ])("%s %s returns %i %s", async (method, path, status, code) => {
   const sendRequest = await open();
-  expect(await statusOf(await sendRequest(path, { method }))).toMatchObject({ status, code });
+  expect(await problemOf(await sendRequest(path, { method }))).toMatchObject({ status, code });
 });
 
 test("a membership change receives ?timeout, and its failure is returned with code and outcome", async () => {
@@ -139,6 +143,6 @@ test("a membership change receives ?timeout, and its failure is returned with co
   });
   const response = await fetchFrom(api, "/v1/members/n3?timeout=70", { method: "DELETE" });
   const unknown = { status: 504, code: "change-unknown", outcome: "unknown" };
-  expect(await statusOf(response)).toMatchObject(unknown);
+  expect(await problemOf(response)).toMatchObject(unknown);
   expect(requests).toEqual([[{ kind: "remove-member", id: "n3" }, 70]]);
 });

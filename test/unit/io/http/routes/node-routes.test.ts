@@ -7,9 +7,15 @@ import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import { finaliseChange } from "../../../../../src/core/layout/finalisation.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { NodeView } from "../../../../../src/ports/node-view.ts";
-import { fetchFrom, FIRST, openApi, PROGRAMS } from "../api.ts";
+import { fetchFrom, INITIAL_CONFIG, openApi, MEMBER_RELEASES } from "../api.ts";
 
-const PLAIN = ["/livez", "/readyz", "/metrics", "/v1/cluster", "/v1/errors/internal"];
+const PATHS_WITHOUT_PARAMETERS = [
+  "/livez",
+  "/readyz",
+  "/metrics",
+  "/v1/cluster",
+  "/v1/errors/internal",
+];
 
 let api: HttpApi | undefined;
 
@@ -93,12 +99,12 @@ describe("/v1/cluster", () => {
   });
 
   test("reports the stage of a rebalance and the partitions this node has left to copy", async () => {
-    const quiet = (await (await sendRequest("/v1/cluster")).json()) as object;
-    expect(quiet).toMatchObject({ transfer: null, arriving: 0 });
+    const idle = (await (await sendRequest("/v1/cluster")).json()) as object;
+    expect(idle).toMatchObject({ transfer: null, arriving: 0 });
     await api?.drain();
     const [n4] = parsePeers("n4=h4:4");
-    if (n4 === undefined) throw new Error("there is one peer");
-    const clusterConfig = changedConfig(FIRST, { kind: "add-member", member: n4 });
+    if (n4 === undefined) throw new Error("expected one peer");
+    const clusterConfig = changedConfig(INITIAL_CONFIG, { kind: "add-member", member: n4 });
     const moving = (await (
       await sendRequest("/v1/cluster", { clusterConfig, arriving: 57 })
     ).json()) as object;
@@ -116,26 +122,26 @@ describe("/v1/cluster", () => {
     };
     const finalAtMs = Date.UTC(2026, 0, 3);
     const common = { release: FORMAT_RELEASE, final: null, identity: null };
-    const due = await clusterStatus({ upgrade: { releases: PROGRAMS, finalAtMs } });
-    expect(due["upgrade"]).toEqual({
+    const scheduled = await clusterStatus({ upgrade: { releases: MEMBER_RELEASES, finalAtMs } });
+    expect(scheduled["upgrade"]).toEqual({
       ...common,
       awaited: null,
       finalAt: "2026-01-03T00:00:00.000Z",
     });
-    expect(due["members"]).toMatchObject([
+    expect(scheduled["members"]).toMatchObject([
       { releaseSince: null },
       { releaseSince: "2026-01-01T00:00:00.000Z" },
       { releaseSince: "2026-01-02T00:00:00.000Z" },
     ]);
-    const [n1, n2] = PROGRAMS;
-    if (n1 === undefined || n2 === undefined) throw new Error("there are three");
+    const [n1, n2] = MEMBER_RELEASES;
+    if (n1 === undefined || n2 === undefined) throw new Error("expected two members");
     const releases = [n1, { ...n2, release: "0.1.0", since: undefined }];
     const mixed = await clusterStatus({ upgrade: { releases, finalAtMs: undefined } });
     expect(mixed["upgrade"]).toEqual({ ...common, awaited: "n2 runs 0.1.0", finalAt: null });
-    const clusterConfig = changedConfig(FIRST, finaliseChange(new Uint8Array(8)));
+    const clusterConfig = changedConfig(INITIAL_CONFIG, finaliseChange(new Uint8Array(8)));
     const final = await clusterStatus({
       clusterConfig,
-      upgrade: { releases: PROGRAMS, finalAtMs },
+      upgrade: { releases: MEMBER_RELEASES, finalAtMs },
     });
     expect(final["upgrade"]).toEqual({
       release: FORMAT_RELEASE,
@@ -160,7 +166,7 @@ test("the type URL of a problem document returns the documentation of its code",
   expect(await (await sendRequest(type)).json()).toEqual(meaning);
 });
 
-describe.each(PLAIN)("%s", (path) => {
+describe.each(PATHS_WITHOUT_PARAMETERS)("%s", (path) => {
   test("rejects unknown parameters and KV headers", async () => {
     const withParameter = await sendRequest(`${path}?verbose`);
     expect(await withParameter.json()).toMatchObject({ code: "parameter-invalid", status: 400 });

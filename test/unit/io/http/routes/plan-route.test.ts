@@ -4,19 +4,19 @@ import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import type { ConfigChange } from "../../../../../src/core/layout/config-change.ts";
 import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { configWithVoters, fetchFrom, FIRST, openApi, statusOf } from "../api.ts";
+import { configWithVoters, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "../api.ts";
 
-const FOUR = "n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4";
+const FOUR_MEMBERS = "n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4";
 
 let api: HttpApi | undefined;
 afterEach(() => api?.drain());
 
 /** Opens a node that applies each change to this configuration and records the requests. */
-async function open(clusterConfig: ClusterConfig = configWithVoters(FOUR)) {
-  const asked: ConfigChange[] = [];
+async function open(clusterConfig: ClusterConfig = configWithVoters(FOUR_MEMBERS)) {
+  const submitted: ConfigChange[] = [];
   const opened = await openApi({
     change: async (change) => {
-      asked.push(change);
+      submitted.push(change);
       return changedConfig(clusterConfig, change);
     },
     view: { clusterConfig },
@@ -27,31 +27,33 @@ async function open(clusterConfig: ClusterConfig = configWithVoters(FOUR)) {
       method,
       ...(body !== undefined && { body: JSON.stringify(body) }),
     });
-  return { ask: requestPlan, asked };
+  return { requestPlan, submitted };
 }
 
 test("GET /v1/plan returns the plan in progress, or null", async () => {
   const idle = await open();
-  expect(await (await idle.ask("GET")).json()).toEqual({
+  expect(await (await idle.requestPlan("GET")).json()).toEqual({
     documentVersion: 1,
     epoch: 1,
     plan: null,
   });
   await api?.drain();
   const change = { kind: "remove-member", id: "n4" } as ConfigChange;
-  const busy = await open(changedConfig(configWithVoters(FOUR), change));
-  const { plan } = (await (await busy.ask("GET")).json()) as { plan: { holdings: unknown } };
+  const busy = await open(changedConfig(configWithVoters(FOUR_MEMBERS), change));
+  const { plan } = (await (await busy.requestPlan("GET")).json()) as {
+    plan: { holdings: unknown };
+  };
   expect(plan).toMatchObject({ stage: "planned", join: [], leave: ["n4"], dead: [], adjust: [] });
-  const held = { n: 3, nextN: 3, buckets: ["default"] };
+  const replication = { n: 3, nextN: 3, buckets: ["default"] };
   const stays = (id: string, now: number) => ({ id, now, next: 256, toCopy: 256 - now });
   const members = [stays("n1", 193), stays("n2", 193), stays("n3", 189)];
   const leaves = { id: "n4", now: 193, next: 0, toCopy: 0 };
-  expect(plan.holdings).toEqual([{ ...held, members: [...members, leaves] }]);
+  expect(plan.holdings).toEqual([{ ...replication, members: [...members, leaves] }]);
 });
 
 test("POST /v1/plan submits all changes at once, and DELETE cancels them", async () => {
-  const { ask, asked } = await open();
-  const made = await ask("POST", {
+  const { requestPlan, submitted } = await open();
+  const created = await requestPlan("POST", {
     join: [{ id: "n5", address: "h5:5", zone: "a", weight: 2 }],
     leave: ["n1"],
     dead: ["n4"],
@@ -59,7 +61,7 @@ test("POST /v1/plan submits all changes at once, and DELETE cancels them", async
     sizes: { default: { n: 2 } },
     acceptDataLoss: true,
   });
-  expect(await made.json()).toMatchObject({
+  expect(await created.json()).toMatchObject({
     documentVersion: 2,
     plan: {
       join: [{ id: "n5", zone: "a", weight: 2, peerAddress: "h5:5" }],
@@ -69,37 +71,37 @@ test("POST /v1/plan submits all changes at once, and DELETE cancels them", async
       sizes: { default: { n: 2, r: 2, w: 2 } },
     },
   });
-  expect(asked).toMatchObject([{ kind: "plan", acceptsLoss: true }]);
-  expect((await ask("DELETE")).status).toBe(200);
-  expect(asked.at(-1)).toEqual({ kind: "take-back" });
+  expect(submitted).toMatchObject([{ kind: "plan", acceptsLoss: true }]);
+  expect((await requestPlan("DELETE")).status).toBe(200);
+  expect(submitted.at(-1)).toEqual({ kind: "take-back" });
 });
 
 test("dryRun returns the plan or its rejection, and changes nothing", async () => {
-  const { ask, asked } = await open(configWithVoters(`${FOUR},n5=h5:5`));
-  const dry = await ask("POST", { dead: ["n4"], dryRun: true });
+  const { requestPlan, submitted } = await open(configWithVoters(`${FOUR_MEMBERS},n5=h5:5`));
+  const dry = await requestPlan("POST", { dead: ["n4"], dryRun: true });
   expect(await dry.json()).toMatchObject({ plan: { stage: "planned", dead: ["n4"] } });
-  const lossy = await statusOf(await ask("POST", { dead: ["n3", "n4"], dryRun: true }));
+  const lossy = await problemOf(await requestPlan("POST", { dead: ["n3", "n4"], dryRun: true }));
   expect(lossy).toMatchObject({ status: 409, code: "data-at-stake" });
   expect(lossy.detail).toMatch(/n3, n4.*'default' \(w=2\) in \d+ partitions/);
-  expect(asked).toEqual([]);
+  expect(submitted).toEqual([]);
 });
 
 test("refuses to remove a connected member, or the coordinator itself, as dead", async () => {
-  const { ask, asked } = await open();
+  const { requestPlan, submitted } = await open();
   for (const [id, body] of [
     ["n2", { dead: ["n2", "n4"], acceptDataLoss: true }],
     ["n1", { dead: ["n1"], dryRun: true }],
   ] as const) {
-    const refused = await statusOf(await ask("POST", body));
+    const refused = await problemOf(await requestPlan("POST", body));
     expect(refused).toMatchObject({ status: 409, code: "members-refused" });
     expect(refused.detail).toContain(`${id} is running and connected`);
   }
-  expect(asked).toEqual([]);
+  expect(submitted).toEqual([]);
 });
 
 test("rejects plans until the upgrade is finalised", async () => {
-  const { ask } = await open(FIRST);
-  const refused = await statusOf(await ask("POST", { leave: ["n3"] }));
+  const { requestPlan } = await open(INITIAL_CONFIG);
+  const refused = await problemOf(await requestPlan("POST", { leave: ["n3"] }));
   const detail = "plans are available once the upgrade to 0.3.0 or a later release is final";
   expect(refused).toMatchObject({ status: 409, code: "upgrade-incomplete", detail });
 });
@@ -134,10 +136,10 @@ describe("POST /v1/plan with an invalid body", () => {
     [{ leave: ["n1"], acceptDataLoss: true }, /requires at least one member in dead/],
     [{ leave: ["n1"], dryRun: "yes" }, /dryRun must be true or false, not "yes"/],
   ])("rejects %j with 400 and says why", async (body, detail) => {
-    const { ask, asked } = await open();
-    const response = await statusOf(await ask("POST", body));
+    const { requestPlan, submitted } = await open();
+    const response = await problemOf(await requestPlan("POST", body));
     expect(response).toMatchObject({ status: 400, code: "request-invalid" });
     expect(response.detail).toMatch(detail);
-    expect(asked).toEqual([]);
+    expect(submitted).toEqual([]);
   });
 });
