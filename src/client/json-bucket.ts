@@ -5,6 +5,7 @@ import type {
   DeleteOptions,
   GetOptions,
   ListEntriesOptions,
+  Merge,
   PutOptions,
   TouchOptions,
   UpdateOptions,
@@ -12,13 +13,27 @@ import type {
 } from "./calls/call-options.ts";
 import { JSON_TYPE, strictJsonText } from "./calls/content.ts";
 import { percentText } from "./calls/target.ts";
-import type { KvClient } from "./client.ts";
+import type { ChangedValue } from "./calls/changes-page.ts";
+import type { KeyValue } from "./calls/list-page.ts";
 import { contentsOf } from "./responses/reading.ts";
 import type { ReadResult, SiblingContent } from "./responses/reading.ts";
 import type { TouchResult, WriteResult } from "./responses/results.ts";
 import type { ChangeEvent } from "./updating/subscribe.ts";
 
 type Key = string | Uint8Array;
+
+/** The methods of `KvClient` that a handle calls. */
+interface Client {
+  get(key: Key, options: GetOptions): Promise<ReadResult>;
+  put(key: Key, value: string, options: PutOptions): Promise<WriteResult>;
+  delete(key: Key, options: DeleteOptions): Promise<WriteResult>;
+  touch(key: Key, options: TouchOptions): Promise<TouchResult>;
+  update(key: Key, merge: Merge, options: UpdateOptions): Promise<WriteResult | undefined>;
+  listKeys(options: ListEntriesOptions): AsyncIterable<Key>;
+  listEntries(options: ListEntriesOptions): AsyncIterable<KeyValue>;
+  watch(key: Key, options: WatchOptions): AsyncIterable<ReadResult>;
+  changes(bucket: string, options: { values: true }): AsyncIterable<ChangeEvent<ChangedValue>>;
+}
 
 /** The options that the handle sets itself. */
 const FIXED = ["bucket", "contentType", "contentEncoding", "values"] as const;
@@ -47,14 +62,14 @@ export interface JsonChange<T> extends ChangeEvent {
 
 /**
  * One bucket whose values are JSON of type `T`, which is not validated at run time. The methods work like those of
- * {@link KvClient}. They throw a TypeError for a stored value that is not JSON, or a new one that JSON cannot represent.
+ * `KvClient`. They throw a TypeError for a stored value that is not JSON, or a new one that JSON cannot represent.
  */
 export class JsonBucket<T = unknown> {
   readonly name: string;
   readonly #merge: JsonBucketOptions<T>["merge"];
-  readonly #client: KvClient;
+  readonly #client: Client;
 
-  constructor(name: string, options: JsonBucketOptions<T>, client: KvClient) {
+  constructor(name: string, options: JsonBucketOptions<T>, client: Client) {
     checkWord("a bucket's name", name);
     checkNames(options, ["merge"]);
     if (options.merge !== undefined && typeof options.merge !== "function") {
