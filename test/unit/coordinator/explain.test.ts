@@ -35,7 +35,7 @@ function statusOf(replica: ReplicaFacts): string {
  * For each R, the possible outcomes and the replica sets that produce them. `+` marks a read
  * repair.
  */
-function readsOf({ reads }: ExplainResult): readonly (readonly string[])[] | undefined {
+function predictedReads({ reads }: ExplainResult): readonly (readonly string[])[] | undefined {
   return reads?.map(({ results }) =>
     results.map(({ outcome, repairs, from }) =>
       [outcome, ...from.map((set) => set.join("")), ...(repairs ? ["+"] : [])].join(" "),
@@ -51,7 +51,7 @@ describe("explain (N=3 R=W=2)", () => {
       const result = await explain(node);
       expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "equal"]);
       expect(result.newest.map(({ timestamp }) => timestamp)).toEqual([version.timestamp]);
-      expect(readsOf(result)).toEqual([
+      expect(predictedReads(result)).toEqual([
         ["found n1 n2 n3"],
         ["found n1n2 n1n3 n2n3"],
         ["found n1n2n3"],
@@ -68,7 +68,7 @@ describe("explain (N=3 R=W=2)", () => {
     await cluster.untilConnected();
     const before = await explain(n3);
     expect(before.replicas.map(statusOf)).toEqual(["equal", "equal", "behind"]);
-    expect(readsOf(before)).toEqual([
+    expect(predictedReads(before)).toEqual([
       ["found n1 n2", "found n3"],
       ["found n1n2", "found n1n3 n2n3 +"],
       ["found n1n2n3 +"],
@@ -89,14 +89,14 @@ describe("explain (N=3 R=W=2)", () => {
     await cluster.untilConnected();
     const result = await explain(n2);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "absent"]);
-    expect(readsOf(result)?.[0]).toEqual(["found n1 n2", "absent n3"]);
+    expect(predictedReads(result)?.[0]).toEqual(["found n1 n2", "absent n3"]);
   });
 
   test("reports all replicas as equal if none has the key", async () => {
     const { n1, explain } = await openCluster();
     const result = await explain(n1);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "equal"]);
-    expect(readsOf(result)?.[2]).toEqual(["absent n1n2n3"]);
+    expect(predictedReads(result)?.[2]).toEqual(["absent n1n2n3"]);
   });
 
   test("does not wait for an unreachable replica, and predicts that R=3 is unavailable", async () => {
@@ -107,7 +107,7 @@ describe("explain (N=3 R=W=2)", () => {
     const result = await explain(n1);
     expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "equal", "not-sent"]);
-    expect(readsOf(result)).toEqual([["found n1 n2"], ["found n1n2"], ["read-unavailable"]]);
+    expect(predictedReads(result)).toEqual([["found n1 n2"], ["found n1n2"], ["read-unavailable"]]);
   });
 
   test("waits for an unresponsive replica until the deadline, then reports the others", async () => {
@@ -126,13 +126,13 @@ describe("explain (N=3 R=W=2)", () => {
   test("still responds on a non-replica node that cannot reach any replica", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((n) => cluster.node(n));
-    if (!n1 || !n2 || !n3 || !n4) throw new Error("there are four");
+    if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     const key = cluster.keyOf(n1, n2, n3);
     cluster.cut([n4], [n1, n2, n3]);
     const result = await cluster.run(n4.explain(key));
     expect(result.replicas.map(statusOf)).toEqual(["not-sent", "not-sent", "not-sent"]);
     expect(result.newest).toEqual([]);
-    expect(readsOf(result)).toEqual([
+    expect(predictedReads(result)).toEqual([
       ["read-unavailable"],
       ["read-unavailable"],
       ["read-unavailable"],
@@ -147,17 +147,17 @@ describe("explain (N=3 R=W=2)", () => {
     cluster.heal([n2], [n1, n3]);
     await cluster.untilConnected();
     n3.kill();
-    n3.disk.rot(addressOf(key), utf8("rotten"));
+    n3.disk.rot(addressOf(key), utf8("garbage"));
     await cluster.run(n3.start());
     await cluster.untilConnected();
     const result = await explain(n1);
     expect(result.replicas.map(statusOf)).toEqual(["equal", "behind", "damaged-record"]);
-    expect(readsOf(result)?.[1]).toEqual(["found n1n2 +"]);
+    expect(predictedReads(result)?.[1]).toEqual(["found n1n2 +"]);
   });
 
   test.each([
     ["a read's write-back fails if a replica is partitioned (W=3)", "cut", "read-unconfirmed"],
-    ["a read's write-back succeeds over a corrupt record (W=3)", "rot", "found"],
+    ["a read's write-back succeeds over a corrupt record (W=3)", "corruption", "found"],
   ] as const)("correctly predicts that %s", async (_name, fault, outcome) => {
     const { cluster, n1, n2, n3, key, explain } = await openCluster({ bucket: { w: 3 } });
     await cluster.run(n1.put(key, "old"));
@@ -165,11 +165,11 @@ describe("explain (N=3 R=W=2)", () => {
     await cluster.run(n1.put(key, "new", { w: 2 }));
     cluster.heal([n2], [n1, n3]);
     n3.kill();
-    if (fault === "rot") n3.disk.rot(addressOf(key), utf8("rotten"));
+    if (fault === "corruption") n3.disk.rot(addressOf(key), utf8("garbage"));
     await cluster.run(n3.start());
     await cluster.untilConnected();
     if (fault === "cut") cluster.cut([n3], [n1, n2]);
-    expect(readsOf(await explain(n1))?.[1]).toEqual([`${outcome} n1n2 +`]);
+    expect(predictedReads(await explain(n1))?.[1]).toEqual([`${outcome} n1n2 +`]);
     const read = n1.get(key, { r: 2 });
     const end = await cluster.run(
       read.then(valueOf, (error: unknown) => error instanceof KvError && error.code),
@@ -194,7 +194,7 @@ describe("explain (N=3 R=W=2)", () => {
     expect(expiring && expiring.expiresAt).toBe(msOfTimestamp(version.timestamp) + 1_000);
     await cluster.run(n2.delete(key, { w: 3 }));
     const deleted = await explain(n1);
-    expect(readsOf(deleted)?.[2]).toEqual(["deleted n1n2n3"]);
+    expect(predictedReads(deleted)?.[2]).toEqual(["deleted n1n2n3"]);
     expect(deleted.replicas).toMatchObject([
       { record: { versions: [{ content: undefined }] } },
       {},
@@ -213,7 +213,7 @@ describe("explain (N=3 R=W=2)", () => {
     const diverged = await explain(n3);
     expect(diverged.replicas.map(statusOf)).toEqual(["concurrent", "concurrent", "concurrent"]);
     expect(diverged.newest).toHaveLength(2);
-    expect(readsOf(diverged)).toEqual([
+    expect(predictedReads(diverged)).toEqual([
       ["found n1", "found n2 n3"],
       ["siblings n1n2 n1n3 +", "found n2n3"],
       ["siblings n1n2n3 +"],
@@ -221,7 +221,7 @@ describe("explain (N=3 R=W=2)", () => {
     await cluster.run(n3.get(key, { r: 3 }));
     const merged = await explain(n3);
     expect(merged.replicas.map(statusOf)).toEqual(["equal", "equal", "equal"]);
-    expect(readsOf(merged)?.[0]).toEqual(["siblings n1 n2 n3"]);
+    expect(predictedReads(merged)?.[0]).toEqual(["siblings n1 n2 n3"]);
   });
 
   test("sends only reads and leaves the stored values unchanged", async () => {

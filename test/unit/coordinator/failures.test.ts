@@ -121,12 +121,12 @@ describe("one node of three down (N=3 R=W=2)", () => {
 
   test.each(["getMany", "overload"])(
     "a read immediately tries another replica when one fails (%s)",
-    async (how) => {
-      const options = how === "overload" ? { readQueueMax: 1 } : {};
+    async (fault) => {
+      const options = fault === "overload" ? { readQueueMax: 1 } : {};
       const cluster = await VirtualCluster.open({ options });
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       const key = cluster.keyOf(n1, n2, n3);
-      if (how === "overload") {
+      if (fault === "overload") {
         n2.disk.pause = () => new Promise(() => {});
         void n2.get(cluster.keyOf(n2, n1, n3), { r: 1 });
         await cluster.time.advance(0);
@@ -137,7 +137,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
       expect((await cluster.run(n1.get(key))).version).toBeUndefined();
       expect(cluster.time.now() - startedAt).toBe(4 * LATENCY_MS);
       expect(n1.telemetry.count("spareRequests", "read")).toBe(1);
-      const reason = how === "overload" ? "overloaded" : "storage-error";
+      const reason = fault === "overload" ? "overloaded" : "storage-error";
       expect(n1.telemetry.count("replicaAnswers", "n2", "read", reason)).toBe(1);
     },
   );
@@ -321,25 +321,25 @@ describe("a write without enough acknowledgements", () => {
 
   test("fails as not-applied if all replicas become unreachable after the timestamp query", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
-    const outsider = cluster.node(4);
+    const nonReplica = cluster.node(4);
     const replicas = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
     // A node's first timestamp waits for its lease to reach the disk. Blocking the disk therefore
     // pauses the write after its timestamp query.
     let leaseWritten: () => void = () => {};
-    outsider.disk.pause = () =>
+    nonReplica.disk.pause = () =>
       new Promise((resolve) => {
         leaseWritten = resolve;
       });
-    const failure = failureOf(outsider.put(key, "v"));
-    await cluster.time.runUntil(() => timestampResponses(outsider) === 2);
-    cluster.cut([outsider], replicas);
-    outsider.disk.pause = () => Promise.resolve();
+    const failure = failureOf(nonReplica.put(key, "v"));
+    await cluster.time.runUntil(() => timestampResponses(nonReplica) === 2);
+    cluster.cut([nonReplica], replicas);
+    nonReplica.disk.pause = () => Promise.resolve();
     leaseWritten();
     const error = await cluster.run(failure);
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     expect(cluster.requests.map(({ kind }) => kind)).toEqual(["timestamp", "timestamp"]);
-    cluster.heal([outsider], replicas);
+    cluster.heal([nonReplica], replicas);
     await cluster.time.advance(5_000);
     expect(cluster.stored(key)).toEqual([undefined, undefined, undefined, undefined]);
   });
@@ -351,7 +351,7 @@ describe("a write without enough acknowledgements", () => {
     const first = cluster.keyOf(n1, n2, n3);
     const second = cluster.keyOf(n1, n3, n2);
     const third = cluster.keyOf(n2, n1, n3);
-    await cluster.run(n4.put(cluster.keyOf(n4, n1, n2), "takes n4's lease"));
+    await cluster.run(n4.put(cluster.keyOf(n4, n1, n2), "warm-up"));
     await cluster.time.advance(100);
     for (const { disk } of [n1, n2, n3]) {
       disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());

@@ -21,7 +21,7 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
   test("record each replica's latency, even if it responds after the quorum", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    await cluster.run(n1.put("takes the lease", "v"));
+    await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
     cluster.deliveryPolicy = ({ from, leg }) => [
       leg === "response" && from === n3.id ? 40 : LATENCY_MS,
@@ -39,7 +39,7 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
   test("count a failed replica request without recording its latency", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    await cluster.run(n1.put("takes the lease", "v"));
+    await cluster.run(n1.put("warm-up", "v"));
     const before = n1.telemetry.observations("replicaDuration", "n2", "write").length;
     cluster.cut([n1], [n2]);
     await cluster.run(n1.put(cluster.keyOf(n1, n2, n3), "v"));

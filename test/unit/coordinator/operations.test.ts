@@ -82,10 +82,10 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     await cluster.run(cluster.node(1).put("k", "value"));
     await cluster.time.advance(100);
-    const [one, two, three] = cluster.nodes.map((node) => node.record("k")?.bytes);
-    expect(one).toBeDefined();
-    expect(two).toEqual(one);
-    expect(three).toEqual(one);
+    const [onN1, onN2, onN3] = cluster.nodes.map((node) => node.record("k")?.bytes);
+    expect(onN1).toBeDefined();
+    expect(onN2).toEqual(onN1);
+    expect(onN3).toEqual(onN1);
   });
 
   test("concurrent writes to one key through all nodes converge on the highest timestamp", async () => {
@@ -99,9 +99,9 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
       ({ version }) => version.timestamp,
     );
     await cluster.time.advance(1_000);
-    const [one, two, three] = cluster.nodes.map((node) => node.record("k")?.bytes);
-    expect(two).toEqual(one);
-    expect(three).toEqual(one);
+    const [onN1, onN2, onN3] = cluster.nodes.map((node) => node.record("k")?.bytes);
+    expect(onN2).toEqual(onN1);
+    expect(onN3).toEqual(onN1);
     const newest = timestamps.toSorted((a, b) => b - a)[0];
     expect(cluster.node(1).record("k")?.version.timestamp).toBe(newest);
     expect(cluster.stored("k")[0]).toBe(
@@ -137,9 +137,9 @@ describe("a coordinator outside the preference list (5 nodes, N=3)", () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
     const [n4, n5] = [cluster.node(4), cluster.node(5)];
-    for (const outsider of [n4, n5]) {
-      const value = `from ${outsider.id}`;
-      await cluster.run(outsider.put(key, value));
+    for (const nonReplica of [n4, n5]) {
+      const value = `from ${nonReplica.id}`;
+      await cluster.run(nonReplica.put(key, value));
       await cluster.time.advance(100);
       expect(cluster.stored(key)).toEqual([value, value, value, undefined, undefined]);
       for (const node of cluster.nodes) {

@@ -16,14 +16,14 @@ test.each([
   ["get", false, { code: "starting-or-draining", outcome: "not-applied" }],
 ] as const)(
   "a %s that spans a machine suspend succeeds only if the configuration lease is renewed (renewed: %s)",
-  async (kind, isConfirmed, expected) => {
+  async (kind, isLeaseRenewed, expected) => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "v"));
     const { deliveryPolicy } = cluster;
     cluster.deliveryPolicy = (message) => {
       const isHeartbeat = decodeRequest(message.request).request.kind === "heartbeat";
-      if (isHeartbeat) return isConfirmed ? deliveryPolicy(message) : [];
+      if (isHeartbeat) return isLeaseRenewed ? deliveryPolicy(message) : [];
       return deliveryPolicy(message).map((at) => (typeof at === "number" ? at + 20 : at));
     };
     const options = { timeoutMs: TIMEOUT_MS };

@@ -37,8 +37,8 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     const first = await cluster.run(cluster.node(1).put("k", "v", { writeId }));
     await cluster.time.advance(100);
     const stored = cluster.nodes.map((node) => node.record("k")?.bytes);
-    const again = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
-    expect(again.version).toEqual(first.version);
+    const retried = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
+    expect(retried.version).toEqual(first.version);
     await cluster.time.advance(100);
     expect(cluster.nodes.map((node) => node.record("k")?.bytes)).toEqual(stored);
     expect(cluster.node(2).telemetry.count("knownWrites")).toBe(1);
@@ -48,8 +48,8 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     const first = await cluster.run(cluster.node(1).put("k", "mine", { writeId }));
     const other = await cluster.run(cluster.node(3).put("k", "other"));
-    const again = await cluster.run(cluster.node(2).put("k", "mine", { writeId, attempt: 2 }));
-    expect(again.version).toEqual(first.version);
+    const retried = await cluster.run(cluster.node(2).put("k", "mine", { writeId, attempt: 2 }));
+    expect(retried.version).toEqual(first.version);
     for (const node of cluster.nodes) {
       const read = await cluster.run(node.get("k"));
       expect([valueOf(read), read.version?.timestamp]).toEqual(["other", other.version.timestamp]);
@@ -71,8 +71,8 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
       await cluster.time.advance(100);
       cluster.node(down).kill();
       const via = cluster.node((down % 3) + 1);
-      const again = await cluster.run(via.put("k", "v", { writeId, attempt: 2 }));
-      expect(again.version).toEqual(first.version);
+      const retried = await cluster.run(via.put("k", "v", { writeId, attempt: 2 }));
+      expect(retried.version).toEqual(first.version);
     }
   });
 
@@ -82,8 +82,8 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     for (const node of cluster.nodes) node.losePower();
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
     await cluster.untilConnected();
-    const again = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
-    expect(again.version).toEqual(first.version);
+    const retried = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
+    expect(retried.version).toEqual(first.version);
   });
 
   test("is recognised after 15 later writes, but applied again after 16", async () => {
@@ -94,8 +94,8 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
       const cluster = await VirtualCluster.open();
       const first = await cluster.run(cluster.node(1).put("k", "v", { writeId }));
       for (let i = 0; i < between; i++) await cluster.run(cluster.node(2).put("k", `${i}`));
-      const again = await cluster.run(cluster.node(3).put("k", "v", { writeId, attempt: 2 }));
-      expect(again.version.timestamp === first.version.timestamp).toBe(recognised);
+      const retried = await cluster.run(cluster.node(3).put("k", "v", { writeId, attempt: 2 }));
+      expect(retried.version.timestamp === first.version.timestamp).toBe(recognised);
     }
   });
 
@@ -106,8 +106,8 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     const still = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
     expect(still.version).toEqual(first.version);
     await cluster.run(cluster.node(3).put("k", "later"));
-    const again = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 3 }));
-    expect(again.version.timestamp).toBeGreaterThan(first.version.timestamp);
+    const retried = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 3 }));
+    expect(retried.version.timestamp).toBeGreaterThan(first.version.timestamp);
   });
 });
 
@@ -120,8 +120,8 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     const error = await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
     cluster.deliveryPolicy = () => [LATENCY_MS];
-    const again = await cluster.run(n1.put(key, "v", { writeId, attempt: 2 }));
-    expect(again.version.timestamp).toBe(error.data.stamp);
+    const retried = await cluster.run(n1.put(key, "v", { writeId, attempt: 2 }));
+    expect(retried.version.timestamp).toBe(error.data.stamp);
     await cluster.time.advance(100);
     const timestamps = cluster.nodes.map((node) => recordedTimestamp(node, key));
     expect(timestamps).toEqual([1, 2, 3].map(() => error.data.stamp));
@@ -135,8 +135,8 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     const error = await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));
     cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.cut([n1], [n2, n3]);
-    const again = await cluster.run(n2.put(key, "v", { writeId, attempt: 2 }));
-    expect(again.version.timestamp).toBeGreaterThan(Number(error.data.stamp));
+    const retried = await cluster.run(n2.put(key, "v", { writeId, attempt: 2 }));
+    expect(retried.version.timestamp).toBeGreaterThan(Number(error.data.stamp));
   });
 
   test("fails with write-unknown if it finds the first attempt but cannot replicate it", async () => {
@@ -234,7 +234,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     await cluster.run(
       node.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "any" }),
     );
-    const again = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
-    expect(again.version).toEqual(first.version);
+    const retried = await cluster.run(cluster.node(2).put("k", "v", { writeId, attempt: 2 }));
+    expect(retried.version).toEqual(first.version);
   },
 );

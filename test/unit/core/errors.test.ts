@@ -35,18 +35,18 @@ describe("the error table", () => {
   });
 
   test("every 4xx and 503 error has the outcome not-applied", () => {
-    const proven = CODES.filter((code) => {
+    const rejections = CODES.filter((code) => {
       const { status } = ERRORS[code];
       return status === 503 || (status !== undefined && status < 500);
     });
-    expect(proven.length).toBeGreaterThan(10);
-    expect(proven.filter((code) => ERRORS[code].outcome !== "not-applied")).toEqual([]);
+    expect(rejections.length).toBeGreaterThan(10);
+    expect(rejections.filter((code) => ERRORS[code].outcome !== "not-applied")).toEqual([]);
   });
 
   test("every 429 and 503 error advises a retry after a delay", () => {
-    const forLoad = CODES.filter((code) => [429, 503].includes(ERRORS[code].status ?? 0));
-    expect(forLoad).toContain("overloaded");
-    expect(forLoad.filter((code) => ERRORS[code].retry !== "after")).toEqual([]);
+    const retryable = CODES.filter((code) => [429, 503].includes(ERRORS[code].status ?? 0));
+    expect(retryable).toContain("overloaded");
+    expect(retryable.filter((code) => ERRORS[code].retry !== "after")).toEqual([]);
   });
 });
 

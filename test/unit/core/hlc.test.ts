@@ -132,8 +132,8 @@ describe("timestamps and milliseconds", () => {
 
   test("msOfTimestamp ignores the counter", () => {
     const ms = fc.integer({ min: 0, max: 2 ** 42 - 1 });
-    forAll([ms, fc.integer({ min: 0, max: 2047 })], (of, counter) =>
-      expect(msOfTimestamp((timestampOfMs(of) + counter) as HlcTimestamp)).toBe(of),
+    forAll([ms, fc.integer({ min: 0, max: 2047 })], (millis, counter) =>
+      expect(msOfTimestamp((timestampOfMs(millis) + counter) as HlcTimestamp)).toBe(millis),
     );
   });
 

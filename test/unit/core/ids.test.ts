@@ -165,7 +165,7 @@ describe("a key", () => {
   });
 
   test("may contain any bytes and is returned unchanged", () => {
-    forAll([bytes({ minLength: 1, maxLength: 50 })], (of) => expect(parseKey(of)).toBe(of));
+    forAll([bytes({ minLength: 1, maxLength: 50 })], (data) => expect(parseKey(data)).toBe(data));
   });
 });
 

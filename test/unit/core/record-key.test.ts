@@ -17,8 +17,8 @@ import { forAll } from "./support/for-all.ts";
 const DEFAULT = parseBucketName("default");
 
 /** Reference check: splits the bytes into bucket and key, and rebuilds the record key from them. */
-function naiveIsRecordKey(of: Uint8Array): boolean {
-  const text = latin1Text(of);
+function naiveIsRecordKey(data: Uint8Array): boolean {
+  const text = latin1Text(data);
   const match = /^r[^]{2}([a-z0-9][a-z0-9._-]{0,62})([^\t-\xff])([^]{1,1024})$/.exec(text);
   const [, bucket, segments, rest] = match ?? [];
   if (bucket === undefined || rest === undefined) return false;
@@ -31,9 +31,9 @@ function naiveIsRecordKey(of: Uint8Array): boolean {
 }
 
 test("isInBucket distinguishes buckets whose names share a prefix", () => {
-  const address = recordKey(parseBucketName("carts"), parseKey(utf8("k")));
+  const storageKey = recordKey(parseBucketName("carts"), parseKey(utf8("k")));
   const buckets = ["carts", "cart", "carts2", "carta", "k"].map(parseBucketName);
-  expect(buckets.map((bucket) => isInBucket(address, bucket))).toEqual([
+  expect(buckets.map((bucket) => isInBucket(storageKey, bucket))).toEqual([
     true,
     false,
     false,
@@ -45,13 +45,13 @@ test("isInBucket distinguishes buckets whose names share a prefix", () => {
 describe("recordKey", () => {
   test("is 'r', the partition in 2 bytes, the bucket, NUL, the key", () => {
     forAll([bucketName, key], (bucket, k) => {
-      const named = [...utf8(bucket), 0, ...k];
-      const partition = Math.floor(hash32(Uint8Array.from(named)) / 2 ** 24);
-      const address = recordKey(bucket, k);
-      expect([...address]).toEqual([0x72, 0, partition, ...named]);
-      expect(partitionOfRecordKey(address)).toBe(partition);
-      expect(bucketOfRecordKey(address)).toBe(bucket);
-      expect(isInBucket(address, bucket)).toBe(true);
+      const bucketAndKey = [...utf8(bucket), 0, ...k];
+      const partition = Math.floor(hash32(Uint8Array.from(bucketAndKey)) / 2 ** 24);
+      const storageKey = recordKey(bucket, k);
+      expect([...storageKey]).toEqual([0x72, 0, partition, ...bucketAndKey]);
+      expect(partitionOfRecordKey(storageKey)).toBe(partition);
+      expect(bucketOfRecordKey(storageKey)).toBe(bucket);
+      expect(isInBucket(storageKey, bucket)).toBe(true);
     });
   });
 
@@ -94,9 +94,9 @@ describe("recordKey", () => {
       (keys) => {
         const groups = new Map<number, Uint8Array[]>();
         for (const k of keys.toSorted(compareBytes)) {
-          const address = recordKey(DEFAULT, k);
-          const partition = partitionOfRecordKey(address);
-          groups.set(partition, [...(groups.get(partition) ?? []), address]);
+          const storageKey = recordKey(DEFAULT, k);
+          const partition = partitionOfRecordKey(storageKey);
+          groups.set(partition, [...(groups.get(partition) ?? []), storageKey]);
         }
         for (const group of groups.values()) {
           expect(group.map(hex)).toEqual(group.toSorted(compareBytes).map(hex));
@@ -110,12 +110,12 @@ describe("recordKey", () => {
 
   test("keeps the keys of each partition and bucket contiguous", () => {
     const buckets = ["a", "a-b", "b"].map(parseBucketName);
-    const addresses = buckets.flatMap((bucket) =>
+    const storageKeys = buckets.flatMap((bucket) =>
       Array.from({ length: 500 }, (_, i) => recordKey(bucket, parseKey(utf8(`key ${i}`)))),
     );
-    const runs = addresses
+    const runs = storageKeys
       .toSorted(compareBytes)
-      .map((address) => `${partitionOfRecordKey(address)} ${bucketOfRecordKey(address)}`)
+      .map((storageKey) => `${partitionOfRecordKey(storageKey)} ${bucketOfRecordKey(storageKey)}`)
       .filter((group, i, all) => group !== all[i - 1]);
     expect(new Set(runs).size).toBe(runs.length);
   });
@@ -123,14 +123,14 @@ describe("recordKey", () => {
 
 describe("parseRecordKey", () => {
   test("returns a valid record key unchanged", () => {
-    forAll([recordKeys], (address) => expect(parseRecordKey(address)).toBe(address));
+    forAll([recordKeys], (storageKey) => expect(parseRecordKey(storageKey)).toBe(storageKey));
   });
 
   test("refuses all of the 65,535 wrong partitions", () => {
-    const address = recordKey(DEFAULT, parseKey(utf8("a")));
+    const storageKey = recordKey(DEFAULT, parseKey(utf8("a")));
     let accepted = 0;
     for (let partition = 0; partition < 65_536; partition++) {
-      const moved = Uint8Array.from(address);
+      const moved = Uint8Array.from(storageKey);
       moved.set([partition >> 8, partition & 0xff], 1);
       if (parseRecordKey(moved) !== undefined) accepted += 1;
     }
@@ -138,9 +138,9 @@ describe("parseRecordKey", () => {
   });
 
   test("refuses another kind byte", () => {
-    const address = recordKey(DEFAULT, parseKey(utf8("a")));
+    const storageKey = recordKey(DEFAULT, parseKey(utf8("a")));
     for (let kind = 0; kind < 256; kind++) {
-      const other = Uint8Array.from([kind, ...address.subarray(1)]);
+      const other = Uint8Array.from([kind, ...storageKey.subarray(1)]);
       expect(parseRecordKey(other) !== undefined).toBe(kind === 0x72);
     }
   });
@@ -148,10 +148,10 @@ describe("parseRecordKey", () => {
   test("rejects a truncated record key unless it is itself valid", () => {
     forAll(
       [recordKeys],
-      (address) => {
-        for (let length = 0; length < Math.min(address.byteLength, 120); length++) {
-          const cut = address.subarray(0, length);
-          expect(parseRecordKey(cut) !== undefined).toBe(naiveIsRecordKey(cut));
+      (storageKey) => {
+        for (let length = 0; length < Math.min(storageKey.byteLength, 120); length++) {
+          const truncated = storageKey.subarray(0, length);
+          expect(parseRecordKey(truncated) !== undefined).toBe(naiveIsRecordKey(truncated));
         }
       },
       100,
@@ -159,11 +159,11 @@ describe("parseRecordKey", () => {
   });
 
   test("rejects a flipped bit unless the result is another key of the same partition", () => {
-    const address = recordKey(DEFAULT, parseKey(utf8("some/key")));
+    const storageKey = recordKey(DEFAULT, parseKey(utf8("some/key")));
     const bucketEnds = 3 + DEFAULT.length;
     const keyBits = Array.from({ length: 8 * 8 }, (_, i) => (bucketEnds + 1) * 8 + i);
     const headBits = Array.from({ length: 3 * 8 }, (_, i) => i);
-    const flips = [...headBits, ...keyBits].map((bit) => withBitFlipped(address, bit));
+    const flips = [...headBits, ...keyBits].map((bit) => withBitFlipped(storageKey, bit));
     expect(flips.map((it) => parseRecordKey(it) !== undefined)).toEqual(
       flips.map(naiveIsRecordKey),
     );
@@ -176,29 +176,36 @@ describe("parseRecordKey", () => {
     );
     forAll(
       [foreign],
-      (of) => {
-        expect([undefined, of]).toContain(parseRecordKey(of));
+      (data) => {
+        expect([undefined, data]).toContain(parseRecordKey(data));
       },
       2_000,
     );
   });
 
   /** Builds a record key without validating the bucket or the key. */
-  function addressed(named: readonly number[]): Uint8Array {
-    return Uint8Array.from([0x72, 0, hash32(Uint8Array.from(named)) >>> 24, ...named]);
+  function withValidPrefix(bucketAndKey: readonly number[]): Uint8Array {
+    return Uint8Array.from([
+      0x72,
+      0,
+      hash32(Uint8Array.from(bucketAndKey)) >>> 24,
+      ...bucketAndKey,
+    ]);
   }
 
   function unchecked(bucket: string, keyBytes: number): Uint8Array {
-    return addressed([...utf8(bucket), 0, ...new Uint8Array(keyBytes).fill(0x61)]);
+    return withValidPrefix([...utf8(bucket), 0, ...new Uint8Array(keyBytes).fill(0x61)]);
   }
 
   test("requires a valid bucket, NUL and a key, even if the partition is correct", () => {
-    const named = fc.array(fc.constantFrom(0, 0x2d, 0x41, 0x61, 0x62, 0xff), { maxLength: 6 });
+    const bucketAndKey = fc.array(fc.constantFrom(0, 0x2d, 0x41, 0x61, 0x62, 0xff), {
+      maxLength: 6,
+    });
     forAll(
-      [named],
+      [bucketAndKey],
       (it) => {
-        const address = addressed(it);
-        expect(parseRecordKey(address) !== undefined).toBe(naiveIsRecordKey(address));
+        const storageKey = withValidPrefix(it);
+        expect(parseRecordKey(storageKey) !== undefined).toBe(naiveIsRecordKey(storageKey));
       },
       2_000,
     );
@@ -211,13 +218,13 @@ describe("parseRecordKey", () => {
   test.each([
     ["an empty bucket", unchecked("", 1)],
     ["an empty key", unchecked("b", 0)],
-    ["a bucket without NUL", addressed([...utf8("bucket")])],
-    ["nothing but kind and partition", addressed([])],
+    ["a bucket without NUL", withValidPrefix([...utf8("bucket")])],
+    ["nothing but kind and partition", withValidPrefix([])],
     ["a bucket in capitals", unchecked("Default", 1)],
     ["a bucket of 64 characters", unchecked("b".repeat(64), 1)],
     ["a key of 1,025 bytes", unchecked("b", 1025)],
-  ])("rejects %s", (_, address) => {
-    expect(parseRecordKey(address)).toBeUndefined();
+  ])("rejects %s", (_, storageKey) => {
+    expect(parseRecordKey(storageKey)).toBeUndefined();
   });
 });
 
@@ -233,17 +240,22 @@ describe("with two partition segments", () => {
     ["user", "user"],
     ["//a", "/"],
   ])("%s has the partition key %s", (text, partitionKey) => {
-    const address = addressOf(text);
-    expect(partitionOfRecordKey(address)).toBe(hash32(utf8(`default\u0002${partitionKey}`)) >>> 24);
-    expect([parseRecordKey(address), bucketOfRecordKey(address)]).toEqual([address, DEFAULT]);
-    expect(keyHash(address)).toBe(keyHash(addressOf(text, 0)));
+    const storageKey = addressOf(text);
+    expect(partitionOfRecordKey(storageKey)).toBe(
+      hash32(utf8(`default\u0002${partitionKey}`)) >>> 24,
+    );
+    expect([parseRecordKey(storageKey), bucketOfRecordKey(storageKey)]).toEqual([
+      storageKey,
+      DEFAULT,
+    ]);
+    expect(keyHash(storageKey)).toBe(keyHash(addressOf(text, 0)));
   });
 
   test("a record key is valid in exactly one partition", () => {
-    const address = addressOf("user/42/orders/7");
+    const storageKey = addressOf("user/42/orders/7");
     const valid = Array.from({ length: 256 }, (_, at) => at).filter((at) =>
-      parseRecordKey(Uint8Array.from(address).with(2, at)),
+      parseRecordKey(Uint8Array.from(storageKey).with(2, at)),
     );
-    expect(valid).toEqual([partitionOfRecordKey(address)]);
+    expect(valid).toEqual([partitionOfRecordKey(storageKey)]);
   });
 });

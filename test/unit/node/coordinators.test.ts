@@ -11,7 +11,11 @@ function withTtl(ttlSeconds: number): ConfigChange {
 }
 
 /** How long the change took, in virtual time. */
-async function changeMs(cluster: VirtualCluster, node: VirtualNode, ttl: number): Promise<number> {
+async function timeTtlChange(
+  cluster: VirtualCluster,
+  node: VirtualNode,
+  ttl: number,
+): Promise<number> {
   const startedAt = cluster.time.now();
   await cluster.run(node.change(withTtl(ttl)));
   return cluster.time.now() - startedAt;
@@ -21,27 +25,27 @@ test.each(["lww", "siblings", "strong"] as const)(
   "a coordinator-only node serves reads and writes without using its disk (%s)",
   async (mode) => {
     const cluster = await VirtualCluster.open({ bucket: { mode } });
-    const d = await cluster.coordinator();
-    await cluster.run(d.put("key", "old"));
-    const old = await cluster.run(d.get("key"));
-    await cluster.run(d.put("key", "new", { context: old.context }));
+    const coordinator = await cluster.coordinator();
+    await cluster.run(coordinator.put("key", "old"));
+    const old = await cluster.run(coordinator.get("key"));
+    await cluster.run(coordinator.put("key", "new", { context: old.context }));
     const now = await cluster.run(cluster.node(1).get("key"));
     expect([valueOf(old), valueOf(now)]).toEqual(["old", "new"]);
     expect(now.siblings.length).toBeLessThan(2);
-    expect((await cluster.run(d.list())).keys).toHaveLength(1);
-    expect(d.disk.calls).toEqual({ getMany: 0, batch: 0, sync: 0 });
+    expect((await cluster.run(coordinator.list())).keys).toHaveLength(1);
+    expect(coordinator.disk.calls).toEqual({ getMany: 0, batch: 0, sync: 0 });
   },
 );
 
 test("a missed write reaches its replica even after the coordinator-only node has crashed", async () => {
   const options = { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: 86_400_000 };
   const cluster = await VirtualCluster.open({ options });
-  const d = await cluster.coordinator();
+  const coordinator = await cluster.coordinator();
   const n3 = cluster.node(3);
   n3.kill();
-  await cluster.run(d.put("key", "value"));
+  await cluster.run(coordinator.put("key", "value"));
   await cluster.time.advance(500);
-  d.kill();
+  coordinator.kill();
   await cluster.run(n3.start());
   await cluster.time.advance(10_000);
   expect(cluster.stored("key")).toEqual(["value", "value", "value"]);
@@ -49,9 +53,9 @@ test("a missed write reaches its replica even after the coordinator-only node ha
 
 test("a coordinator-only node forwards a bucket change to a member and adopts the result", async () => {
   const cluster = await VirtualCluster.open();
-  const d = await cluster.coordinator();
-  await cluster.run(d.change(withTtl(60)));
-  const ttls = [d, cluster.node(1)].map(
+  const coordinator = await cluster.coordinator();
+  await cluster.run(coordinator.change(withTtl(60)));
+  const ttls = [coordinator, cluster.node(1)].map(
     ({ clusterConfig }) => clusterConfig.buckets.get(DEFAULT_BUCKET)?.ttlSeconds,
   );
   expect(ttls).toEqual([60, 60]);
@@ -59,53 +63,53 @@ test("a coordinator-only node forwards a bucket change to a member and adopts th
 
 test("a coordinator-only node ignores a member that restarts while being removed as dead", async () => {
   const cluster = await VirtualCluster.open({ nodes: 4 });
-  const d = await cluster.coordinator();
+  const coordinator = await cluster.coordinator();
   const [dead, other] = [cluster.node(1), cluster.node(2)];
   dead.kill();
   await cluster.time.advance(2_000);
   await cluster.run(other.change({ ...NO_PLAN, dead: [dead.id] }));
   await cluster.run(dead.start());
   await cluster.time.advance(3_000);
-  expect(d.clusterConfig.layout.isDead(dead.id)).toBe(true);
-  const changed = await cluster.run(d.change(withTtl(60)));
+  expect(coordinator.clusterConfig.layout.isDead(dead.id)).toBe(true);
+  const changed = await cluster.run(coordinator.change(withTtl(60)));
   expect(changed.buckets.get(DEFAULT_BUCKET)?.ttlSeconds).toBe(60);
-  expect(d.isConnectedTo(dead)).toBe(false);
+  expect(coordinator.isConnectedTo(dead)).toBe(false);
 });
 
 test("without a majority, a coordinator-only node rejects quorum reads but serves R=1", async () => {
   const cluster = await VirtualCluster.open();
-  const d = await cluster.coordinator();
-  await cluster.run(d.put("key", "value"));
+  const coordinator = await cluster.coordinator();
+  await cluster.run(coordinator.put("key", "value"));
   for (const number of [2, 3]) cluster.node(number).kill();
   await cluster.time.advance(10_000);
-  await expect(cluster.errorOf(d.get("key"))).resolves.toMatchObject({
+  await expect(cluster.errorOf(coordinator.get("key"))).resolves.toMatchObject({
     code: "starting-or-draining",
   });
-  expect(valueOf(await cluster.run(d.get("key", { r: 1 })))).toBe("value");
+  expect(valueOf(await cluster.run(coordinator.get("key", { r: 1 })))).toBe("value");
 });
 
 describe("a bucket change takes effect", () => {
   test("within 1 s while a coordinator-only node runs, and within 100 ms after it has stopped", async () => {
     const cluster = await VirtualCluster.open();
-    const d = await cluster.coordinator();
+    const coordinator = await cluster.coordinator();
     await cluster.time.advance(10_000);
-    expect(await changeMs(cluster, cluster.node(1), 60)).toBeLessThan(1_000);
-    await cluster.run(d.stop());
-    expect(await changeMs(cluster, cluster.node(1), 61)).toBeLessThan(100);
+    expect(await timeTtlChange(cluster, cluster.node(1), 60)).toBeLessThan(1_000);
+    await cluster.run(coordinator.stop());
+    expect(await timeTtlChange(cluster, cluster.node(1), 61)).toBeLessThan(100);
   });
 
   test("only after a crashed coordinator-only node's lease expires, even if the members restart", async () => {
     const cluster = await VirtualCluster.open();
-    const d = await cluster.coordinator();
+    const coordinator = await cluster.coordinator();
     await cluster.time.advance(10_000);
-    d.kill();
+    coordinator.kill();
     for (const node of cluster.nodes) node.kill();
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
     await cluster.untilConnected();
-    const tookMs = await changeMs(cluster, cluster.node(1), 60);
+    const tookMs = await timeTtlChange(cluster, cluster.node(1), 60);
     expect(tookMs).toBeGreaterThan(5_000);
     expect(tookMs).toBeLessThan(15_000);
-    expect(await changeMs(cluster, cluster.node(1), 61)).toBeLessThan(100);
+    expect(await timeTtlChange(cluster, cluster.node(1), 61)).toBeLessThan(100);
   });
 });
 
@@ -114,16 +118,16 @@ test.each([
   ["a member", "n3 did not confirm it"],
 ])(
   "a change that times out because %s has crashed reports the cause, and can be retried",
-  async (who, why) => {
+  async (crashed, cause) => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     // Let the cluster's bootstrap changes take effect first.
     await cluster.time.advance(1_000);
-    (who === "a member" ? cluster.node(3) : await cluster.coordinator()).kill();
+    (crashed === "a member" ? cluster.node(3) : await cluster.coordinator()).kill();
     const first = await cluster.errorOf(n1.change(withTtl(60), 1_500));
-    expect(first.message).toContain(`the change is stored, but ${why}`);
+    expect(first.message).toContain(`the change is stored, but ${cause}`);
     const second = await cluster.errorOf(n1.change(withTtl(60), 1_500));
-    expect(second.message).toContain(`(or an earlier attempt of this one) is stored, but ${why}`);
-    expect(await changeMs(cluster, n1, 60)).toBeLessThan(10_000);
+    expect(second.message).toContain(`(or an earlier attempt of this one) is stored, but ${cause}`);
+    expect(await timeTtlChange(cluster, n1, 60)).toBeLessThan(10_000);
   },
 );

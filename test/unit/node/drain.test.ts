@@ -21,10 +21,10 @@ class FakeNode {
         clock: this.time.clock(),
         edge: {
           drain: () => {
-            note("takes no more connections");
+            note("stops accepting connections");
             return new Promise((resolve) => (this.responsesSent = resolve));
           },
-          abort: () => note("cuts clients off"),
+          abort: () => note("aborts connections"),
         },
         operations: {
           idle: () => {
@@ -50,7 +50,7 @@ describe("a drain", () => {
     expect(await drained).toBe(true);
     await node.time.advance(10 * TIMEOUT_MS);
     expect(node.log.map((line) => line.replace(/^\d+: /, ""))).toEqual([
-      "takes no more connections",
+      "stops accepting connections",
       "waits for operations",
     ]);
   });
@@ -58,18 +58,18 @@ describe("a drain", () => {
   test("stops accepting connections immediately if the notice period is 0", () => {
     const node = new FakeNode();
     void node.start(0);
-    expect(node.log).toEqual(["0: takes no more connections"]);
+    expect(node.log).toEqual(["0: stops accepting connections"]);
   });
 
   test.each([
-    ["clients that read nothing", false],
-    ["operations whose deadlines are far", true],
+    ["clients that never read their responses", false],
+    ["operations with distant deadlines", true],
   ])(`ends after notice + timeout (${NOTICE_MS + TIMEOUT_MS} ms) despite %s`, async (_, sent) => {
     const node = new FakeNode();
     const drained = node.start();
     await node.time.advance(NOTICE_MS + 1);
     if (sent) node.responsesSent();
     expect(await node.time.settled(drained, { withinMs: TIMEOUT_MS })).toBe(false);
-    expect(node.log.at(-1)).toBe(`${NOTICE_MS + TIMEOUT_MS}: cuts clients off`);
+    expect(node.log.at(-1)).toBe(`${NOTICE_MS + TIMEOUT_MS}: aborts connections`);
   });
 });

@@ -8,12 +8,10 @@ import type { RunningNode } from "../../../src/node/main.ts";
 import { listen } from "../../../src/node/io/listen.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
-async function folder(): Promise<string> {
-  const data = temporaryFolder();
-  return data;
-}
-
-function start(data: string, more: Readonly<Record<string, string>> = {}): Promise<RunningNode> {
+function start(
+  data: string,
+  overrides: Readonly<Record<string, string>> = {},
+): Promise<RunningNode> {
   const flags = new Map(
     Object.entries({
       id: "n1",
@@ -22,7 +20,7 @@ function start(data: string, more: Readonly<Record<string, string>> = {}): Promi
       listen: "127.0.0.1:0",
       peerListen: "127.0.0.1:0",
       logLevel: "error",
-      ...more,
+      ...overrides,
     }),
   );
   return startNode(parseConfig({ flags, variables: new Map(), file: new Map() }));
@@ -32,21 +30,21 @@ test.each([
   ["client", "listen"],
   ["peer", "peerListen"],
 ])("a node releases its data directory if its %s port is in use", async (_, option) => {
-  const taken = createServer();
-  onTestFinished(() => void taken.close());
-  await listen(taken, { host: "127.0.0.1", port: 0 });
-  const data = await folder();
-  const { port } = taken.address() as AddressInfo;
+  const portHolder = createServer();
+  onTestFinished(() => void portHolder.close());
+  await listen(portHolder, { host: "127.0.0.1", port: 0 });
+  const data = temporaryFolder();
+  const { port } = portHolder.address() as AddressInfo;
   const failedStart = start(data, { [option]: `127.0.0.1:${port}` });
   await expect(failedStart).rejects.toMatchObject({ code: "address-in-use" });
   await (await start(data)).stop();
 });
 
 test("a node with data refuses to start with a different member list unless acceptDataLoss is set", async () => {
-  const data = await folder();
+  const data = temporaryFolder();
   const node = await start(data);
-  const key = `http://${addressText(node.clientAddress)}/v1/kv/default/k`;
-  expect((await fetch(key, { method: "PUT", body: "v" })).status).toBe(204);
+  const url = `http://${addressText(node.clientAddress)}/v1/kv/default/k`;
+  expect((await fetch(url, { method: "PUT", body: "v" })).status).toBe(204);
   await node.stop();
   const other = { peers: "n1@a=127.0.0.1:1" };
   await expect(start(data, other)).rejects.toMatchObject({

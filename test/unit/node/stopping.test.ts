@@ -24,9 +24,9 @@ test.each([
       return first === n1.id && (mode !== "siblings" || !others.includes(n2.id));
     });
     const failures: unknown[] = [];
-    let isOver = false;
+    let shouldStop = false;
     const write = async (key: string): Promise<void> => {
-      for (let nth = 0; !isOver; nth++) {
+      for (let nth = 0; !shouldStop; nth++) {
         await n2.put(key, `value ${nth}`).catch((error: unknown) => failures.push(String(error)));
       }
     };
@@ -34,7 +34,7 @@ test.each([
     await cluster.time.advance(200);
     await cluster.run(n1.stop());
     await cluster.time.advance(200);
-    isOver = true;
+    shouldStop = true;
     await cluster.run(writing);
     expect(failures).toEqual([]);
   },
@@ -91,7 +91,7 @@ test("a sibling that its sequencing replica failed to store during shutdown surv
     resumeDisk = resolve;
   });
   n1.disk.pause = (work) => (work === "sync" ? hung : Promise.resolve());
-  await cluster.run(n1.put(other, "in the way"));
+  await cluster.run(n1.put(other, "blocks the queue"));
   // On n1 this write queues behind the previous one, while n2 and n3 acknowledge it.
   await cluster.run(n1.put(key, "old"));
   const stopped = n1.stop();

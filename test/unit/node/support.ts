@@ -38,11 +38,11 @@ import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 
 export const ACTOR = parseActorId("00112233445566778899aabb");
-const FINAL: ClusterConfig = {
+const FINALISED_CONFIG: ClusterConfig = {
   ...firstClusterConfig(parsePeers("n1=h:1")),
   finality: { release: FORMAT_RELEASE, identity: "0123456789abcdef" },
 };
-const LONG_MS = 60_000;
+const DEFAULT_TIMEOUT_MS = 60_000;
 
 export interface ReplicaOptions {
   readonly commitQueueMax?: number;
@@ -73,7 +73,7 @@ const DEFAULTS = {
 };
 
 /** One replica on a memory disk and virtual time, driven through its peer interface. */
-export class ReplicaBench {
+export class ReplicaHarness {
   readonly time = new VirtualTime({ drain });
   readonly telemetry = new RecordingTelemetry();
   readonly storageErrors: unknown[] = [];
@@ -89,11 +89,11 @@ export class ReplicaBench {
     this.disk = disk;
   }
 
-  static async open(opts: ReplicaOptions = {}, disk = new MemoryDisk()): Promise<ReplicaBench> {
-    const bench = new ReplicaBench(disk);
-    await bench.#open({ ...DEFAULTS, ...opts });
-    bench.calls();
-    return bench;
+  static async open(opts: ReplicaOptions = {}, disk = new MemoryDisk()): Promise<ReplicaHarness> {
+    const harness = new ReplicaHarness(disk);
+    await harness.#open({ ...DEFAULTS, ...opts });
+    harness.takeDiskCalls();
+    return harness;
   }
 
   async #open(options: typeof DEFAULTS): Promise<void> {
@@ -112,7 +112,7 @@ export class ReplicaBench {
       storage,
       apartBytesMin: options.apartBytesMin,
       telemetry,
-      current: new CurrentConfig(FINAL),
+      current: new CurrentConfig(FINALISED_CONFIG),
       firstEntries: () => [],
       onStorageError: (error) => void this.storageErrors.push(error),
     });
@@ -138,12 +138,12 @@ export class ReplicaBench {
   }
 
   get store(): Store {
-    if (this.#parts === undefined) throw new Error("the bench is not open");
+    if (this.#parts === undefined) throw new Error("the harness is not open");
     return this.#parts.store;
   }
 
   get replica(): PeerHandler {
-    if (this.#parts === undefined) throw new Error("the bench is not open");
+    if (this.#parts === undefined) throw new Error("the harness is not open");
     return this.#parts.replica;
   }
 
@@ -154,7 +154,7 @@ export class ReplicaBench {
   /** Repairs the key with the record that a quorum of peers holds. */
   repairFromQuorum(key: string, record: KvRecord | undefined): ReplicaResponse<"applied">[] {
     const responses: ReplicaResponse<"applied">[] = [];
-    const deadline = this.time.now() + LONG_MS;
+    const deadline = this.time.now() + DEFAULT_TIMEOUT_MS;
     void this.store.commits
       .maintain({ kind: "restore", key: addressOf(key), record, deadline })
       .then((response) => responses.push(response));
@@ -170,7 +170,7 @@ export class ReplicaBench {
     record: Write,
     {
       durability = "sync",
-      withinMs = LONG_MS,
+      withinMs = DEFAULT_TIMEOUT_MS,
       purpose = "client",
     }: {
       durability?: Durability;
@@ -184,7 +184,7 @@ export class ReplicaBench {
     return responses;
   }
 
-  read(key: string, withinMs = LONG_MS): ReplicaResponse<KvRecord | undefined>[] {
+  read(key: string, withinMs = DEFAULT_TIMEOUT_MS): ReplicaResponse<KvRecord | undefined>[] {
     const responses: ReplicaResponse<KvRecord | undefined>[] = [];
     this.replica.read(addressOf(key), this.time.now() + withinMs, (response) =>
       responses.push(
@@ -194,7 +194,7 @@ export class ReplicaBench {
     return responses;
   }
 
-  queryTimestamp(key: string, withinMs = LONG_MS): ReplicaResponse<number>[] {
+  queryTimestamp(key: string, withinMs = DEFAULT_TIMEOUT_MS): ReplicaResponse<number>[] {
     const responses: ReplicaResponse<number>[] = [];
     const query = { key: addressOf(key), idHash: "0".repeat(16) as WriteIdHash };
     this.replica.queryTimestamp(query, this.time.now() + withinMs, (response) =>
@@ -207,7 +207,7 @@ export class ReplicaBench {
 
   digest(key: string): ReplicaResponse<Digest>[] {
     const responses: ReplicaResponse<Digest>[] = [];
-    this.replica.digest(addressOf(key), this.time.now() + LONG_MS, (response) =>
+    this.replica.digest(addressOf(key), this.time.now() + DEFAULT_TIMEOUT_MS, (response) =>
       responses.push(
         response.kind === "ok" ? { kind: "ok", value: response.value.digest } : response,
       ),
@@ -221,7 +221,7 @@ export class ReplicaBench {
   }
 
   /** The disk calls since this method was last called. */
-  calls(): MemoryDisk["calls"] {
+  takeDiskCalls(): MemoryDisk["calls"] {
     const now = { ...this.disk.calls };
     const since = {
       getMany: now.getMany - this.#seen.getMany,
@@ -251,7 +251,7 @@ export class ReplicaBench {
   }
 
   /** Blocks one kind of disk operation. @returns a function that unblocks it. */
-  hold(work: DiskWork): () => void {
+  blockDisk(work: DiskWork): () => void {
     let release: () => void = () => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -269,7 +269,7 @@ export interface Write {
   readonly record: LwwRecord;
 }
 
-/** A record as a coordinator makes it; `at` orders the writes of a key. */
+/** An lww write with the timestamp `at`, in ms. An undefined value makes it a delete. */
 export function writeOf(
   key: string,
   value: string | undefined,
@@ -293,6 +293,7 @@ export function writeOf(
   return { key: addressOf(key), record: encodeRecord(addressOf(key), version, recent) };
 }
 
+/** The storage key of a key in the default bucket. */
 export function addressOf(key: string): RecordKey {
   return recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
 }

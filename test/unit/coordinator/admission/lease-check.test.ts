@@ -7,18 +7,18 @@ import { parsePeers } from "../../../../src/core/config/config.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 
 /** An operation that started at configuration version 1, and whose lease is renewed at this version. */
-function renewedAt(version: number): Promise<void> | undefined {
+function checkAfterRenewalAt(version: number): Promise<void> | undefined {
   const config = { ...firstClusterConfig(parsePeers("n1=h1:1")), version };
   const modules = { clusterConfig: () => config, awaitLease: () => Promise.resolve() };
   return checkLease({ version: 1, outcome: "unknown", until: 0 }, modules);
 }
 
 test("the lease check passes if the configuration advanced by one version during a pause", async () => {
-  await expect(renewedAt(2)).resolves.toBeUndefined();
+  await expect(checkAfterRenewalAt(2)).resolves.toBeUndefined();
 });
 
 test("the lease check fails with reason paused if the configuration advanced by two versions", async () => {
-  await expect(renewedAt(3)).rejects.toMatchObject({
+  await expect(checkAfterRenewalAt(3)).rejects.toMatchObject({
     code: "starting-or-draining",
     data: { reason: "paused", outcome: "unknown" },
   });

@@ -67,7 +67,7 @@ describe("request deadlines", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
-    await cluster.run(n1.put("takes the lease", "v"));
+    await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
     cluster.silence([n2]);
     cluster.requests.length = 0;
@@ -87,7 +87,7 @@ describe("request deadlines", () => {
   test("a write succeeds if its acknowledgements arrived while the coordinator was paused past the deadline", async () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
-    await cluster.run(node.put("takes the lease", "v"));
+    await cluster.run(node.put("warm-up", "v"));
     await cluster.time.advance(100);
     cluster.requests.length = 0;
     const written = node.put("k", "v", { timeoutMs: TIMEOUT_MS });
@@ -102,7 +102,7 @@ describe("request deadlines", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const [first, second] = [cluster.keyOf(n1, n2, n3), cluster.keyOf(n1, n3, n2)];
-    await cluster.run(n1.put("takes the lease", "v"));
+    await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
     let release: () => void = () => {};
     const held = new Promise<void>((resolve) => {
@@ -135,11 +135,11 @@ describe("request deadlines", () => {
 
   test("a write fails at its deadline, unsent, if assigning its timestamp blocks on the coordinator's disk", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
-    const outsider = cluster.node(4);
+    const nonReplica = cluster.node(4);
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
-    outsider.disk.pause = () => new Promise((resolve) => cluster.time.after(10_000, resolve));
+    nonReplica.disk.pause = () => new Promise((resolve) => cluster.time.after(10_000, resolve));
     const startedAt = cluster.time.now();
-    const error = await cluster.errorOf(outsider.put(key, "v", { timeoutMs: 50 }));
+    const error = await cluster.errorOf(nonReplica.put(key, "v", { timeoutMs: 50 }));
     expect(cluster.time.now() - startedAt).toBe(50);
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     await cluster.time.advance(60_000);
@@ -195,9 +195,9 @@ describe("operationsMax", () => {
 });
 
 describe("invalid requests are rejected before any message is sent", () => {
-  const bad = [0, -1, 4, 1.5, Number.NaN, Number.POSITIVE_INFINITY];
+  const invalidCounts = [0, -1, 4, 1.5, Number.NaN, Number.POSITIVE_INFINITY];
 
-  test.each(bad)("rejects r=%f when N=3", async (r) => {
+  test.each(invalidCounts)("rejects r=%f when N=3", async (r) => {
     const cluster = await VirtualCluster.open();
     const error = await cluster.errorOf(cluster.node(1).get("k", { r }));
     expect(error).toMatchObject({ code: "parameter-invalid", status: 400 });
@@ -205,7 +205,7 @@ describe("invalid requests are rejected before any message is sent", () => {
     expect(cluster.requests).toEqual([]);
   });
 
-  test.each(bad)("rejects w=%f when N=3", async (w) => {
+  test.each(invalidCounts)("rejects w=%f when N=3", async (w) => {
     const cluster = await VirtualCluster.open();
     const error = await cluster.errorOf(cluster.node(1).put("k", "v", { w }));
     expect(error).toMatchObject({ code: "parameter-invalid", outcome: "not-applied" });

@@ -5,7 +5,7 @@ import { failureOf, LATENCY_MS, VirtualCluster } from "../../../support/virtual/
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
-const SLOW_MS = 500;
+const SLOW_THRESHOLD_MS = 500;
 
 /** The node's log lines about slow or failed operations. */
 function operationLines({ telemetry }: VirtualNode): readonly LogLine[] {
@@ -15,7 +15,7 @@ function operationLines({ telemetry }: VirtualNode): readonly LogLine[] {
 async function openCluster(options = {}) {
   const cluster = await VirtualCluster.open(options);
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  await cluster.run(n1.put("takes the lease", "v"));
+  await cluster.run(n1.put("warm-up", "v"));
   await cluster.time.advance(100);
   return { cluster, n1, n2, n3, key: cluster.keyOf(n1, n2, n3) };
 }
@@ -35,7 +35,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     cluster.deliveryPolicy = ({ from, leg }) => {
       const isResponse = leg === "response" && n1.id !== from;
       if (!isResponse || cluster.requests.at(-1)?.kind !== "write") return [LATENCY_MS];
-      return [from === n2.id ? SLOW_MS : SLOW_MS + 100];
+      return [from === n2.id ? SLOW_THRESHOLD_MS : SLOW_THRESHOLD_MS + 100];
     };
     const traced = { requestId: "r-1", traceparent: "00-a-b-01" };
     await cluster.run(n1.put(key, "a secret value", { ...traced, timeoutMs: 2_000 }));
@@ -71,8 +71,8 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
 
   test("logs an operation that takes 500 ms, but not one that takes 499 ms", async () => {
     for (const [ms, count] of [
-      [SLOW_MS - 1, 0],
-      [SLOW_MS, 1],
+      [SLOW_THRESHOLD_MS - 1, 0],
+      [SLOW_THRESHOLD_MS, 1],
     ] as const) {
       const { cluster, n1, key } = await openCluster();
       cluster.deliveryPolicy = ({ leg }) => [leg === "response" ? ms - LATENCY_MS : LATENCY_MS];

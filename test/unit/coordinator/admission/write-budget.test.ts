@@ -48,15 +48,15 @@ describe("the byte budget for concurrent large writes", () => {
   test("counts queueing time against a client's timeout, but not against the default timeout", async () => {
     const { time, put, admittedTimeouts, telemetry } = setUp(MiB / 400);
     const first = Array.from({ length: 8 }, () => put());
-    const [late, patient] = [failureOf(put(300)), put(20_000)];
-    expect(await time.settled(late)).toMatchObject({
+    const [shortTimeout, longTimeout] = [failureOf(put(300)), put(20_000)];
+    expect(await time.settled(shortTimeout)).toMatchObject({
       code: "overloaded",
       outcome: "not-applied",
       data: { retryAfterMs: 1_000 },
     });
     expect(time.now()).toBe(300);
     expect(telemetry.count("refused", "writeRoomBytesMax")).toBe(1);
-    await time.settled(Promise.all([...first, patient]));
+    await time.settled(Promise.all([...first, longTimeout]));
     expect(admittedTimeouts.slice(0, 8)).toEqual(Array.from({ length: 8 }, () => undefined));
     expect(admittedTimeouts[8]).toBeLessThan(20_000);
   });

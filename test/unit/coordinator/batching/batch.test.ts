@@ -53,7 +53,7 @@ describe("a batch (N=3 R=W=2)", () => {
   test("fails all 100 items as not-applied at the deadline when two replicas are unresponsive", async () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
-    await cluster.run(node.put("takes the lease", "v"));
+    await cluster.run(node.put("warm-up", "v"));
     cluster.silence([cluster.node(2), cluster.node(3)]);
     const items = Array.from({ length: 100 }, (_, i) =>
       i % 2 === 0 ? get("k") : put(`k${i}`, "v"),

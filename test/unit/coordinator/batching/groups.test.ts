@@ -14,10 +14,10 @@ import { get, put, summaryOf } from "./support.ts";
 const KEYS = Array.from({ length: 64 }, (_, i) => `k${i}`);
 const PUTS = KEYS.map((key) => put(key, `v-${key}`, `w-${key}`));
 const GETS = KEYS.map(get);
-const WRITTEN = KEYS.map((key) => `w-${key}`);
+const WRITE_IDS = KEYS.map((key) => `w-${key}`);
 const VALUES = KEYS.map((key) => `v-${key}`);
 
-async function run(
+async function runBatch(
   cluster: VirtualCluster,
   items: readonly BatchItem[],
   { node = cluster.node(1), timeoutMs }: { node?: VirtualNode; timeoutMs?: number } = {},
@@ -27,14 +27,14 @@ async function run(
 }
 
 /** The kinds of the requests about keys that were sent during the last batch. */
-function sent({ requests }: VirtualCluster): readonly string[] {
+function sentKinds({ requests }: VirtualCluster): readonly string[] {
   return requests
     .map(({ kind }) => kind)
     .filter((kind) => /read|digest|timestamp|write/.test(kind));
 }
 
 /** The numbers of items that ran in a group, fell back from one, and ran individually from the start. */
-function paths({ telemetry }: VirtualNode): readonly number[] {
+function itemsByPath({ telemetry }: VirtualNode): readonly number[] {
   return ["grouped", "dropped", "single"].map((path) => telemetry.count("batchItems", path));
 }
 
@@ -48,17 +48,17 @@ function dropWrites(cluster: VirtualCluster, to: readonly string[]): void {
 describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
   test("64 puts take 3 messages, 64 gets 1 and 64 deletes 3, and each key counts as a request", async () => {
     const cluster = await VirtualCluster.open();
-    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
-    expect(sent(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
+    expect(await runBatch(cluster, PUTS)).toEqual(WRITE_IDS);
+    expect(sentKinds(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
     expect(cluster.divergentKeys(KEYS)).toEqual([]);
-    expect(await run(cluster, GETS)).toEqual(VALUES);
-    expect(sent(cluster)).toEqual(["digest-many"]);
-    await run(
+    expect(await runBatch(cluster, GETS)).toEqual(VALUES);
+    expect(sentKinds(cluster)).toEqual(["digest-many"]);
+    await runBatch(
       cluster,
       KEYS.map((key) => ({ ...put(key, ""), content: undefined })),
     );
-    expect(sent(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
-    expect(await run(cluster, GETS)).toEqual(KEYS.map(() => undefined));
+    expect(sentKinds(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
+    expect(await runBatch(cluster, GETS)).toEqual(KEYS.map(() => undefined));
     const { telemetry } = cluster.node(1);
     const ops = ["write", "read", "delete"];
     expect(ops.map((op) => telemetry.count("requests", op, "lww", "ok"))).toEqual([64, 128, 64]);
@@ -71,58 +71,58 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     "64 gets of a %s bucket take 1 message",
     async (mode) => {
       const cluster = await VirtualCluster.open({ bucket: { mode } });
-      expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+      expect(await runBatch(cluster, PUTS)).toEqual(WRITE_IDS);
       await cluster.time.advance(100);
       cluster.requests.length = 0;
       const node = cluster.node(1);
       const [first] = await cluster.run(
         node.operations.batch({ items: GETS, timeoutMs: undefined }),
       );
-      expect(sent(cluster)).toEqual(["digest-many"]);
+      expect(sentKinds(cluster)).toEqual(["digest-many"]);
       expect(first).toEqual({ kind: "read", result: await cluster.run(node.get("k0")) });
     },
   );
 
   test("an expired value of a strong bucket is not returned", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
-    await run(cluster, [{ ...put("k", "v"), ttlSeconds: 1 }]);
-    expect(await run(cluster, [get("k")])).toEqual(["v"]);
+    await runBatch(cluster, [{ ...put("k", "v"), ttlSeconds: 1 }]);
+    expect(await runBatch(cluster, [get("k")])).toEqual(["v"]);
     await cluster.time.advance(1_050);
-    expect(await run(cluster, [get("k")])).toEqual([undefined]);
+    expect(await runBatch(cluster, [get("k")])).toEqual([undefined]);
   });
 
   test("each item keeps its own W, and the later of two puts of a key wins", async () => {
     const cluster = await VirtualCluster.open();
-    await run(cluster, [put("k", "1", "z"), put("k", "2", "a")]);
+    await runBatch(cluster, [put("k", "1", "z"), put("k", "2", "a")]);
     expect(cluster.stored("k")).toEqual(["2", "2", "2"]);
     cluster.cut([cluster.node(1)], [cluster.node(3)]);
     const items = [put("a", "v", "w-a"), { ...put("b", "v"), w: 3 }];
-    expect(await run(cluster, items)).toEqual(["w-a", ["write-unavailable", "not-applied"]]);
+    expect(await runBatch(cluster, items)).toEqual(["w-a", ["write-unavailable", "not-applied"]]);
   });
 
   test("a put is ordered after a version whose timestamp is a minute ahead", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [0, 60_000, 0] });
     await cluster.run(cluster.node(2).put("k7", "old"));
-    await run(cluster, PUTS);
-    expect(await run(cluster, GETS)).toEqual(VALUES);
+    await runBatch(cluster, PUTS);
+    expect(await runBatch(cluster, GETS)).toEqual(VALUES);
   });
 
   test("only a stale key and a large value fall back to individual reads", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const large = "x".repeat(20_000);
-    await run(cluster, [...PUTS, put("large", large)], { node: n2 });
+    await runBatch(cluster, [...PUTS, put("large", large)], { node: n2 });
     cluster.cut([n1], [n2, n3]);
     await cluster.run(n2.put("stale", "new"));
     cluster.heal([n1], [n2, n3]);
     await cluster.untilConnected();
     await cluster.time.advance(500);
-    expect(await run(cluster, [get("stale"), get("large"), ...GETS])).toEqual([
+    expect(await runBatch(cluster, [get("stale"), get("large"), ...GETS])).toEqual([
       "new",
       large,
       ...VALUES,
     ]);
-    expect(paths(n1)).toEqual([64, 2, 0]);
+    expect(itemsByPath(n1)).toEqual([64, 2, 0]);
     expect(n1.telemetry.count("requests", "read", "lww", "ok")).toBe(66);
     expect(cluster.stored("stale")).toEqual(["new", "new", "new"]);
   });
@@ -132,16 +132,16 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     await cluster.run(cluster.node(1).put("bad", "v", { w: 3 }));
     cluster.node(1).corruptRecord("bad");
     cluster.silence([cluster.node(3)]);
-    expect(await run(cluster, [put("bad", "v2"), ...PUTS], { timeoutMs: 300 })).toEqual([
+    expect(await runBatch(cluster, [put("bad", "v2"), ...PUTS], { timeoutMs: 300 })).toEqual([
       ["write-unavailable", "not-applied"],
-      ...WRITTEN,
+      ...WRITE_IDS,
     ]);
   });
 
   test("each key has its own outcome when the replicas' commit queues take only some", async () => {
     const cluster = await VirtualCluster.open({ options: { commitQueueMax: 10 } });
-    const results = await run(cluster, PUTS);
-    expect(results.slice(0, 10)).toEqual(WRITTEN.slice(0, 10));
+    const results = await runBatch(cluster, PUTS);
+    expect(results.slice(0, 10)).toEqual(WRITE_IDS.slice(0, 10));
     expect(results.slice(10)).toEqual(
       KEYS.slice(10).map(() => ["write-unavailable", "not-applied"]),
     );
@@ -156,7 +156,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ options });
     dropWrites(cluster, ["n3"]);
     const unknown = KEYS.slice(10).map(() => ["write-unknown", "unknown"]);
-    expect(await run(cluster, PUTS)).toEqual([...WRITTEN.slice(0, 10), ...unknown]);
+    expect(await runBatch(cluster, PUTS)).toEqual([...WRITE_IDS.slice(0, 10), ...unknown]);
   });
 
   test("during a rebalance, two replicas are not a quorum for keys whose partition is moving", async () => {
@@ -171,36 +171,36 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
         (bucket) => layout.replicaSet(partitionOfRecordKey(addressOf(key)), bucket).extra > 0,
       );
     const [puts, gets] = [
-      await run(cluster, PUTS, { timeoutMs: 200 }),
-      await run(cluster, GETS, { timeoutMs: 200 }),
+      await runBatch(cluster, PUTS, { timeoutMs: 200 }),
+      await runBatch(cluster, GETS, { timeoutMs: 200 }),
     ];
     expect(new Set(KEYS.map(isMoving)).size).toBe(2);
     expect(puts.map(Array.isArray)).toEqual(KEYS.map(isMoving));
     expect(gets.map(Array.isArray)).toEqual(KEYS.map(isMoving));
-    expect(paths(n1)).toEqual([128, 0, 0]);
+    expect(itemsByPath(n1)).toEqual([128, 0, 0]);
   });
 
   test("with one acknowledgement and two silent replicas, every outcome is unknown", async () => {
     const cluster = await VirtualCluster.open();
     dropWrites(cluster, ["n2", "n3"]);
-    const results = await run(cluster, PUTS, { timeoutMs: 300 });
+    const results = await runBatch(cluster, PUTS, { timeoutMs: 300 });
     expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
-    expect(sent(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
+    expect(sentKinds(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
   });
 
   test("a retried write that a replica already stores is never reported as not-applied", async () => {
     const cluster = await VirtualCluster.open();
-    await run(cluster, PUTS);
+    await runBatch(cluster, PUTS);
     cluster.deliveryPolicy = ({ leg, request }) =>
       leg === "request" && decodeRequest(request).request.kind === "timestamp" ? [] : [LATENCY_MS];
-    const results = await run(cluster, PUTS, { timeoutMs: 300 });
+    const results = await runBatch(cluster, PUTS, { timeoutMs: 300 });
     expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
   });
 
   test("a replica that missed the message gets a hint for every key", async () => {
     const cluster = await VirtualCluster.open({ options: { antiEntropyKeysPerSecond: 20 } });
     dropWrites(cluster, ["n3"]);
-    expect(await run(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITTEN);
+    expect(await runBatch(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITE_IDS);
     await cluster.time.advance(600);
     expect(cluster.node(1).telemetry.gauge("hints", "n3")).toBe(64);
   });
@@ -218,15 +218,15 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     const kindsTo = (id: string) =>
       new Set(cluster.requests.filter(({ to }) => to === id).map(({ kind }) => kind));
     expect(
-      await run(
+      await runBatch(
         cluster,
         PUTS.map((item) => ({ ...item, w: 3 })),
       ),
-    ).toEqual(WRITTEN);
+    ).toEqual(WRITE_IDS);
     expect(kindsTo("n2")).toContain("write-many");
     expect([...kindsTo("n3")].filter((kind) => kind !== "timestamp")).toEqual(["write"]);
     expect(
-      await run(
+      await runBatch(
         cluster,
         GETS.map((item) => ({ ...item, r: 3 })),
       ),
@@ -239,7 +239,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
       bucket: { mode: "strong" },
       options: { operationsMax: 20 },
     });
-    expect(await run(cluster, PUTS)).toEqual(WRITTEN);
+    expect(await runBatch(cluster, PUTS)).toEqual(WRITE_IDS);
   });
 });
 
@@ -249,27 +249,27 @@ describe("the keys of a batch on 7 nodes", () => {
   test("a coordinator-only node sends each member one message of each kind", async () => {
     const cluster = await open();
     const node = await cluster.coordinator();
-    await cluster.run(node.put("takes the lease", "v"));
-    expect(await run(cluster, PUTS, { node })).toEqual(WRITTEN);
-    expect(sent(cluster)).toHaveLength(14);
+    await cluster.run(node.put("warm-up", "v"));
+    expect(await runBatch(cluster, PUTS, { node })).toEqual(WRITE_IDS);
+    expect(sentKinds(cluster)).toHaveLength(14);
     expect(cluster.divergentKeys(KEYS)).toEqual([]);
-    expect(await run(cluster, GETS, { node })).toEqual(VALUES);
-    expect(sent(cluster)).toHaveLength(14);
-    expect(paths(node)).toEqual([128, 0, 0]);
+    expect(await runBatch(cluster, GETS, { node })).toEqual(VALUES);
+    expect(sentKinds(cluster)).toHaveLength(14);
+    expect(itemsByPath(node)).toEqual([128, 0, 0]);
   });
 
   test("the keys of a silent node are hedged together, and stay in their group", async () => {
     const cluster = await open();
     cluster.silence([cluster.node(2)]);
-    expect(await run(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITTEN);
-    expect(sent(cluster).length).toBeLessThanOrEqual(6 + 5 + 2 * 6);
-    expect(await run(cluster, GETS, { timeoutMs: 100 })).toEqual(VALUES);
-    expect(paths(cluster.node(1))).toEqual([128, 0, 0]);
+    expect(await runBatch(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITE_IDS);
+    expect(sentKinds(cluster).length).toBeLessThanOrEqual(6 + 5 + 2 * 6);
+    expect(await runBatch(cluster, GETS, { timeoutMs: 100 })).toEqual(VALUES);
+    expect(itemsByPath(cluster.node(1))).toEqual([128, 0, 0]);
   });
 
   test("the keys of a node that disconnects fall back to their own third replicas", async () => {
     const cluster = await open();
-    await run(cluster, PUTS);
+    await runBatch(cluster, PUTS);
     const reading = cluster.node(1).operations.batch({ items: GETS, timeoutMs: 20 });
     await cluster.time.advance(LATENCY_MS / 2);
     cluster.cut([cluster.node(1)], [cluster.node(2)]);
@@ -283,12 +283,12 @@ describe("the keys of a batch on 7 nodes", () => {
     const isLost = (key: string): boolean =>
       silent.every(({ id }) => cluster.preferenceList(key).includes(id));
     cluster.silence(silent);
-    expect(await run(cluster, PUTS, { timeoutMs: 300 })).toEqual(
+    expect(await runBatch(cluster, PUTS, { timeoutMs: 300 })).toEqual(
       KEYS.map((key) => (isLost(key) ? ["write-unavailable", "not-applied"] : `w-${key}`)),
     );
     const stored = KEYS.filter(isLost).flatMap((key) => cluster.stored(key));
     expect(new Set(stored)).toEqual(new Set([undefined]));
-    expect(await run(cluster, GETS, { timeoutMs: 300 })).toEqual(
+    expect(await runBatch(cluster, GETS, { timeoutMs: 300 })).toEqual(
       KEYS.map((key) => (isLost(key) ? ["read-timeout", "not-applied"] : `v-${key}`)),
     );
   });

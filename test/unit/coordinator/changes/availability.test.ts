@@ -140,38 +140,38 @@ describe("the change feed with all nodes up", () => {
   });
 
   describe.each(["initial snapshot", "change log"])("from the %s", (source) => {
-    async function subscriber(cluster: VirtualCluster): Promise<FeedSubscriber> {
-      const copy = new FeedSubscriber(cluster);
+    async function subscribe(cluster: VirtualCluster): Promise<FeedSubscriber> {
+      const subscriber = new FeedSubscriber(cluster);
       await enableChanges(cluster);
       await cluster.time.advance(1_000);
-      if (source === "change log") await copy.follow([cluster.node(1)]);
-      return copy;
+      if (source === "change log") await subscriber.follow([cluster.node(1)]);
+      return subscriber;
     }
 
     test("delivers all of 60 values of 50 kB once, although each read takes 900 ms", async () => {
       const cluster = await VirtualCluster.open();
-      const copy = await subscriber(cluster);
+      const subscriber = await subscribe(cluster);
       const keys = await fill(cluster, 60, 50_000);
       slowReads(cluster, 900);
-      await copy.follow([cluster.node(1)]);
-      expect(copy.deliveredKeys.toSorted()).toEqual(keys);
-      expect([...copy.values.values()].every(({ length }) => length === 50_000)).toBe(true);
+      await subscriber.follow([cluster.node(1)]);
+      expect(subscriber.deliveredKeys.toSorted()).toEqual(keys);
+      expect([...subscriber.values.values()].every(({ length }) => length === 50_000)).toBe(true);
     });
 
     test("limits each page to 2 MiB when five members each hold a value of 1 MiB (N=1)", async () => {
       const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 1, r: 1, w: 1 } });
-      const copy = await subscriber(cluster);
+      const subscriber = await subscribe(cluster);
       const keys = cluster.nodes.map((node) => cluster.keyOf(node));
       for (const key of keys) await cluster.run(cluster.node(1).put(key, "x".repeat(2 ** 20)));
       const sizes: number[] = [];
       for (let pages = 0; pages < 3; pages++) {
-        const query = { since: copy.cursor, withValues: true };
+        const query = { since: subscriber.cursor, withValues: true };
         const page = await cluster.run(cluster.node(1).changes(query));
-        copy.take(page);
+        subscriber.take(page);
         sizes.push(page.changes.length);
       }
       expect(sizes).toEqual([2, 2, 1]);
-      expect(copy.deliveredKeys.toSorted()).toEqual(keys.toSorted());
+      expect(subscriber.deliveredKeys.toSorted()).toEqual(keys.toSorted());
     });
   });
 });

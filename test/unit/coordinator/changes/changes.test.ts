@@ -39,46 +39,46 @@ function keysOf({ changes }: ChangesResult): readonly (string | undefined)[] {
 
 describe("a change feed subscriber (N=3 R=W=2)", () => {
   test("receives an initial snapshot, then each changed key once", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     for (const key of ["a", "b", "c"]) await cluster.run(n1.put(key, `${key}1`));
-    await copy.follow([n2]);
-    expect(copy.deliveredKeys).toEqual(["a", "b", "c"]);
+    await subscriber.follow([n2]);
+    expect(subscriber.deliveredKeys).toEqual(["a", "b", "c"]);
     await cluster.run(n2.put("b", "b2"));
     await cluster.run(n3.delete("a"));
     await cluster.time.advance(100);
-    await copy.follow([n3]);
-    expect(copy.deliveredKeys.slice(3).toSorted()).toEqual(["a", "b"]);
-    expect([...copy.values]).toEqual([
+    await subscriber.follow([n3]);
+    expect(subscriber.deliveredKeys.slice(3).toSorted()).toEqual(["a", "b"]);
+    expect([...subscriber.values]).toEqual([
       ["b", "b2"],
       ["c", "c1"],
     ]);
-    await copy.follow([n1]);
-    expect(copy.deliveredKeys).toHaveLength(5);
+    await subscriber.follow([n1]);
+    expect(subscriber.deliveredKeys).toHaveLength(5);
   });
 
   test("does not receive keys that were deleted before it subscribed", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const n1 = cluster.node(1);
     for (const key of ["gone", "here"]) await cluster.run(n1.put(key, "v"));
     await cluster.run(n1.delete("gone"));
-    await copy.follow([n1]);
-    expect(copy.deliveredKeys).toEqual(["here"]);
+    await subscriber.follow([n1]);
+    expect(subscriber.deliveredKeys).toEqual(["here"]);
   });
 
   test.each(["lww", "siblings", "strong"] as const)(
     "resumes from the start cursor after an interrupted first page, and sees a later delete (%s)",
     async (mode) => {
-      const { cluster, copy } = await open({ bucket: { mode } });
+      const { cluster, copy: subscriber } = await open({ bucket: { mode } });
       const n1 = cluster.node(1);
       const { context } = await cluster.run(n1.put("a", "v"));
       await cluster.run(n1.put("b", "v"));
       const first = await cluster.run(n1.changes({ withValues: true }));
-      copy.take({ ...first, changes: first.changes.slice(0, 1) });
-      copy.cursor = first.startCursor;
+      subscriber.take({ ...first, changes: first.changes.slice(0, 1) });
+      subscriber.cursor = first.startCursor;
       await cluster.run(n1.delete("a", { context }));
-      await copy.follow([cluster.node(2)]);
-      expect([...copy.values.keys()]).toEqual(["b"]);
+      await subscriber.follow([cluster.node(2)]);
+      expect([...subscriber.values.keys()]).toEqual(["b"]);
     },
   );
 
@@ -95,24 +95,24 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("receives every key with a page size of 1 and a different node for each page", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const keys = Array.from({ length: 20 }, (_, at) => `key-${at + 10}`);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, key));
-    await copy.follow(cluster.nodes, { limit: 1 });
-    expect(copy.deliveredKeys).toEqual(keys);
+    await subscriber.follow(cluster.nodes, { limit: 1 });
+    expect(subscriber.deliveredKeys).toEqual(keys);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, "new"));
-    await copy.follow(cluster.nodes, { limit: 1 });
-    expect([...copy.values]).toEqual(keys.map((key) => [key, "new"]));
+    await subscriber.follow(cluster.nodes, { limit: 1 });
+    expect([...subscriber.values]).toEqual(keys.map((key) => [key, "new"]));
   });
 
   test("receives only keys with its prefix, and is not woken by other keys", async () => {
-    const { cluster, copy } = await open({ nodes: 5 });
+    const { cluster, copy: subscriber } = await open({ nodes: 5 });
     const n1 = cluster.node(1);
     for (const key of ["a/1", "b/1"]) await cluster.run(n1.put(key, "v"));
-    await copy.follow([n1], { prefix: "b/" });
-    expect(copy.deliveredKeys).toEqual(["b/1"]);
+    await subscriber.follow([n1], { prefix: "b/" });
+    expect(subscriber.deliveredKeys).toEqual(["b/1"]);
     const startedAt = cluster.time.now();
-    const waiting = n1.changes({ prefix: "b/", since: copy.cursor, waitMs: 60_000 });
+    const waiting = n1.changes({ prefix: "b/", since: subscriber.cursor, waitMs: 60_000 });
     await cluster.time.advance(5_000);
     await cluster.run(cluster.node(2).put("a/2", "v"));
     await cluster.time.advance(5_000);
@@ -123,11 +123,11 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("gets an empty page after waitMs if nothing changes", async () => {
-    const { cluster, copy } = await open();
-    await copy.follow([cluster.node(1)]);
+    const { cluster, copy: subscriber } = await open();
+    await subscriber.follow([cluster.node(1)]);
     const startedAt = cluster.time.now();
     const result = await cluster.run(
-      cluster.node(1).changes({ since: copy.cursor, waitMs: 3_000 }),
+      cluster.node(1).changes({ since: subscriber.cursor, waitMs: 3_000 }),
     );
     expect([result.changes, result.isCurrent]).toEqual([[], true]);
     expect(cluster.time.now() - startedAt).toBeGreaterThanOrEqual(3_000);
@@ -135,10 +135,10 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("shares log reads with identical subscribers, so all 600 waiting requests are served", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const n1 = cluster.node(1);
-    await copy.follow([n1]);
-    const { cursor: since } = copy;
+    await subscriber.follow([n1]);
+    const { cursor: since } = subscriber;
     const identical = Array.from({ length: 500 }, () => n1.changes({ since, waitMs: 60_000 }));
     const others = Array.from({ length: 100 }, (_, at) =>
       n1.changes({ since, waitMs: 60_000, limit: 1 + at }),
@@ -149,19 +149,21 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     const results = await cluster.run(Promise.all([...identical, ...others]));
     expect(new Set(results.flatMap(keysOf))).toEqual(new Set(["k"]));
     expect(results.every(({ changes }) => changes.length === 1)).toBe(true);
-    const asked = cluster.requests.filter(({ from, kind }) => from === n1.id && kind === "log");
-    expect(asked.length).toBeLessThan(2 * (1 + 100) + 20);
+    const logRequests = cluster.requests.filter(
+      ({ from, kind }) => from === n1.id && kind === "log",
+    );
+    expect(logRequests.length).toBeLessThan(2 * (1 + 100) + 20);
   });
 
   test("receives only later changes when it subscribes with since=now", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("before", "v"));
-    copy.cursor = "now";
-    await copy.follow([n1]);
+    subscriber.cursor = "now";
+    await subscriber.follow([n1]);
     await cluster.run(n1.put("after", "v"));
-    await copy.follow([n1]);
-    expect(copy.deliveredKeys).toEqual(["after"]);
+    await subscriber.follow([n1]);
+    expect(subscriber.deliveredKeys).toEqual(["after"]);
   });
 
   test.each([
@@ -173,30 +175,30 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     "is notified when a value expires (%s, written before changes=on: %s)",
     async (mode, predatesFeed) => {
       const cluster = await VirtualCluster.open({ bucket: { mode } });
-      const copy = new FeedSubscriber(cluster);
+      const subscriber = new FeedSubscriber(cluster);
       const n1 = cluster.node(1);
       if (!predatesFeed) await switchChanges(cluster, "on");
       await cluster.run(n1.put("short", "v", { ttlSeconds: 10 }));
       await cluster.run(n1.put("long", "v"));
       if (predatesFeed) await switchChanges(cluster, "on");
-      await copy.follow([n1]);
-      expect([...copy.values.keys()].toSorted()).toEqual(["long", "short"]);
+      await subscriber.follow([n1]);
+      expect([...subscriber.values.keys()].toSorted()).toEqual(["long", "short"]);
       await cluster.time.advance(12_000);
-      await copy.follow([cluster.node(2)]);
-      expect([...copy.values.keys()]).toEqual(["long"]);
+      await subscriber.follow([cluster.node(2)]);
+      expect([...subscriber.values.keys()]).toEqual(["long"]);
     },
   );
 
   test.each([false, true])(
     "receives a prematurely expired value once the fast clocks are corrected (restarts: %s)",
     async (restarts) => {
-      const { cluster, copy } = await open();
+      const { cluster, copy: subscriber } = await open();
       const [n1, n2] = [cluster.node(1), cluster.node(2)];
       await cluster.run(n1.put("short", "v", { ttlSeconds: 60 }));
       for (const node of cluster.nodes) node.wallOffsetMs += 100_000;
       await cluster.time.advance(5_000);
-      await copy.follow([n1]);
-      expect(copy.values.size).toBe(0);
+      await subscriber.follow([n1]);
+      expect(subscriber.values.size).toBe(0);
       for (const node of cluster.nodes) node.wallOffsetMs -= 100_000;
       if (restarts) {
         for (const node of cluster.nodes) node.kill();
@@ -205,35 +207,35 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
         await cluster.untilInSync();
       }
       await cluster.time.advance(5_000);
-      await copy.follow([n2]);
-      expect(copy.values.get("short")).toBe("v");
+      await subscriber.follow([n2]);
+      expect(subscriber.values.get("short")).toBe("v");
       await cluster.time.advance(60_000);
-      await copy.follow([n1]);
-      expect(copy.values.size).toBe(0);
+      await subscriber.follow([n1]);
+      expect(subscriber.values.size).toBe(0);
     },
   );
 
   test("receives all siblings, and then the value that replaces them", async () => {
-    const { cluster, copy } = await open({
+    const { cluster, copy: subscriber } = await open({
       bucket: { mode: "siblings", blindWrites: "sibling" },
     });
     await cluster.run(cluster.node(1).put("k", "a"));
-    await copy.follow([cluster.node(1)]);
+    await subscriber.follow([cluster.node(1)]);
     await cluster.run(cluster.node(2).put("k", "b"));
-    await copy.follow([cluster.node(3)]);
-    expect(copy.values.get("k")).toBe("a+b");
+    await subscriber.follow([cluster.node(3)]);
+    expect(subscriber.values.get("k")).toBe("a+b");
     const { context } = await cluster.run(cluster.node(1).get("k"));
     await cluster.run(cluster.node(1).put("k", "both", { context }));
-    await copy.follow([cluster.node(2)]);
-    expect(copy.values.get("k")).toBe("both");
+    await subscriber.follow([cluster.node(2)]);
+    expect(subscriber.values.get("k")).toBe("both");
   });
 });
 
 test("the feed agrees with a read after the proposer's messages are lost during a strong write", async () => {
-  const { cluster, copy } = await open({ bucket: { mode: "strong" } });
+  const { cluster, copy: subscriber } = await open({ bucket: { mode: "strong" } });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await cluster.run(n1.put("k", "old"));
-  await copy.follow([n2]);
+  await subscriber.follow([n2]);
   // Drop all of n1's messages, so that its write cannot reach another replica.
   const { deliveryPolicy } = cluster;
   cluster.deliveryPolicy = (message) => (message.from === n1.id ? [] : deliveryPolicy(message));
@@ -241,24 +243,24 @@ test("the feed agrees with a read after the proposer's messages are lost during 
   void n1.put("k", "lost", { writeId }).catch(() => {});
   await cluster.time.advance(50);
   cluster.deliveryPolicy = deliveryPolicy;
-  await copy.follow([n3]);
-  const delivered = copy.values.get("k");
+  await subscriber.follow([n3]);
+  const delivered = subscriber.values.get("k");
   const found = await cluster.run(n2.get("k"));
   expect(utf8Text(found.version?.content?.value ?? new Uint8Array())).toBe(delivered);
 });
 
 describe("a change feed cursor", () => {
   test("is rejected with cursor-invalid if it is malformed or belongs to another bucket or prefix", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const other = parseBucketName("other");
     await cluster.run(
       cluster
         .node(1)
         .change({ kind: "put", name: other, properties: { changes: "on" }, expect: "absent" }),
     );
-    await copy.follow([cluster.node(1)]);
-    const { cursor = "" } = copy;
-    for (const asked of [
+    await subscriber.follow([cluster.node(1)]);
+    const { cursor = "" } = subscriber;
+    for (const query of [
       { since: "x" },
       { since: "" },
       { since: `${cursor}AAAA` },
@@ -266,22 +268,22 @@ describe("a change feed cursor", () => {
       { since: cursor, prefix: "a" },
       { since: cursor, bucket: other },
     ]) {
-      const error = await cluster.errorOf(cluster.node(1).changes(asked));
-      expect([asked, error.code]).toEqual([asked, "cursor-invalid"]);
+      const error = await cluster.errorOf(cluster.node(1).changes(query));
+      expect([query, error.code]).toEqual([query, "cursor-invalid"]);
     }
   });
 
   test("fails with changes-off while the feed is off, and with cursor-too-old once it is back on", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("a", "v"));
-    await copy.follow([n1]);
+    await subscriber.follow([n1]);
     await switchChanges(cluster, "off");
-    const off = await cluster.errorOf(n1.changes({ since: copy.cursor }));
+    const off = await cluster.errorOf(n1.changes({ since: subscriber.cursor }));
     expect(off.code).toBe("changes-off");
     await cluster.run(n1.delete("a"));
     await switchChanges(cluster, "on");
-    const old = await cluster.errorOf(n1.changes({ since: copy.cursor }));
+    const old = await cluster.errorOf(n1.changes({ since: subscriber.cursor }));
     expect(old.code).toBe("cursor-too-old");
   });
 });

@@ -47,82 +47,89 @@ async function writeAll(cluster: VirtualCluster, value: string): Promise<void> {
 
 describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
   test("while a member is dead, and after it has come back", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await writeAll(cluster, "1");
-    await copy.follow([n1]);
+    await subscriber.follow([n1]);
     n3.kill();
     await writeAll(cluster, "2");
-    await copy.follow([n2]);
-    expect(new Set(copy.values.values())).toEqual(new Set(["2"]));
+    await subscriber.follow([n2]);
+    expect(new Set(subscriber.values.values())).toEqual(new Set(["2"]));
     await cluster.run(n3.start());
     await cluster.untilConnected();
     await cluster.untilInSync();
     await cluster.run(n3.put("last", "3"));
     await cluster.run(n1.delete("key-10"));
-    await copy.follow([n3]);
-    expect([copy.values.get("last"), copy.values.has("key-10")]).toEqual(["3", false]);
+    await subscriber.follow([n3]);
+    expect([subscriber.values.get("last"), subscriber.values.has("key-10")]).toEqual(["3", false]);
   });
 
   test.each(["lww", "siblings", "strong"] as const)(
     "when each member's disk is replaced in turn, with limited redelivery (%s)",
     async (mode) => {
-      const { cluster, copy } = await open({}, { bucket: { mode } });
+      const { cluster, copy: subscriber } = await open({}, { bucket: { mode } });
       await writeAll(cluster, "1");
-      await copy.follow(cluster.nodes);
+      await subscriber.follow(cluster.nodes);
       let value = 1;
       for (const node of cluster.nodes) {
         await cluster.time.advance(10_000);
-        await copy.follow(cluster.nodes);
+        await subscriber.follow(cluster.nodes);
         value += 1;
         const deleted = `key-${10 + value}`;
         // Written while the subscriber is disconnected, and then copied to the new disk.
         await cluster.run(cluster.node(1).put("often", `${value}`));
         await cluster.run(cluster.node(2).delete(deleted));
         await replaceDisk(cluster, node);
-        const { length } = copy.deliveredKeys;
-        await copy.follow(cluster.nodes);
-        expect([copy.values.get("often"), copy.values.has(deleted)]).toEqual([`${value}`, false]);
-        const delivered = copy.deliveredKeys.slice(length);
+        const { length } = subscriber.deliveredKeys;
+        await subscriber.follow(cluster.nodes);
+        expect([subscriber.values.get("often"), subscriber.values.has(deleted)]).toEqual([
+          `${value}`,
+          false,
+        ]);
+        const delivered = subscriber.deliveredKeys.slice(length);
         // A resync logs every siblings or strong record that it copies, so unchanged keys may be redelivered, once.
         const expected = mode === "lww" ? [deleted, "often"] : [...new Set(delivered)];
         expect(delivered.toSorted()).toEqual(expected.toSorted());
       }
-      expect(copy.values.size).toBe(KEYS.length - 3 + 1);
+      expect(subscriber.values.size).toBe(KEYS.length - 3 + 1);
     },
   );
 
   test("when members join and leave", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     await writeAll(cluster, "1");
-    await copy.follow([cluster.node(1)]);
+    await subscriber.follow([cluster.node(1)]);
     const n4 = await cluster.join();
     await cluster.run(cluster.node(2).put("joining", "v"));
-    await copy.follow([cluster.node(3)]);
+    await subscriber.follow([cluster.node(3)]);
     await cluster.untilRebalanced();
     await cluster.run(n4.put("joined", "v"));
-    await copy.follow([n4]);
+    await subscriber.follow([n4]);
     await cluster.run(cluster.node(1).change({ kind: "remove-member", id: cluster.node(2).id }));
     await cluster.run(cluster.node(1).delete("key-10"));
     await cluster.untilRebalanced();
-    await copy.follow([n4]);
-    expect([...copy.values.keys()].toSorted()).toEqual(["joined", "joining", ...KEYS.slice(1)]);
+    await subscriber.follow([n4]);
+    expect([...subscriber.values.keys()].toSorted()).toEqual([
+      "joined",
+      "joining",
+      ...KEYS.slice(1),
+    ]);
   });
 
   test("when all nodes restart after a clean stop or a crash", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     await writeAll(cluster, "1");
-    await copy.follow([cluster.node(1)]);
-    const { length } = copy.deliveredKeys;
+    await subscriber.follow([cluster.node(1)]);
+    const { length } = subscriber.deliveredKeys;
     for (const end of ["stop", "kill"] as const) {
       await cluster.run(cluster.node(1).put(end, "v"));
       for (const node of cluster.nodes) await cluster.run(Promise.resolve(node[end]()));
       await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
       await cluster.untilConnected();
       await cluster.untilInSync();
-      await copy.follow([cluster.node(2)]);
+      await subscriber.follow([cluster.node(2)]);
     }
-    expect(copy.deliveredKeys.slice(length)).toEqual(["stop", "kill"]);
+    expect(subscriber.deliveredKeys.slice(length)).toEqual(["stop", "kill"]);
   });
 });
 
@@ -141,25 +148,25 @@ describe("tombstones in a bucket with a change feed (deletesKeptSeconds=3600)", 
   }
 
   test("are still delivered to a subscriber that was disconnected for 30 minutes", async () => {
-    const { cluster, copy } = await open(
+    const { cluster, copy: subscriber } = await open(
       { deletesKeptSeconds: 3_600 },
       { bucket: { mode: "siblings" } },
     );
     await writeAll(cluster, "1");
     await cluster.time.advance(10_000);
-    await copy.follow([cluster.node(1)]);
+    await subscriber.follow([cluster.node(1)]);
     await cluster.run(cluster.node(1).delete("key-10"));
     await jumpClocks(cluster, HOUR_MS / 2);
     await replaceTwoDisks(cluster);
-    await copy.follow([cluster.node(2)]);
-    expect([...copy.values.keys()].toSorted()).toEqual(KEYS.slice(1));
+    await subscriber.follow([cluster.node(2)]);
+    expect([...subscriber.values.keys()].toSorted()).toEqual(KEYS.slice(1));
   });
 
   test("are garbage-collected after an hour, and a subscriber that missed them gets cursor-too-old", async () => {
-    const { cluster, copy } = await open({ deletesKeptSeconds: 3_600 });
+    const { cluster, copy: subscriber } = await open({ deletesKeptSeconds: 3_600 });
     await writeAll(cluster, "1");
     await cluster.time.advance(10_000);
-    await copy.follow([cluster.node(1)]);
+    await subscriber.follow([cluster.node(1)]);
     await cluster.run(cluster.node(1).delete("key-10"));
     await jumpClocks(cluster, HOUR_MS + 120_000);
     expect(cluster.nodes.map((node) => node.record("key-10"))).toEqual([
@@ -168,11 +175,11 @@ describe("tombstones in a bucket with a change feed (deletesKeptSeconds=3600)", 
       undefined,
     ]);
     await replaceTwoDisks(cluster);
-    const error = await cluster.errorOf(cluster.node(2).changes({ since: copy.cursor }));
+    const error = await cluster.errorOf(cluster.node(2).changes({ since: subscriber.cursor }));
     expect(error.code).toBe("cursor-too-old");
-    copy.cursor = undefined;
-    copy.values.clear();
-    await copy.follow([cluster.node(2)]);
-    expect([...copy.values.keys()].toSorted()).toEqual(KEYS.slice(1));
+    subscriber.cursor = undefined;
+    subscriber.values.clear();
+    await subscriber.follow([cluster.node(2)]);
+    expect([...subscriber.values.keys()].toSorted()).toEqual(KEYS.slice(1));
   });
 });

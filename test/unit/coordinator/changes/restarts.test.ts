@@ -41,51 +41,54 @@ async function restartN2(cluster: VirtualCluster): Promise<void> {
 }
 
 describe("a subscriber keeps its log position on a restarted member (N=3 R=W=2)", () => {
-  async function expectOnlyNewChange(cluster: VirtualCluster, copy: FeedSubscriber): Promise<void> {
-    const { length } = copy.deliveredKeys;
+  async function expectOnlyNewChange(
+    cluster: VirtualCluster,
+    subscriber: FeedSubscriber,
+  ): Promise<void> {
+    const { length } = subscriber.deliveredKeys;
     cluster.node(3).kill();
     await cluster.run(cluster.node(1).put("new", "v"));
-    await copy.follow([cluster.node(1)]);
-    expect(copy.deliveredKeys.slice(length)).toEqual(["new"]);
+    await subscriber.follow([cluster.node(1)]);
+    expect(subscriber.deliveredKeys.slice(length)).toEqual(["new"]);
   }
 
   test("if the member's log is empty", async () => {
-    const { cluster, copy } = await open();
-    await copy.follow([cluster.node(1)]);
+    const { cluster, copy: subscriber } = await open();
+    await subscriber.follow([cluster.node(1)]);
     await restartN2(cluster);
-    await expectOnlyNewChange(cluster, copy);
+    await expectOnlyNewChange(cluster, subscriber);
   });
 
   test("if the member's last log entry belonged to a feed that has been turned off", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     await setChanges(cluster, OTHER, "on");
     for (const bucket of [DEFAULT_BUCKET, OTHER])
       await cluster.run(cluster.node(1).put("a", "v", { bucket, w: 3 }));
-    await copy.follow([cluster.node(1)]);
+    await subscriber.follow([cluster.node(1)]);
     await setChanges(cluster, OTHER, "off");
     await restartN2(cluster);
-    await expectOnlyNewChange(cluster, copy);
+    await expectOnlyNewChange(cluster, subscriber);
   });
 
   test("if the member lost its last log entry in a power failure", async () => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     for (const durability of ["sync", "async"] as const)
       await cluster.run(cluster.node(1).put("new", durability, { durability, w: 3 }));
-    await copy.follow([cluster.node(1)]);
+    await subscriber.follow([cluster.node(1)]);
     cluster.node(2).losePower();
     await startN2(cluster);
-    await expectOnlyNewChange(cluster, copy);
+    await expectOnlyNewChange(cluster, subscriber);
   });
 
   test("if the member restarted 6 times while the subscriber was disconnected", async () => {
-    const { cluster, copy } = await open();
-    await copy.follow([cluster.node(1)]);
+    const { cluster, copy: subscriber } = await open();
+    await subscriber.follow([cluster.node(1)]);
     for (let restarts = 0; restarts < 6; restarts++) {
       await cluster.run(cluster.node(1).put("new", "v", { w: 3 }));
       await restartN2(cluster);
     }
     await cluster.time.advance(1_500);
-    await expectOnlyNewChange(cluster, copy);
+    await expectOnlyNewChange(cluster, subscriber);
   });
 });
 
@@ -95,23 +98,23 @@ test.each([
 ])(
   "a subscriber that read $phase while n2 was down waits only 60 s for a $fault n3, and blocks no other subscriber",
   async ({ limit, fault }) => {
-    const { cluster, copy } = await open();
+    const { cluster, copy: subscriber } = await open();
     const n1 = cluster.node(1);
     await cluster.run(cluster.node(2).stop());
-    copy.take(await cluster.run(n1.changes({ limit, withValues: true })));
+    subscriber.take(await cluster.run(n1.changes({ limit, withValues: true })));
     await startN2(cluster);
     if (fault === "dead") cluster.node(3).kill();
     else cluster.silence([cluster.node(3)]);
     await cluster.run(n1.delete("a"));
     const other = new FeedSubscriber(cluster);
     for (let polls = 0; polls < 2; polls++) {
-      expect((await cluster.errorOf(n1.changes({ since: copy.cursor }))).code).toBe(
+      expect((await cluster.errorOf(n1.changes({ since: subscriber.cursor }))).code).toBe(
         "read-unavailable",
       );
       await cluster.time.advance(30_000);
       await other.follow([n1]);
     }
-    await copy.follow([n1]);
-    expect([...copy.values.keys()]).toEqual(["b", "c"]);
+    await subscriber.follow([n1]);
+    expect([...subscriber.values.keys()]).toEqual(["b", "c"]);
   },
 );

@@ -36,10 +36,10 @@ describe("a listing with values (N=3 R=W=2)", () => {
     await cluster.run(Promise.all(keys.map((key) => cluster.node(1).put(key, "old"))));
     await cluster.run(Promise.all(keys.map((key) => cluster.node(2).put(key, `of ${key}`))));
     await cluster.run(cluster.node(3).delete("key-007"));
-    const left = keys.filter((key) => key !== "key-007").map((key) => [key, `of ${key}`]);
+    const remaining = keys.filter((key) => key !== "key-007").map((key) => [key, `of ${key}`]);
     for (const limit of [1_000, 70]) {
       const pages = await pagesOf(cluster, { limit });
-      expect(pages.flatMap(entriesOf)).toEqual(left);
+      expect(pages.flatMap(entriesOf)).toEqual(remaining);
       expect(pages).toHaveLength(Math.ceil(299 / limit));
       expect(pages[0]?.quorum).toEqual({ needed: 2, acked: 2, epoch: 1 });
     }

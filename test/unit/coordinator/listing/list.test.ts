@@ -83,13 +83,13 @@ describe("a listing (N=3 R=W=2)", () => {
   test("omits deleted keys, and includes a key that was written again", async () => {
     const cluster = await VirtualCluster.open();
     await putAll(cluster);
-    const gone = KEYS.filter((_, i) => i % 3 === 0);
-    await cluster.run(Promise.all(gone.map((key) => cluster.node(2).delete(key))));
+    const deleted = KEYS.filter((_, i) => i % 3 === 0);
+    await cluster.run(Promise.all(deleted.map((key) => cluster.node(2).delete(key))));
     await cluster.run(cluster.node(3).put("key-003", "again"));
-    const left = KEYS.filter((key) => !gone.includes(key) || key === "key-003");
+    const remaining = KEYS.filter((key) => !deleted.includes(key) || key === "key-003");
     for (const limit of [1_000, 10]) {
       const pages = await pagesOf(cluster, cluster.nodes, { limit });
-      expect(pages.flatMap(keysOf)).toEqual(left);
+      expect(pages.flatMap(keysOf)).toEqual(remaining);
     }
   });
 
@@ -241,8 +241,8 @@ describe("a listing in which replicas differ", () => {
     cluster.heal([n3], [n1, n2]);
     await cluster.untilConnected();
     cluster.requests.length = 0;
-    const left = [...KEYS.filter((key) => key !== "key-007"), "late"];
-    expect(keysOf(await cluster.run(n3.list()))).toEqual(left);
+    const remaining = [...KEYS.filter((key) => key !== "key-007"), "late"];
+    expect(keysOf(await cluster.run(n3.list()))).toEqual(remaining);
     const [first, second, ...further] = cluster.requests.flatMap(({ list }) => list ?? []);
     expect([first?.aliveAt === undefined, first?.keys]).toEqual([false, undefined]);
     expect(second?.keys?.map(utf8Text)).toEqual(["key-007", "late"]);

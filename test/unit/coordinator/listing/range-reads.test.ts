@@ -108,12 +108,12 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     const node = cluster.node(1);
     expect((await cluster.run(node.list({ bucket, limit: 140 }))).keys).toHaveLength(140);
     expect((await cluster.run(node.changes({ bucket, limit: 140 }))).changes).toHaveLength(140);
-    const copy = new FeedSubscriber(cluster);
-    await copy.follow(cluster.nodes, { bucket });
+    const subscriber = new FeedSubscriber(cluster);
+    await subscriber.follow(cluster.nodes, { bucket });
     await putAll(cluster, ["user/4/100"], "new");
     await cluster.run(node.delete("user/4/101", { bucket }));
-    await copy.follow(cluster.nodes, { bucket });
-    expect([copy.values.size, copy.values.get("user/4/100")]).toEqual([149, "new"]);
+    await subscriber.follow(cluster.nodes, { bucket });
+    expect([subscriber.values.size, subscriber.values.get("user/4/100")]).toEqual([149, "new"]);
   });
 
   test("repairs a replica by anti-entropy", async () => {
@@ -125,9 +125,11 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     // Crash the coordinator to discard its hint, so that only anti-entropy can repair the key.
     coordinator.kill();
     await cluster.run(Promise.all([coordinator.start(), stale.start()]));
-    const address = recordKey(bucket, keyOf("user/4/missed"), 2);
-    await cluster.time.runUntil(() => stale.disk.get(address) !== undefined, { withinMs: 60_000 });
-    expect(stale.disk.get(address)).toEqual(coordinator.disk.get(address));
+    const storageKey = recordKey(bucket, keyOf("user/4/missed"), 2);
+    await cluster.time.runUntil(() => stale.disk.get(storageKey) !== undefined, {
+      withinMs: 60_000,
+    });
+    expect(stale.disk.get(storageKey)).toEqual(coordinator.disk.get(storageKey));
     await cluster.time.advance(5_000);
     expect(cluster.nodes.map(({ telemetry }) => telemetry.count("treeMismatches"))).toEqual([
       0, 0, 0,

@@ -154,8 +154,8 @@ describe("a session of reads at R=1", () => {
 describe("a write in a session", () => {
   test("is ordered after the session's acknowledged or indeterminate write on an isolated node with a fast clock", async () => {
     for (const [w, outcome] of [
-      ["one", "seen"],
-      ["quorum", "in doubt"],
+      ["one", "acknowledged"],
+      ["quorum", "indeterminate"],
     ] as const) {
       const cluster = await VirtualCluster.open({ wallOffsetsMs: [60_000, 0, 0] });
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];

@@ -3,7 +3,7 @@ import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/vi
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { writeOf } from "../../node/support.ts";
 
-function kinds(cluster: VirtualCluster): readonly string[] {
+function sentRequests(cluster: VirtualCluster): readonly string[] {
   return cluster.requests.map(({ to, kind }) => `${kind} ${to}`).toSorted();
 }
 
@@ -35,7 +35,7 @@ describe("digest reads (N=3)", () => {
     await cluster.run(cluster.node(1).put(key, "v", { w: 3 }));
     cluster.requests.length = 0;
     expect(valueOf(await cluster.run(cluster.node(1).get(key, { r: 3 })))).toBe("v");
-    expect(kinds(cluster)).toEqual(["digest n2", "digest n3"]);
+    expect(sentRequests(cluster)).toEqual(["digest n2", "digest n3"]);
   });
 
   test("fetch exactly one full record if the coordinator is not a replica", async () => {
@@ -44,13 +44,13 @@ describe("digest reads (N=3)", () => {
     await cluster.run(cluster.node(4).put(key, "v", { w: 3 }));
     cluster.requests.length = 0;
     expect(valueOf(await cluster.run(cluster.node(4).get(key)))).toBe("v");
-    expect(kinds(cluster)).toEqual(["digest n2", "read n1"]);
+    expect(sentRequests(cluster)).toEqual(["digest n2", "read n1"]);
   });
 
   test("fetch the full record only from the replica whose digest differs", async () => {
     const { cluster, key, n1 } = await openWithStaleN1();
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("new");
-    expect(kinds(cluster)).toEqual(["digest n2", "read n2", "repair n3"]);
+    expect(sentRequests(cluster)).toEqual(["digest n2", "read n2", "repair n3"]);
     expect(valueOf({ version: n1.record(key)?.version })).toBe("new");
   });
 
@@ -63,13 +63,13 @@ describe("digest reads (N=3)", () => {
       return [LATENCY_MS];
     };
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("new");
-    expect(kinds(cluster)).toContain("read n3");
+    expect(sentRequests(cluster)).toContain("read n3");
   });
 
   test("hedge with a full read if the replica chosen to send the record is slow", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((i) => cluster.node(i));
-    if (!n1 || !n2 || !n3 || !n4) throw new Error("four nodes");
+    if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n4.put(key, "v", { w: 3 }));
     cluster.deliveryPolicy = ({ leg, to }) => [
@@ -77,7 +77,7 @@ describe("digest reads (N=3)", () => {
     ];
     cluster.requests.length = 0;
     expect(valueOf(await cluster.run(n4.get(key)))).toBe("v");
-    expect(kinds(cluster)).toEqual(["digest n2", "read n1", "read n3"]);
+    expect(sentRequests(cluster)).toEqual(["digest n2", "read n1", "read n3"]);
   });
 
   test("distinguish a tombstone from a value with the same timestamp, and return the tombstone", async () => {

@@ -83,7 +83,7 @@ describe("a read with a slow replica", () => {
   test("keeps a short hedge delay although forwarded writes, which wait for disks, are slow", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4, bucket: { mode: "siblings" } });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
-    if (!n1 || !n2 || !n3 || !n4) throw new Error("four nodes");
+    if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     const key = cluster.keyOf(n1, n2, n3);
     for (let i = 0; i < 100; i++) await cluster.run(n4.get(key));
     for (const node of cluster.nodes) node.disk.pause = () => sleep(node.clock, 20);
@@ -104,11 +104,11 @@ describe("a read with a slow replica", () => {
     delayResponsesOf(cluster, "n2", 20);
     const reads = 60;
     for (let i = 0; i < reads; i++) await cluster.run(reader.get(key));
-    const hedging = cluster.requests.filter(({ to }) => to === "n3").length;
-    expect(hedging).toBeLessThanOrEqual(BUDGET_MAX + reads / 20);
-    expect(hedging).toBeGreaterThan(BUDGET_MAX + reads / 20 - 2);
-    expect(reader.telemetry.count("hedges", "over-budget")).toBe(reads - hedging);
-    expect(reader.telemetry.count("spareRequests", "read")).toBe(hedging);
+    const hedgeCount = cluster.requests.filter(({ to }) => to === "n3").length;
+    expect(hedgeCount).toBeLessThanOrEqual(BUDGET_MAX + reads / 20);
+    expect(hedgeCount).toBeGreaterThan(BUDGET_MAX + reads / 20 - 2);
+    expect(reader.telemetry.count("hedges", "over-budget")).toBe(reads - hedgeCount);
+    expect(reader.telemetry.count("spareRequests", "read")).toBe(hedgeCount);
   });
 
   test("hedges beyond the budget within 50 ms of the replica becoming suspect", async () => {
@@ -175,7 +175,7 @@ describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
   test("sends only one hedged request for one unresponsive replica", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 5, r: 3, w: 3 } });
     const [n1, n2, n3, n4, n5] = cluster.nodes;
-    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("five nodes");
+    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
     const key = cluster.keyOf(n1, n2, n3, n4, n5);
     cluster.silence([n2]);
     await cluster.run(n1.put(key, "v"));
@@ -187,7 +187,7 @@ describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
   test("hedges again if the hedged request gets no response", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 5, r: 3, w: 3 } });
     const [n1, n2, n3, n4, n5] = cluster.nodes;
-    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("five nodes");
+    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
     const key = cluster.keyOf(n1, n2, n3, n4, n5);
     await cluster.run(n1.put(key, "v"));
     cluster.silence([n2, n4]);
@@ -205,7 +205,7 @@ describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
   test("hedges again if the hedged request fails", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 5, r: 3, w: 3 } });
     const [n1, n2, n3, n4, n5] = cluster.nodes;
-    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("five nodes");
+    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
     const key = cluster.keyOf(n1, n2, n3, n4, n5);
     cluster.silence([n2]);
     n4.disk.fail("getMany");

@@ -11,7 +11,7 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const TIMEOUT_MS = 400;
 
 /** A cluster in which "new" replaced "old" only at the replicas given; the others missed it. */
-async function diverged(
+async function openDiverged(
   opts: VirtualClusterOptions & { readonly holders: readonly number[]; readonly n: number },
 ): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await VirtualCluster.open({ nodes: opts.n, ...opts });
@@ -35,11 +35,11 @@ function holders(cluster: VirtualCluster, key: string): readonly string[] {
   return cluster.nodes.filter((_, i) => cluster.stored(key)[i] === "new").map(({ id }) => id);
 }
 
-function batches(cluster: VirtualCluster): number {
+function diskWriteCount(cluster: VirtualCluster): number {
   return cluster.nodes.reduce((sum, { disk }) => sum + disk.calls.batch, 0);
 }
 
-function repairs({ telemetry }: VirtualNode, result: string): number {
+function readRepairCount({ telemetry }: VirtualNode, result: string): number {
   return telemetry.count("readRepairs", result);
 }
 
@@ -51,13 +51,13 @@ describe("replicas that agree (N=3 R=W=2)", () => {
       if (what === "a value") await cluster.run(cluster.node(1).put("k", "v"));
       if (what === "a tombstone") await cluster.run(cluster.node(1).delete("k"));
       await cluster.time.advance(100);
-      const before = batches(cluster);
+      const before = diskWriteCount(cluster);
       cluster.requests.length = 0;
       for (const node of cluster.nodes) {
         for (const r of ["one", "quorum", "all"] as const) await cluster.run(node.get("k", { r }));
       }
       await cluster.time.advance(1_000);
-      expect(batches(cluster)).toBe(before);
+      expect(diskWriteCount(cluster)).toBe(before);
       const kinds = new Set(cluster.requests.map(({ kind }) => kind));
       expect([...kinds].filter((kind) => kind !== "digest" && kind !== "read")).toEqual([]);
       expect(kinds).toContain("digest");
@@ -67,7 +67,7 @@ describe("replicas that agree (N=3 R=W=2)", () => {
 
 describe("replicas that differ", () => {
   test("N=3 R=W=2: the newest version is written back before it is returned", async () => {
-    const { cluster, key } = await diverged({ n: 3, holders: [1, 2] });
+    const { cluster, key } = await openDiverged({ n: 3, holders: [1, 2] });
     const [n2, n3] = [cluster.node(2), cluster.node(3)];
     // Delay the repair of n2, so that the second confirmation must come from the coordinator's own
     // commit.
@@ -78,7 +78,7 @@ describe("replicas that differ", () => {
     const read = await cluster.run(n3.get(key));
     expect(valueOf(read)).toBe("new");
     expect(n3.record(key)?.version.timestamp).toBe(read.version?.timestamp);
-    expect(repairs(n3, "met")).toBe(1);
+    expect(readRepairCount(n3, "met")).toBe(1);
     expect(n3.telemetry.count("staleReplies", "n3")).toBe(1);
     n3.losePower();
     expect(await cluster.run(n3.start().then(() => n3.record(key)?.version.timestamp))).toBe(
@@ -88,19 +88,19 @@ describe("replicas that differ", () => {
 
   test("a replica whose clock is an hour behind accepts a read repair (N=3 R=W=2)", async () => {
     const wallOffsetsMs = [0, 0, -3_600_000];
-    const { cluster, key } = await diverged({ n: 3, holders: [1, 2], wallOffsetsMs });
+    const { cluster, key } = await openDiverged({ n: 3, holders: [1, 2], wallOffsetsMs });
     await cluster.run(cluster.node(1).get(key, { r: "all" }));
     await cluster.time.advance(100);
     expect(holders(cluster, key)).toEqual(["n1", "n2", "n3"]);
   });
 
   test("N=3 R=W=2: all replicas store identical bytes after a read repair", async () => {
-    const { cluster, key } = await diverged({ n: 3, holders: [1, 2] });
+    const { cluster, key } = await openDiverged({ n: 3, holders: [1, 2] });
     await cluster.run(cluster.node(3).get(key));
     await cluster.time.advance(100);
-    const [one, two, three] = cluster.nodes.map((node) => node.record(key)?.bytes);
-    expect(two).toEqual(one);
-    expect(three).toEqual(one);
+    const [onN1, onN2, onN3] = cluster.nodes.map((node) => node.record(key)?.bytes);
+    expect(onN2).toEqual(onN1);
+    expect(onN3).toEqual(onN1);
   });
 
   test("N=3 R=W=2: a tombstone is written back like a value", async () => {
@@ -123,7 +123,7 @@ describe("replicas that differ", () => {
   });
 
   test("N=3 R=2 W=1: a read copies a write from its only replica to a quorum", async () => {
-    const { cluster, key } = await diverged({ n: 3, holders: [1], bucket: { w: 1 } });
+    const { cluster, key } = await openDiverged({ n: 3, holders: [1], bucket: { w: 1 } });
     expect(valueOf(await cluster.run(cluster.node(1).get(key)))).toBe("new");
     expect(holders(cluster, key).length).toBeGreaterThanOrEqual(2);
     cluster.cut([cluster.node(1)], [cluster.node(2), cluster.node(3)]);
@@ -140,7 +140,7 @@ describe("replicas that differ", () => {
     { n: 3, r: 3, w: 1, needed: 3 },
   ])("N=$n R=$r W=$w: a read returns once $needed replicas store its result", async (quorums) => {
     const { n, r, w, needed } = quorums;
-    const { cluster, key } = await diverged({ n, holders: [1], bucket: { n, r, w } });
+    const { cluster, key } = await openDiverged({ n, holders: [1], bucket: { n, r, w } });
     const reader = cluster.node(2);
     // Stagger the write-backs, to show exactly how many the read waits for.
     let delayMs = 0;
@@ -156,7 +156,7 @@ describe("replicas that differ", () => {
   });
 
   test("a read repair succeeds alongside a newer write and does not overwrite it", async () => {
-    const { cluster, key } = await diverged({ n: 3, holders: [1], bucket: { w: 1 } });
+    const { cluster, key } = await openDiverged({ n: 3, holders: [1], bucket: { w: 1 } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const read = n1.get(key);
     // While the write-back is under way a newer version arrives.
@@ -173,23 +173,23 @@ describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () 
   const bucket = { n: 5, r: 2, w: 2 };
 
   test("fails immediately with 503 read-unconfirmed if two replicas are unreachable", async () => {
-    const { cluster, key } = await diverged({ n: 5, holders: [1], bucket });
+    const { cluster, key } = await openDiverged({ n: 5, holders: [1], bucket });
     const [n1, n2, n3, n4, n5] = cluster.nodes;
-    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("five nodes were asked for");
+    if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
     cluster.cut([n4, n5], [n1, n2, n3]);
     const startedAt = cluster.time.now();
     const error = await cluster.errorOf(n2.get(key));
     expect(error).toMatchObject({ code: "read-unconfirmed", status: 503, retry: "after" });
     expect(error.data).toMatchObject({ needed: 4 });
     expect(cluster.time.now() - startedAt).toBeLessThan(50);
-    expect(repairs(n2, "unreachable")).toBe(1);
+    expect(readRepairCount(n2, "unreachable")).toBe(1);
     cluster.heal([n4, n5], [n1, n2, n3]);
     await cluster.untilConnected();
     expect(valueOf(await cluster.run(n2.get(key)))).toBe("new");
   });
 
   test("fails with 504 read-unconfirmed at the deadline if two replicas are unresponsive", async () => {
-    const { cluster, key } = await diverged({ n: 5, holders: [1], bucket });
+    const { cluster, key } = await openDiverged({ n: 5, holders: [1], bucket });
     const reader = cluster.node(2);
     cluster.silence([cluster.node(4), cluster.node(5)]);
     const startedAt = cluster.time.now();
@@ -197,17 +197,17 @@ describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () 
     expect(error).toMatchObject({ code: "read-unconfirmed", status: 504 });
     expect(error.data).toMatchObject({ needed: 4, acked: 3, atDeadline: true });
     expect(cluster.time.now() - startedAt).toBe(TIMEOUT_MS);
-    expect(repairs(reader, "deadline")).toBe(1);
+    expect(readRepairCount(reader, "deadline")).toBe(1);
   });
 
   test("returns the value through every node once the network partition heals", async () => {
-    const { cluster, key } = await diverged({ n: 5, holders: [1], bucket });
-    const far = [cluster.node(4), cluster.node(5)];
-    const near = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    cluster.cut(far, near);
+    const { cluster, key } = await openDiverged({ n: 5, holders: [1], bucket });
+    const minority = [cluster.node(4), cluster.node(5)];
+    const majority = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    cluster.cut(minority, majority);
     const withheld = await cluster.run(failureOf(cluster.node(2).get(key)));
     expect(withheld.code).toBe("read-unconfirmed");
-    cluster.heal(far, near);
+    cluster.heal(minority, majority);
     await cluster.untilConnected();
     expect(valueOf(await cluster.run(cluster.node(1).get(key)))).toBe("new");
     for (const reader of cluster.nodes) {

@@ -22,7 +22,7 @@ import { addressOf } from "../../../support/virtual/virtual-node.ts";
 const IDS = ["n1", "n2", "n3"].map(parseNodeId);
 const [SELF = parseNodeId("n1")] = IDS;
 
-const LOST = { kind: "refused", reason: "not-sent" } as const;
+const NOT_SENT = { kind: "refused", reason: "not-sent" } as const;
 
 /** The peers come first in the replica order, and requests to them fail immediately. */
 test("the sequencer writes a new version to its own replica first, even if all peers fail", async () => {
@@ -38,11 +38,11 @@ test("the sequencer writes a new version to its own replica first, even if all p
     ({
       write: (_write, _deadline, onResponse) => {
         contacted.push(node);
-        onResponse(node === SELF ? { kind: "ok", value: "applied" } : LOST);
+        onResponse(node === SELF ? { kind: "ok", value: "applied" } : NOT_SENT);
       },
     }) as Pick<PeerHandler, "write"> as PeerHandler;
   const replicas = new Map(IDS.map((node) => [node, replicaOf(node)]));
-  let own: Promise<ReplicaResponse<"applied">> | undefined;
+  let localResponse: Promise<ReplicaResponse<"applied">> | undefined;
   const written = replicate(
     {
       key,
@@ -63,7 +63,7 @@ test("the sequencer writes a new version to its own replica first, even if all p
       timestamp,
       purpose: "client",
       watchOwn: (response) => {
-        own = response;
+        localResponse = response;
       },
     },
     {
@@ -84,5 +84,5 @@ test("the sequencer writes a new version to its own replica first, even if all p
   );
   await expect(written).rejects.toMatchObject({ code: "write-unknown" });
   expect(contacted[0]).toBe(SELF);
-  expect(await own).toEqual({ kind: "ok", value: "applied" });
+  expect(await localResponse).toEqual({ kind: "ok", value: "applied" });
 });

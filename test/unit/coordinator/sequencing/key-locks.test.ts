@@ -62,13 +62,13 @@ test("a waiter uses its full timeout as long as the queue makes progress", async
   const waitLimits = { halfAt: 500, until: 1_000 };
   const served = Array.from({ length: 6 }, async () => {
     const release = await locks.take(KEY, waitLimits);
-    if (release === undefined) return "in vain";
+    if (release === undefined) return "timed out";
     await sleep(time.clock(), 240);
     release();
     return "served";
   });
   expect(await time.settled(Promise.all(served))).toEqual([
     ...Array.from({ length: 5 }, () => "served"),
-    "in vain",
+    "timed out",
   ]);
 });

@@ -22,13 +22,13 @@ import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 const KEY = recordKey(DEFAULT_BUCKET, parseKey(utf8("k")));
 const TIMEOUT_MS = 1_000;
 
-function repairAt(w: number): SequencerRequest {
-  const about = { content: undefined, ttlSeconds: undefined };
+function repairRequest(w: number): SequencerRequest {
+  const noValue = { content: undefined, ttlSeconds: undefined };
   return {
     intent: "repair",
     key: KEY,
-    identity: writeIdentity({ writeId: parseWriteId("repair"), ...about }),
-    ...about,
+    identity: writeIdentity({ writeId: parseWriteId("repair"), ...noValue }),
+    ...noValue,
     durability: "sync",
     w,
     context: undefined,
@@ -39,7 +39,7 @@ function repairAt(w: number): SequencerRequest {
 /** Opens three replicas of a strong key. `repair` sends n1 a request from n3 with the given W. */
 async function threeReplicas() {
   const opened: Omit<PeerRequestModules, "clusterConfig">[] = [];
-  const tapped: Program = {
+  const capturingProgram: Program = {
     open: (options, equipment) => {
       opened.push(equipment);
       return Node.open(options, equipment);
@@ -47,7 +47,7 @@ async function threeReplicas() {
   };
   const cluster = await VirtualCluster.open({
     bucket: { mode: "strong" },
-    programs: { 3: tapped },
+    programs: { 3: capturingProgram },
   });
   await cluster.untilFinalised();
   const n1 = cluster.node(1);
@@ -56,7 +56,7 @@ async function threeReplicas() {
   if (n3 === undefined) throw new Error("n3 has not started");
   const { clock, transport } = n3;
   const repair = async (w: number): Promise<SequencerResponse> => {
-    const request = { kind: "forward", forward: repairAt(w) } as const;
+    const request = { kind: "forward", forward: repairRequest(w) } as const;
     const response = await cluster.run(
       requestPeer(
         { peer: n1.id, request, deadline: clock.now() + TIMEOUT_MS },

@@ -61,12 +61,12 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     for (let round = 0; round < 100; round++) {
       const client = round % 2;
       const set = known[client];
-      if (set === undefined) throw new Error("two clients");
+      if (set === undefined) throw new Error("expected two clients");
       set.add(`e${round}`);
       const context = contexts[client];
-      const through = cluster.node((round % 3) + 1);
+      const coordinator = cluster.node((round % 3) + 1);
       await cluster.run(
-        through.put("k", [...set].join(), context === undefined ? {} : { context }),
+        coordinator.put("k", [...set].join(), context === undefined ? {} : { context }),
       );
       const read = await cluster.run(cluster.node(((round + 1) % 3) + 1).get("k"));
       maxSiblings = Math.max(maxSiblings, read.siblings.length);
@@ -144,10 +144,10 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
   });
 
   test("an lww bucket rejects a write with a causal context", async () => {
-    const [cluster, single] = [await open(), await VirtualCluster.open()];
+    const [cluster, lwwCluster] = [await open(), await VirtualCluster.open()];
     const { context } = await cluster.run(cluster.node(1).get("k"));
-    const error = await single.errorOf(
-      single.node(1).put("k", "v", { context: contextOf({ context }) }),
+    const error = await lwwCluster.errorOf(
+      lwwCluster.node(1).put("k", "v", { context: contextOf({ context }) }),
     );
     expect([error.code, error.outcome]).toEqual(["bucket-mode-unfit", "not-applied"]);
   });
@@ -262,13 +262,13 @@ describe("siblingsMax", () => {
 
   test("does not count expired values or tombstones, and the record stays small", async () => {
     const cluster = await open({ bucket: { blindWrites: "sibling" } });
-    const through = (i: number): VirtualNode => cluster.node((i % 3) + 1);
+    const coordinator = (i: number): VirtualNode => cluster.node((i % 3) + 1);
     for (const round of [1, 2, 3]) {
       for (let i = 0; i < 30; i++) {
-        await cluster.run(through(i).put("k", "v".repeat(1_000), { ttlSeconds: 1 }));
+        await cluster.run(coordinator(i).put("k", "v".repeat(1_000), { ttlSeconds: 1 }));
       }
       await cluster.time.advance(2_000);
-      for (let i = 0; i < 40; i++) await cluster.run(through(i).delete("k"));
+      for (let i = 0; i < 40; i++) await cluster.run(coordinator(i).delete("k"));
       expect((await cluster.run(cluster.node(round).get("k"))).version?.content).toBeUndefined();
     }
     await cluster.run(cluster.node(1).put("k", "new"));
@@ -322,7 +322,7 @@ describe("siblingsMax", () => {
 test("a forwarded write is never hedged, because a second sequencer could apply it again", async () => {
   const cluster = await open({ nodes: 5 });
   const [n1, ...others] = cluster.nodes;
-  if (n1 === undefined) throw new Error("five nodes");
+  if (n1 === undefined) throw new Error("expected five nodes");
   const key = cluster.keyOf(...others.slice(0, 3));
   cluster.deliveryPolicy = ({ leg, payload }) =>
     leg === "request" && decodeRequest(payload).request.kind === "forward" ? [] : [LATENCY_MS];
@@ -373,11 +373,13 @@ test("writes to a hot key queue at one sequencer when disks are slow, instead of
   }
   const n1 = cluster.node(1);
   const startedAt = cluster.time.now();
-  const writes = Array.from({ length: 6 }, (_, i) => n1.put("busy", `v${i}`, { timeoutMs: 2_000 }));
+  const writes = Array.from({ length: 6 }, (_, i) =>
+    n1.put("hot-key", `v${i}`, { timeoutMs: 2_000 }),
+  );
   await cluster.run(Promise.all(writes));
   expect(cluster.time.now() - startedAt).toBeGreaterThan(1_000);
-  expect(n1.siblings("busy")?.entries).toHaveLength(1);
-  expect(valuesOf(await cluster.run(cluster.node(2).get("busy")))).toEqual(["v5"]);
+  expect(n1.siblings("hot-key")?.entries).toHaveLength(1);
+  expect(valuesOf(await cluster.run(cluster.node(2).get("hot-key")))).toEqual(["v5"]);
 });
 
 describe("a retry with the same write id", () => {
@@ -480,12 +482,12 @@ describe("a sequencer's actor id", () => {
     };
     await cluster.run(n1.put("k", "second"));
     cluster.deliveryPolicy = () => [LATENCY_MS];
-    const held = (node: VirtualNode): readonly string[] =>
+    const storedValues = (node: VirtualNode): readonly string[] =>
       (node.siblings("k")?.versions ?? []).map(
         ({ content }) => utf8Text(content?.value ?? NONE) ?? "",
       );
     await cluster.time.advance(500);
-    expect([held(n1), held(n2)]).toEqual([["first"], ["second"]]);
+    expect([storedValues(n1), storedValues(n2)]).toEqual([["first"], ["second"]]);
     await cluster.run(n1.put("k", "third"));
     expect(valuesOf(await cluster.run(n2.get("k")))).toEqual(["third"]);
     expect(n2.siblings("k")?.entries).toHaveLength(2);
@@ -497,7 +499,7 @@ describe("a sequencer's actor id", () => {
     n1.disk.pause = (work) => (work === "sync" ? sleep(n1.clock, 100) : Promise.resolve());
     const writes: Promise<unknown>[] = [];
     for (let i = 0; i < 300; i++) {
-      const key = i % 2 === 0 ? "busy" : `key-${i}`;
+      const key = i % 2 === 0 ? "hot-key" : `key-${i}`;
       writes.push(n1.put(key, "v", { timeoutMs: 60 }).catch(() => {}));
       await cluster.time.advance(10);
     }
@@ -505,7 +507,7 @@ describe("a sequencer's actor id", () => {
     await cluster.time.advance(1_000);
     // At most one actor per node: the next replica takes over as sequencer after half of the
     // timeout.
-    expect(n1.siblings("busy")?.entries.length).toBeLessThanOrEqual(3);
+    expect(n1.siblings("hot-key")?.entries.length).toBeLessThanOrEqual(3);
   });
 
   test("does not change when the commit queue overflows", async () => {
@@ -514,13 +516,13 @@ describe("a sequencer's actor id", () => {
     n1.disk.pause = (work) => (work === "sync" ? sleep(n1.clock, 20) : Promise.resolve());
     const writes: Promise<unknown>[] = [];
     for (let i = 0; i < 500; i++) {
-      const key = i % 20 === 0 ? "busy" : `key-${i}`;
+      const key = i % 20 === 0 ? "hot-key" : `key-${i}`;
       writes.push(n1.put(key, "v").catch(() => {}));
       await cluster.time.advance(1);
     }
     await cluster.run(Promise.all(writes));
     expect(n1.telemetry.count("refused", "commitQueueMax")).toBeGreaterThan(100);
-    expect(cluster.node(2).siblings("busy")?.entries.length).toBeLessThanOrEqual(3);
+    expect(cluster.node(2).siblings("hot-key")?.entries.length).toBeLessThanOrEqual(3);
   });
 
   test("changes after a corrupt record is repaired; until then, writes go to another sequencer", async () => {

@@ -13,10 +13,10 @@ import {
 import { LATENCY_MS, valueOf, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 
-const X = { writeId: writeIdOf("x") };
+const WRITE_X = { writeId: writeIdOf("x") };
 const RETRY = { attempt: "retry" } as const;
 const HOUR_MS = 3_600_000;
-const AGEING = {
+const FAST_GC = {
   options: { forgetAfterMs: 5_000, antiEntropyKeysPerSecond: 100_000, antiEntropyEveryMs: 500 },
 };
 
@@ -25,9 +25,9 @@ async function open(opts: VirtualClusterOptions = {}) {
   const { cluster, key, n2 } = opened;
   return {
     ...opened,
-    send: (increment: Partial<Increment>, request = X) =>
+    send: (increment: Partial<Increment>, request = WRITE_X) =>
       cluster.run(incrementOutcome(n2.increment(key, increment, request))),
-    others: async (count: number) => {
+    addOtherIncrements: async (count: number) => {
       for (let i = 0; i < count; i++) await cluster.run(n2.increment(key));
     },
     value: async () => valueOf(await cluster.run(n2.get(key))),
@@ -36,21 +36,21 @@ async function open(opts: VirtualClusterOptions = {}) {
 
 describe("a retried increment (N=3, a window of 4)", () => {
   test("returns its first result after a PUT, a touch, a DELETE and a failover", async () => {
-    const { cluster, key, n1, n2, others, value } = await open();
-    const first = await cluster.run(n1.increment(key, {}, X));
-    await others(3);
+    const { cluster, key, n1, n2, addOtherIncrements, value } = await open();
+    const first = await cluster.run(n1.increment(key, {}, WRITE_X));
+    await addOtherIncrements(3);
     await cluster.run(n1.put(key, "100"));
     await cluster.run(n1.delete(key, { update: { kind: "touch" } }));
     await cluster.run(n1.delete(key));
     n1.kill();
-    const retry = await cluster.run(n2.increment(key, RETRY, X));
+    const retry = await cluster.run(n2.increment(key, RETRY, WRITE_X));
     expect([retry.counter, retry.version]).toEqual([1, first.version]);
     expect(await value()).toBeUndefined();
   });
 
   test("is not counted again after the counter has expired and been recreated", async () => {
     const { cluster, key, n2, send, value } = await open();
-    const request = { ...X, ttlSeconds: 1 };
+    const request = { ...WRITE_X, ttlSeconds: 1 };
     await send({}, request);
     await cluster.time.advance(2_000);
     expect(await value()).toBeUndefined();
@@ -65,15 +65,15 @@ describe("a retried increment (N=3, a window of 4)", () => {
 
   test("that is rejected has an unknown outcome, because its first attempt may still arrive", async () => {
     const { cluster, key, n2 } = await open();
-    const error = await cluster.errorOf(n2.increment(key, { ...RETRY, max: 0 }, X));
+    const error = await cluster.errorOf(n2.increment(key, { ...RETRY, max: 0 }, WRITE_X));
     expect([error.code, error.outcome, error.data.value]).toEqual(["counter-limit", "unknown", 0]);
   });
 
   test("is rejected if its write id may have been evicted from the window", async () => {
-    const { cluster, key, n2, send, others, value } = await open();
+    const { cluster, key, n2, send, addOtherIncrements, value } = await open();
     const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
     await send({});
-    await others(4);
+    await addOtherIncrements(4);
     expect(await send(RETRY)).toBe("increment-unknown");
     expect(await send({ ...RETRY, after })).toBe("increment-unknown");
     expect(await send({ attempt: "unmarked" })).toBe("header-invalid");
@@ -81,28 +81,30 @@ describe("a retried increment (N=3, a window of 4)", () => {
   });
 
   test("is applied if the window reaches back to a version that the client saw before its first attempt", async () => {
-    const { cluster, key, n2, send, others } = await open();
-    await others(10);
+    const { cluster, key, n2, send, addOtherIncrements } = await open();
+    await addOtherIncrements(10);
     const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
-    await others(4);
+    await addOtherIncrements(4);
     expect(await send({ ...RETRY, after })).toBe(16);
   });
 
   test("is remembered beyond the window so that a delayed first attempt is recognised, for up to 4 retries", async () => {
-    const { send, others, value } = await open();
+    const { send, addOtherIncrements, value } = await open();
     for (const id of ["x", "b", "c", "d"]) await send(RETRY, { writeId: writeIdOf(id) });
     expect(await send(RETRY, { writeId: writeIdOf("e") })).toBe("increment-unknown");
-    await others(10);
+    await addOtherIncrements(10);
     expect([await send({}), await value()]).toEqual([1, "14"]);
   });
 
   test("does not evict the write id of a PUT", async () => {
-    const { cluster, key, n1, others, value } = await open();
-    await cluster.run(n1.put(key, "0", X));
-    await others(20);
-    await cluster.run(n1.put(key, "0", { ...X, attempt: 2 }));
+    const { cluster, key, n1, addOtherIncrements, value } = await open();
+    await cluster.run(n1.put(key, "0", WRITE_X));
+    await addOtherIncrements(20);
+    await cluster.run(n1.put(key, "0", { ...WRITE_X, attempt: 2 }));
     expect(await value()).toBe("20");
-    expect(await cluster.run(incrementOutcome(n1.increment(key, {}, X)))).toBe("write-id-reused");
+    expect(await cluster.run(incrementOutcome(n1.increment(key, {}, WRITE_X)))).toBe(
+      "write-id-reused",
+    );
   });
 
   test("is recognised by replicas that resynced or joined since", async () => {
@@ -119,7 +121,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     expect(await send(RETRY)).toBe(1);
     const n4 = await cluster.join();
     const keys = Array.from({ length: 12 }, (_, i) => `moved-${i}`);
-    await cluster.run(incrementOutcomes(keys.map((each) => n1.increment(each, {}, X))));
+    await cluster.run(incrementOutcomes(keys.map((each) => n1.increment(each, {}, WRITE_X))));
     await cluster.untilRebalanced();
     const moved = keys.filter((each) => cluster.replicaIdsOf(each).includes(n4.id));
     expect(moved).not.toEqual([]);
@@ -129,8 +131,8 @@ describe("a retried increment (N=3, a window of 4)", () => {
 
 describe("write-id window entries (forgetAfterMs = 5 s)", () => {
   test("age out, after which retries are applied again and the next write drops the window", async () => {
-    const { cluster, key, n1, send, others } = await open(AGEING);
-    await others(10);
+    const { cluster, key, n1, send, addOtherIncrements } = await open(FAST_GC);
+    await addOtherIncrements(10);
     expect(await send(RETRY)).toBe("increment-unknown");
     await cluster.time.advance(10_000);
     expect(await send(RETRY)).toBe(11);
@@ -141,14 +143,14 @@ describe("write-id window entries (forgetAfterMs = 5 s)", () => {
   });
 
   test("do not age when all clocks jump forward", async () => {
-    const { cluster, send, others } = await open(AGEING);
+    const { cluster, send, addOtherIncrements } = await open(FAST_GC);
     await send({});
     await cluster.time.advance(1_000);
     for (const node of cluster.nodes) node.wallOffsetMs = HOUR_MS;
     await cluster.time.advance(3_000);
-    await others(1);
+    await addOtherIncrements(1);
     expect(await send(RETRY)).toBe(1);
-    await others(4);
+    await addOtherIncrements(4);
     expect(await send(RETRY)).toBe("increment-unknown");
   });
 });
@@ -158,11 +160,11 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     [1, [2, 3], "4"],
     [3, ["increment-unknown", 3], "6"],
     [6, ["increment-unknown", "increment-unknown"], "9"],
-  ])("is not applied again after %i more increments", async (count, ends, total) => {
-    const { cluster, key, n1, n2, n3, others, value } = await open();
+  ])("is not applied again after %i more increments", async (count, outcomes, total) => {
+    const { cluster, key, n1, n2, n3, addOtherIncrements, value } = await open();
     cluster.network.cut(n2.id, n1.id);
     await cluster.time.advance(100);
-    const holder = n1.increment(key);
+    const lockHolder = n1.increment(key);
     await cluster.time.advance(0.1);
     const batch = incrementOutcomes([n1.increment(key), n1.increment(key)]);
     // n3 accepts the batch, but its response is lost. n2 gets it only after it has become a proposer itself.
@@ -176,28 +178,28 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
       if (isBatch && leg === "response" && to === n1.id) return [];
       return isBatch && from === n1.id && to === n2.id ? [late] : [LATENCY_MS];
     };
-    await cluster.run(holder);
+    await cluster.run(lockHolder);
     await cluster.time.advance(5);
-    await others(count);
+    await addOtherIncrements(count);
     cluster.deliveryPolicy = () => [LATENCY_MS];
     deliver();
     await cluster.time.advance(5);
     cluster.cut([n1], [n3]);
-    expect(await cluster.run(batch)).toEqual(ends);
+    expect(await cluster.run(batch)).toEqual(outcomes);
     expect(await value()).toBe(total);
   });
 
   test("fails all of its increments as write-unknown if its first proposer gets no responses", async () => {
     const { cluster, key, n1, n2, n3, value } = await open();
     await cluster.run(n1.increment(key));
-    const holder = n1.increment(key);
+    const lockHolder = n1.increment(key);
     await cluster.time.advance(0.1);
     const batch = incrementOutcomes([
       n1.increment(key),
       n1.increment(key),
       n1.increment(key, { max: 0 }),
     ]);
-    await cluster.run(holder);
+    await cluster.run(lockHolder);
     cluster.deliveryPolicy = ({ leg, to }) =>
       leg === "response" && to === n1.id ? [] : [LATENCY_MS];
     await cluster.time.advance(5);

@@ -44,18 +44,18 @@ describe("an increment (N=3)", () => {
 
   test("sets a TTL only at creation, so that a rate limit's window ends on time", async () => {
     const { cluster, key, n2 } = await openCounters();
-    const take = () => n2.increment(key, { max: 2 }, { ttlSeconds: 10 });
-    const { expiresAt } = await cluster.run(take());
+    const consumeToken = () => n2.increment(key, { max: 2 }, { ttlSeconds: 10 });
+    const { expiresAt } = await cluster.run(consumeToken());
     expect(expiresAt).toBeDefined();
     await cluster.time.advance(6_000);
-    expect(await cluster.run(take())).toMatchObject({ counter: 2, expiresAt });
+    expect(await cluster.run(consumeToken())).toMatchObject({ counter: 2, expiresAt });
     await cluster.time.advance(10);
     cluster.requests.length = 0;
-    expect((await cluster.errorOf(take())).data).toMatchObject({ value: 2, expiresAt });
+    expect((await cluster.errorOf(consumeToken())).data).toMatchObject({ value: 2, expiresAt });
     // A rejected increment writes nothing.
     expect(cluster.requests.map(({ kind }) => kind)).toEqual(["forward", "digest"]);
     await cluster.time.advance(4_100);
-    const next = await cluster.run(take());
+    const next = await cluster.run(consumeToken());
     expect(next.counter).toBe(1);
     expect(next.expiresAt).toBeGreaterThan((expiresAt ?? 0) + 10_000);
   });
@@ -72,10 +72,10 @@ describe("an increment (N=3)", () => {
     const { cluster, key, n1 } = await openCounters();
     const { version } = await cluster.run(n1.increment(key));
     const ifMatch = { condition: { ifMatch: [etagOf(version)] } };
-    const ends = [0, 1, 2].map((i) =>
+    const outcomes = [0, 1, 2].map((i) =>
       n1.increment(key, {}, i === 0 ? { timeoutMs: 500 } : ifMatch),
     );
-    expect(await cluster.run(incrementOutcomes(ends))).toEqual([
+    expect(await cluster.run(incrementOutcomes(outcomes))).toEqual([
       2,
       "condition-unmet",
       "condition-unmet",
@@ -122,7 +122,7 @@ describe("increments that wait for the key's lock (N=3)", () => {
   test("fail independently, and a duplicate write id is applied once", async () => {
     const { cluster, key, n1 } = await openCounters();
     const twice = { writeId: writeIdOf("twice") };
-    const ends = incrementOutcomes([
+    const outcomes = incrementOutcomes([
       n1.increment(key),
       n1.increment(key, {}, twice),
       n1.increment(key, { max: 2 }),
@@ -130,7 +130,7 @@ describe("increments that wait for the key's lock (N=3)", () => {
       n1.increment(key, { delta: 5 }, twice),
       n1.increment(key),
     ]);
-    expect(await cluster.run(ends)).toEqual([1, 2, "counter-limit", 2, "write-id-reused", 3]);
+    expect(await cluster.run(outcomes)).toEqual([1, 2, "counter-limit", 2, "write-id-reused", 3]);
   });
 
   test.each([
@@ -139,12 +139,12 @@ describe("increments that wait for the key's lock (N=3)", () => {
   ])("still succeed when %s times out without being applied", async (_, timeouts) => {
     const { cluster, key, n1 } = await openCounters();
     cluster.deliveryPolicy = () => [20];
-    const holder = n1.put(key, "0");
+    const lockHolder = n1.put(key, "0");
     await cluster.time.advance(1);
-    const ends = incrementOutcomes(
+    const outcomes = incrementOutcomes(
       timeouts.map((timeoutMs) => n1.increment(key, {}, { timeoutMs })),
     );
-    const [results] = await cluster.run(Promise.all([ends, holder]));
+    const [results] = await cluster.run(Promise.all([outcomes, lockHolder]));
     expect(results.filter((end) => typeof end === "number")).toEqual([1, 2]);
     await cluster.time.advance(1_000);
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("2");

@@ -19,8 +19,8 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const HOUR_MS = 3_600_000;
 const LEASE_MS = 5_000;
 const POLL_MS = 100;
-const TOKEN = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: LEASE_MS / 1_000 };
-const LOCK = { ...TOKEN, lease: true };
+const ONE_TIME_TOKEN = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: LEASE_MS / 1_000 };
+const LOCK = { ...ONE_TIME_TOKEN, lease: true };
 
 /** A key that n1 proposes, written when `start` is called. */
 class Scenario {
@@ -60,12 +60,14 @@ class Scenario {
   }
 
   /** The time from sending the write until n2 sees it as expired, or Infinity after `limitMs`. */
-  async lastedMs(by: keyof typeof IS_GONE, limitMs = 4 * LEASE_MS): Promise<number> {
+  async msUntilExpiry(observer: keyof typeof SEES_EXPIRY, limitMs = 4 * LEASE_MS): Promise<number> {
     while (this.elapsedMs < limitMs) {
-      const isGone = IS_GONE[by](this.cluster.node(2), this.key).catch((error: unknown) => {
-        if (error instanceof KvError) return false;
-        throw error;
-      });
+      const isGone = SEES_EXPIRY[observer](this.cluster.node(2), this.key).catch(
+        (error: unknown) => {
+          if (error instanceof KvError) return false;
+          throw error;
+        },
+      );
       if (await this.cluster.run(isGone)) return this.elapsedMs;
       await this.cluster.time.advance(POLL_MS);
     }
@@ -73,20 +75,20 @@ class Scenario {
   }
 }
 
-const IS_GONE = {
+const SEES_EXPIRY = {
   waiter: (node: VirtualNode, key: string) => node.put(key, "next", LOCK).then(() => true),
   reader: async (node: VirtualNode, key: string) => valueOf(await node.get(key)) === undefined,
   listing: async (node: VirtualNode) => (await node.list()).keys.length === 0,
 };
 
-function expectBetween(ms: number, least: number, most = least + 3 * POLL_MS): void {
-  expect(ms).toBeGreaterThanOrEqual(least);
-  expect(ms).toBeLessThanOrEqual(most);
+function expectBetween(ms: number, minMs: number, maxMs = minMs + 3 * POLL_MS): void {
+  expect(ms).toBeGreaterThanOrEqual(minMs);
+  expect(ms).toBeLessThanOrEqual(maxMs);
 }
 
 describe("a lock with a TTL of 5 s expires after 5 s", () => {
   describe.each([-HOUR_MS, -2_000, 2_000, HOUR_MS])("if all clocks step by %i ms", (stepMs) => {
-    async function stepped(): Promise<Scenario> {
+    async function lockThenStepClocks(): Promise<Scenario> {
       const scenario = await Scenario.open(-stepMs);
       await scenario.start();
       await scenario.cluster.time.advance(1_000);
@@ -94,12 +96,12 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
       return scenario;
     }
 
-    test.each(["waiter", "reader", "listing"] as const)("as observed by a %s", async (by) => {
-      expectBetween(await (await stepped()).lastedMs(by), LEASE_MS);
+    test.each(["waiter", "reader", "listing"] as const)("as observed by a %s", async (observer) => {
+      expectBetween(await (await lockThenStepClocks()).msUntilExpiry(observer), LEASE_MS);
     });
 
     test("as observed by a write that is queued for the lock", async () => {
-      const scenario = await stepped();
+      const scenario = await lockThenStepClocks();
       const { cluster, key } = scenario;
       await cluster.time.advance(1_000);
       const waiting = { ...LOCK, wait: { hasLeft: () => false }, timeoutMs: 10_000 };
@@ -108,22 +110,22 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     });
 
     test("and its proposer dies", async () => {
-      const scenario = await stepped();
+      const scenario = await lockThenStepClocks();
       scenario.cluster.node(1).kill();
-      expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+      expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
     });
 
     test("and its proposer restarts", async () => {
-      const scenario = await stepped();
+      const scenario = await lockThenStepClocks();
       await scenario.restart([scenario.cluster.node(1)]);
-      expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+      expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
     });
 
     test("or, if all nodes restart, at most 5 s after the restart", async () => {
-      const scenario = await stepped();
+      const scenario = await lockThenStepClocks();
       await scenario.restart(scenario.cluster.nodes);
       const latestMs = scenario.elapsedMs + LEASE_MS + 2 * POLL_MS;
-      expectBetween(await scenario.lastedMs("waiter"), LEASE_MS, latestMs);
+      expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS, latestMs);
     });
   });
 
@@ -136,7 +138,7 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     cluster.node(1).kill();
     cluster.unsilence([cluster.node(2)]);
     scenario.setClocks(HOUR_MS);
-    expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+    expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
   test("if clocks differ by almost the allowed offset", async () => {
@@ -144,7 +146,7 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     await scenario.start();
     scenario.cluster.node(1).kill();
     scenario.cluster.node(2).wallOffsetMs = 450;
-    expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+    expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
   test("and stays expired when fast clocks are corrected afterwards", async () => {
@@ -153,14 +155,14 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     await scenario.cluster.time.advance(2 * LEASE_MS);
     scenario.setClocks(0);
     await scenario.cluster.time.advance(1_000);
-    expectBetween(await scenario.lastedMs("reader"), 2 * LEASE_MS + 1_000);
+    expectBetween(await scenario.msUntilExpiry("reader"), 2 * LEASE_MS + 1_000);
   });
 
   test("and disappears from listings without being read", async () => {
     const scenario = await Scenario.open(HOUR_MS);
     await scenario.start();
     scenario.setClocks(0);
-    expectBetween(await scenario.lastedMs("listing"), LEASE_MS);
+    expectBetween(await scenario.msUntilExpiry("listing"), LEASE_MS);
   });
 
   test.each(["with", "without"])("counted from a touch %s If-Match", async (how) => {
@@ -170,10 +172,10 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     await cluster.time.advance(3_000);
     const condition = how === "with" ? { ifMatch: [etagOf(version)] } : undefined;
     await cluster.run(
-      cluster.node(3).delete(key, { ...TOKEN, condition, update: { kind: "touch" } }),
+      cluster.node(3).delete(key, { ...ONE_TIME_TOKEN, condition, update: { kind: "touch" } }),
     );
     scenario.setClocks(HOUR_MS);
-    expectBetween(await scenario.lastedMs("waiter"), 3_000 + LEASE_MS);
+    expectBetween(await scenario.msUntilExpiry("waiter"), 3_000 + LEASE_MS);
   });
 });
 
@@ -185,21 +187,21 @@ describe("a write is an exclusive lease", () => {
   };
 
   test.each([
-    ["waits, as in the HTTP recipe", { wait: { hasLeft: () => false } }],
+    ["waits for the key to be free", { wait: { hasLeft: () => false } }],
     ["has the client's lease parameter in its content type", { content }],
   ])("if it %s", async (_, request) => {
     const scenario = await Scenario.open();
-    await scenario.start({ ...TOKEN, ...request });
+    await scenario.start({ ...ONE_TIME_TOKEN, ...request });
     scenario.setClocks(HOUR_MS);
-    expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+    expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
   test("if it replaces one with If-Match", async () => {
     const scenario = await Scenario.open();
     const { version } = await scenario.start();
-    await scenario.start({ ...TOKEN, condition: { ifMatch: [etagOf(version)] } });
+    await scenario.start({ ...ONE_TIME_TOKEN, condition: { ifMatch: [etagOf(version)] } });
     scenario.setClocks(HOUR_MS);
-    expectBetween(await scenario.lastedMs("waiter"), LEASE_MS);
+    expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 });
 
@@ -208,7 +210,10 @@ describe("after a restart of all nodes", () => {
     const { cluster, key } = scenario;
     await scenario.restart(cluster.nodes);
     const node = cluster.node(2);
-    return [await cluster.run(IS_GONE.listing(node)), await cluster.run(IS_GONE.reader(node, key))];
+    return [
+      await cluster.run(SEES_EXPIRY.listing(node)),
+      await cluster.run(SEES_EXPIRY.reader(node, key)),
+    ];
   }
 
   test("a lock that expired without being read stays expired", async () => {
@@ -228,7 +233,7 @@ describe("after a restart of all nodes", () => {
 
   test.each([
     ["a lock that was held is live", LOCK, false],
-    ["a one-time token is gone", TOKEN, true],
+    ["a one-time token is gone", ONE_TIME_TOKEN, true],
   ])("%s an hour later, for listings and reads alike", async (_, request, isGone) => {
     const scenario = await Scenario.open();
     await scenario.start(request);
@@ -251,12 +256,12 @@ test("a replica that resyncs a lock after losing its disk does not expire it ear
   await cluster.untilInSync();
   cluster.node(1).kill();
   expect(scenario.elapsedMs).toBeLessThan(55_000);
-  expectBetween(await scenario.lastedMs("waiter", 70_000), 60_000);
+  expectBetween(await scenario.msUntilExpiry("waiter", 70_000), 60_000);
 });
 
 describe.each([
   ["an unconditional TTL of 5 s", { ttlSeconds: 5 }],
-  ["a one-time token of 5 s", TOKEN],
+  ["a one-time token of 5 s", ONE_TIME_TOKEN],
   ["a lock of 61 s", { ...LOCK, ttlSeconds: 61 }],
 ])("%s", (_, request) => {
   const ttlMs = request.ttlSeconds * 1_000;
@@ -266,7 +271,7 @@ describe.each([
     await scenario.start(request);
     scenario.setClocks(0);
     await scenario.cluster.time.advance(ttlMs - 1_000);
-    expectBetween(await scenario.lastedMs("reader", 2 * ttlMs), ttlMs);
+    expectBetween(await scenario.msUntilExpiry("reader", 2 * ttlMs), ttlMs);
   });
 
   test("is not renewed by a restart of all nodes", async () => {
@@ -274,7 +279,7 @@ describe.each([
     await scenario.start(request);
     await scenario.cluster.time.advance(ttlMs);
     await scenario.restart(scenario.cluster.nodes);
-    expectBetween(await scenario.lastedMs("reader", 3 * ttlMs), ttlMs, ttlMs + 3_000);
+    expectBetween(await scenario.msUntilExpiry("reader", 3 * ttlMs), ttlMs, ttlMs + 3_000);
   });
 });
 

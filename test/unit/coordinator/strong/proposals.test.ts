@@ -85,10 +85,10 @@ class FakeAcceptor implements PeerHandler {
     this.#vote(() => accept(this.register, record), onResponse);
   }
 
-  #vote(judge: () => StrongRecord | undefined, onResponse: OnResponse<Vote>): void {
+  #vote(decide: () => StrongRecord | undefined, onResponse: OnResponse<Vote>): void {
     const fault = this.nextFaults.shift();
     if (fault === "silence") return;
-    const reply = fault ?? ({ kind: "ok", value: this.#recordVote(judge()) } as const);
+    const reply = fault ?? ({ kind: "ok", value: this.#recordVote(decide()) } as const);
     this.#clock.after(LATENCY_MS, () => onResponse(reply));
   }
 
@@ -140,14 +140,14 @@ class ProposerFixture implements Replicas {
   readonly #proposer = new Proposer(this.#modules);
   readonly #replicas: ReadonlyMap<NodeId, FakeAcceptor>;
   /** Hooks that simulate competing proposers. One runs before each Paxos phase, in order. */
-  readonly before: (() => void)[] = [];
+  readonly beforePhase: (() => void)[] = [];
   /** The next timestamps that this node assigns. Later ones count up from the last. */
   readonly timestamps: (HlcTimestamp | StorageError)[] = [];
   #lastAssigned: HlcTimestamp = NOW;
   configVersion = 1;
 
   constructor() {
-    const onRequest = (): void => this.before.shift()?.();
+    const onRequest = (): void => this.beforePhase.shift()?.();
     const others = (): void => {};
     this.#replicas = new Map(
       IDS.map((id) => [id, new FakeAcceptor(this.#clock, id === this.self ? onRequest : others)]),
@@ -175,7 +175,7 @@ class ProposerFixture implements Replicas {
   cost = (): number => 0;
 
   /** Makes these replicas accept a competitor's record, with the highest ballot so far. */
-  decided(held: LwwRecord, numbers: readonly number[] = [1, 2, 3]): void {
+  acceptCompetingRecord(held: LwwRecord, numbers: readonly number[] = [1, 2, 3]): void {
     const highest = [...this.#replicas.values()].map(
       ({ register }) => register?.promised ?? NO_BALLOT,
     );
@@ -185,7 +185,11 @@ class ProposerFixture implements Replicas {
   }
 
   /** Makes these replicas promise a competitor's ballot. */
-  promised(timestamp: HlcTimestamp, numbers: readonly number[], actor = HIGHER_ACTOR): void {
+  promiseCompetingBallot(
+    timestamp: HlcTimestamp,
+    numbers: readonly number[],
+    actor = HIGHER_ACTOR,
+  ): void {
     const ballot = ballotOf({ timestamp, actor });
     for (const number of numbers) {
       const replica = this.replica(number);
@@ -232,7 +236,7 @@ class ProposerFixture implements Replicas {
   }
 }
 
-function at(timestamp: number): HlcTimestamp {
+function nowPlus(timestamp: number): HlcTimestamp {
   return (NOW + timestamp) as HlcTimestamp;
 }
 
@@ -275,10 +279,10 @@ const UNKNOWN_OUTCOME = "write-unknown, unknown";
 /**
  * Lets only n1 accept the next write: n2 and n3 promise a higher ballot before the accept phase.
  */
-function acceptedByOne(fixture: ProposerFixture): void {
-  fixture.before.push(
+function preemptAfterOneAccept(fixture: ProposerFixture): void {
+  fixture.beforePhase.push(
     () => {},
-    () => fixture.promised(at(1_000), [2, 3]),
+    () => fixture.promiseCompetingBallot(nowPlus(1_000), [2, 3]),
   );
 }
 
@@ -287,13 +291,13 @@ describe("a proposer", () => {
     const fixture = new ProposerFixture();
     // A competitor has promises from n2 and n3. This node's clock is behind, and its retry with a
     // higher ballot reaches only its local replica.
-    fixture.promised(at(100), [2, 3], LOWER_ACTOR);
+    fixture.promiseCompetingBallot(nowPlus(100), [2, 3], LOWER_ACTOR);
     for (const number of [2, 3]) fixture.replica(number).nextFaults.push(undefined, LOST);
     expect(await failureOf(fixture.put("lost"))).toBe("write-unavailable, not-applied");
     // The next ballot has the competitor's timestamp, so only the local replica rejects it.
-    fixture.timestamps.push(at(100));
+    fixture.timestamps.push(nowPlus(100));
     const first = await fixture.put("first");
-    if (first.kind !== "written") throw new Error("there was no condition");
+    if (first.kind !== "written") throw new Error("expected the unconditional write to succeed");
     const second = await fixture.put("second", {
       ifMatch: [etagOf({ timestamp: first.timestamp, writeId: parseWriteId("first") })],
     });
@@ -304,9 +308,9 @@ describe("a proposer", () => {
     const fixture = new ProposerFixture();
     const phasesOfPut = async (id: string): Promise<number> => {
       const rounds = [() => {}, () => {}, () => {}];
-      fixture.before.splice(0, Infinity, ...rounds);
+      fixture.beforePhase.splice(0, Infinity, ...rounds);
       await fixture.put(id);
-      return rounds.length - fixture.before.length;
+      return rounds.length - fixture.beforePhase.length;
     };
     expect([await phasesOfPut("first"), await phasesOfPut("second")]).toEqual([2, 1]);
     fixture.configVersion = 2;
@@ -323,13 +327,13 @@ describe("a proposer", () => {
 
   test("does not need its disk to assign a timestamp after the prepare phase", async () => {
     const fixture = new ProposerFixture();
-    fixture.timestamps.push(at(2), new StorageError("io", "injected"));
+    fixture.timestamps.push(nowPlus(2), new StorageError("io", "injected"));
     expect((await fixture.put("first")).kind).toBe("written");
   });
 
   test("retries without waiting for an unresponsive replica when it is preempted", async () => {
     const fixture = new ProposerFixture();
-    fixture.promised(at(100), [2]);
+    fixture.promiseCompetingBallot(nowPlus(100), [2]);
     fixture.replica(3).nextFaults.push("silence");
     expect((await fixture.put("w")).kind).toBe("written");
     expect(fixture.time.now()).toBeLessThan(100);
@@ -339,31 +343,36 @@ describe("a proposer", () => {
 describe("a write that is preempted after one replica accepted it", () => {
   test("fails with write-unknown if the proposer's disk then fails", async () => {
     const fixture = new ProposerFixture();
-    acceptedByOne(fixture);
-    fixture.timestamps.push(at(2), new StorageError("io", "injected"));
+    preemptAfterOneAccept(fixture);
+    fixture.timestamps.push(nowPlus(2), new StorageError("io", "injected"));
     expect(await failureOf(fixture.put("w"))).toBe(UNKNOWN_OUTCOME);
   });
 
   test("is not reapplied if a write with a much later timestamp has evicted its write id", async () => {
     const fixture = new ProposerFixture();
-    acceptedByOne(fixture);
-    const ahead = at((RECENT_MS + 1_000) * TIMESTAMPS_PER_MS);
-    fixture.before.push(() => fixture.decided(recordAfter(["other", ahead], ["w", at(2)])));
+    preemptAfterOneAccept(fixture);
+    const ahead = nowPlus((RECENT_MS + 1_000) * TIMESTAMPS_PER_MS);
+    fixture.beforePhase.push(() =>
+      fixture.acceptCompetingRecord(recordAfter(["other", ahead], ["w", nowPlus(2)])),
+    );
     expect(await failureOf(fixture.put("w"))).toBe(UNKNOWN_OUTCOME);
   });
 
   test("is not reapplied if the first of its two proposals was committed and its write id was evicted", async () => {
     const fixture = new ProposerFixture();
-    acceptedByOne(fixture);
-    fixture.timestamps.push(at(2), at(500));
+    preemptAfterOneAccept(fixture);
+    fixture.timestamps.push(nowPlus(2), nowPlus(500));
     // A different replica accepts the second proposal. Other writes then build on the first.
     fixture.replica(1).nextFaults.push(undefined, undefined, LOST, LOST);
-    fixture.before.push(
+    fixture.beforePhase.push(
       () => {},
-      () => fixture.promised(at(2_000), [3]),
+      () => fixture.promiseCompetingBallot(nowPlus(2_000), [3]),
       () => {
-        const others = Array.from({ length: RECENT_MAX }, (_, i) => [`o${i}`, at(3 + i)] as const);
-        fixture.decided(recordAfter(...others.toReversed(), ["w", at(2)]));
+        const others = Array.from(
+          { length: RECENT_MAX },
+          (_, i) => [`o${i}`, nowPlus(3 + i)] as const,
+        );
+        fixture.acceptCompetingRecord(recordAfter(...others.toReversed(), ["w", nowPlus(2)]));
       },
     );
     expect(await failureOf(fixture.put("w"))).toBe(UNKNOWN_OUTCOME);
@@ -373,13 +382,16 @@ describe("a write that is preempted after one replica accepted it", () => {
 describe("a retried write that one replica already stores", () => {
   test("is not reapplied if its write id is evicted before its proposal commits", async () => {
     const fixture = new ProposerFixture();
-    fixture.decided(recordAfter(["w", at(-10)]), [1]);
-    fixture.before.push(
+    fixture.acceptCompetingRecord(recordAfter(["w", nowPlus(-10)]), [1]);
+    fixture.beforePhase.push(
       () => {},
-      () => fixture.promised(at(1_000), [1, 2, 3]),
+      () => fixture.promiseCompetingBallot(nowPlus(1_000), [1, 2, 3]),
       () => {
-        const others = Array.from({ length: RECENT_MAX }, (_, i) => [`o${i}`, at(3 + i)] as const);
-        fixture.decided(recordAfter(...others.toReversed(), ["w", at(-10)]));
+        const others = Array.from(
+          { length: RECENT_MAX },
+          (_, i) => [`o${i}`, nowPlus(3 + i)] as const,
+        );
+        fixture.acceptCompetingRecord(recordAfter(...others.toReversed(), ["w", nowPlus(-10)]));
       },
     );
     expect(await failureOf(fixture.put("w"))).toBe(UNKNOWN_OUTCOME);

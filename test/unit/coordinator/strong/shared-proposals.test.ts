@@ -12,7 +12,7 @@ import { get, put, summaryOf } from "../batching/support.ts";
 
 const KEYS = Array.from({ length: 32 }, (_, i) => `k${i}`);
 const PUTS = KEYS.map((key) => put(key, key, key));
-const ABSENT = { condition: { ifNoneMatch: ["*"] } };
+const IF_ABSENT = { condition: { ifNoneMatch: ["*"] } };
 const UNMET = ["condition-unmet", "not-applied"];
 const UNKNOWN = ["write-unknown", "unknown"];
 
@@ -26,7 +26,7 @@ function proposerOf(cluster: VirtualCluster, key: string): VirtualNode {
   return cluster.node(Number(preferenceList[0]?.id.slice(1)));
 }
 
-function run(
+function runBatch(
   cluster: VirtualCluster,
   items: readonly BatchItem[],
   node = cluster.node(1),
@@ -35,15 +35,18 @@ function run(
   return cluster.run(node.operations.batch({ items, timeoutMs: undefined }));
 }
 
-async function outcomes(...args: Parameters<typeof run>): Promise<readonly unknown[]> {
-  return (await run(...args)).map(summaryOf);
+async function outcomes(...args: Parameters<typeof runBatch>): Promise<readonly unknown[]> {
+  return (await runBatch(...args)).map(summaryOf);
 }
 
-function counts({ requests }: VirtualCluster, ...kinds: readonly string[]): readonly number[] {
+function requestCounts(
+  { requests }: VirtualCluster,
+  ...kinds: readonly string[]
+): readonly number[] {
   return kinds.map((wanted) => requests.filter(({ kind }) => kind === wanted).length);
 }
 
-function drop(cluster: VirtualCluster, lost: "request" | "response", kind: string): void {
+function dropMessages(cluster: VirtualCluster, lost: "request" | "response", kind: string): void {
   cluster.deliveryPolicy = ({ leg, request }) =>
     leg === lost && decodeRequest(request).request.kind === kind ? [] : [LATENCY_MS];
 }
@@ -56,12 +59,12 @@ function etagIn(result: BatchResult): string | undefined {
 describe("operations that wait for one strong key (N=3)", () => {
   test("32 puts take 4 proposals, and get ascending fencing tokens", async () => {
     const cluster = await open();
-    const results = await run(
+    const results = await runBatch(
       cluster,
       KEYS.map((id) => put("k", id, id)),
     );
     expect(results.map(summaryOf)).toEqual(KEYS);
-    expect(counts(cluster, "accept")).toEqual([4 * 2]);
+    expect(requestCounts(cluster, "accept")).toEqual([4 * 2]);
     const tokens = results.map((it) => (it.kind === "write" ? (it.result.fencingToken ?? 0) : 0));
     expect(tokens).toEqual([...new Set(tokens)].toSorted((a, b) => a - b));
     expect(await outcomes(cluster, [get("k")])).toEqual(["k31"]);
@@ -69,12 +72,12 @@ describe("operations that wait for one strong key (N=3)", () => {
 
   test("a condition sees earlier writes in the same proposal, and reports the ETag that it was checked against", async () => {
     const cluster = await open();
-    const results = await run(cluster, [
-      { ...put("k", "a", "a"), ...ABSENT },
-      { ...put("k", "b", "b"), ...ABSENT },
+    const results = await runBatch(cluster, [
+      { ...put("k", "a", "a"), ...IF_ABSENT },
+      { ...put("k", "b", "b"), ...IF_ABSENT },
       put("k", "c", "c"),
     ]);
-    expect(counts(cluster, "accept")).toEqual([2]);
+    expect(requestCounts(cluster, "accept")).toEqual([2]);
     expect(results.map(summaryOf)).toEqual(["a", UNMET, "c"]);
     const [created, found] = results.map(etagIn);
     expect(found).toBe(created);
@@ -82,7 +85,7 @@ describe("operations that wait for one strong key (N=3)", () => {
 
   test("a duplicate write id is detected within one proposal, even if that proposal evicts it from the recent ids", async () => {
     const cluster = await open();
-    await run(
+    await runBatch(
       cluster,
       KEYS.slice(0, 16).map((id) => put("k", id, id)),
     );
@@ -99,16 +102,16 @@ describe("operations that wait for one strong key (N=3)", () => {
 
   test("every write of a proposal that a replica may have accepted has an unknown outcome", async () => {
     const cluster = await open();
-    drop(cluster, "response", "accept");
+    dropMessages(cluster, "response", "accept");
     const proposer = proposerOf(cluster, "k");
-    const ends = Promise.allSettled([proposer.put("k", "a"), proposer.put("k", "b")]);
+    const results = Promise.allSettled([proposer.put("k", "a"), proposer.put("k", "b")]);
     await cluster.time.advance(20 * LATENCY_MS);
     cluster.cut(
       [proposer],
       cluster.nodes.filter((node) => node !== proposer),
     );
     const unknown = { reason: { code: "write-unknown" } };
-    expect(await cluster.run(ends)).toMatchObject([unknown, unknown]);
+    expect(await cluster.run(results)).toMatchObject([unknown, unknown]);
     expect(proposer.telemetry.count("combinedOperations", "write")).toBe(2);
   });
 
@@ -128,12 +131,12 @@ describe("the strong writes of one batch (N=3)", () => {
     const cluster = await open();
     const kinds = ["forward-many", "vote-many", "forward", "promise", "accept"];
     expect(await outcomes(cluster, PUTS)).toEqual(KEYS);
-    expect(counts(cluster, ...kinds)).toEqual([2, 12, 0, 0, 0]);
-    await run(
+    expect(requestCounts(cluster, ...kinds)).toEqual([2, 12, 0, 0, 0]);
+    await runBatch(
       cluster,
       KEYS.map((key) => put(key, key)),
     );
-    expect(counts(cluster, ...kinds)).toEqual([2, 6, 0, 0, 0]);
+    expect(requestCounts(cluster, ...kinds)).toEqual([2, 6, 0, 0, 0]);
     expect(await outcomes(cluster, KEYS.map(get))).toEqual(KEYS);
   });
 
@@ -154,11 +157,11 @@ describe("the strong writes of one batch (N=3)", () => {
 
   test("a lost response makes only that proposer's writes unknown, and they go to no other replica", async () => {
     const cluster = await open();
-    drop(cluster, "response", "forward-many");
+    dropMessages(cluster, "response", "forward-many");
     expect(await outcomes(cluster, PUTS)).toEqual(
       KEYS.map((key) => (proposerOf(cluster, key) === cluster.node(1) ? key : UNKNOWN)),
     );
-    expect(counts(cluster, "forward")).toEqual([0]);
+    expect(requestCounts(cluster, "forward")).toEqual([0]);
   });
 
   test("a key that is stuck at its proposer does not fail the other keys of the message", async () => {
@@ -167,8 +170,8 @@ describe("the strong writes of one batch (N=3)", () => {
       (key) => proposerOf(cluster, key) === cluster.node(2),
     );
     // This key then skips the prepare phase, so its accept phase runs alone.
-    await run(cluster, [put(stuck, "a")]);
-    drop(cluster, "request", "accept");
+    await runBatch(cluster, [put(stuck, "a")]);
+    dropMessages(cluster, "request", "accept");
     const items = [stuck, ...rest].map((key) => put(key, key, key));
     expect(await outcomes(cluster, items)).toEqual([UNKNOWN, ...rest]);
   });
@@ -177,7 +180,7 @@ describe("the strong writes of one batch (N=3)", () => {
     const cluster = await open();
     const proposer = cluster.node(2);
     const keys = KEYS.filter((key) => proposerOf(cluster, key) === proposer).slice(0, 2);
-    await run(
+    await runBatch(
       cluster,
       keys.map((key) => put(key, new Uint8Array(600_000))),
     );
@@ -190,6 +193,6 @@ describe("the strong writes of one batch (N=3)", () => {
         proposer,
       ),
     ).toEqual(keys);
-    expect(counts(cluster, "vote-many", "promise")).toEqual([2, 2]);
+    expect(requestCounts(cluster, "vote-many", "promise")).toEqual([2, 2]);
   });
 });

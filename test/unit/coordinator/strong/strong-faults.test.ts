@@ -31,8 +31,8 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
     "keeps reads consistent after losing its promise for an in-flight ballot that its resync source %s",
     async (source) => {
       const cluster = await open({ options: { requestTimeoutMs: 200, requestTimeoutMaxMs: 500 } });
-      const [slow, other, lost] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-      const key = cluster.keyOf(slow, other, lost);
+      const [slow, other, wiped] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+      const key = cluster.keyOf(slow, other, wiped);
       cluster.cut([other], [slow]);
       await cluster.run(other.put(key, "old"));
 
@@ -42,11 +42,11 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       cluster.heal([other], [slow]);
       await cluster.untilConnected();
 
-      // `slow` and `lost` promise a higher ballot, and "two" stalls on its way to the disk of
+      // `slow` and `wiped` promise a higher ballot, and "two" stalls on its way to the disk of
       // `slow`.
-      let free = (): void => {};
+      let resumeDisk = (): void => {};
       const stall = new Promise<void>((resolve) => {
-        free = resolve;
+        resumeDisk = resolve;
       });
       cluster.deliveryPolicy = (message) => {
         const kind = kindOf(message);
@@ -59,19 +59,19 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       expect((await cluster.errorOf(slow.put(key, "two"))).outcome).toBe("unknown");
 
       cluster.deliveryPolicy = () => [LATENCY_MS];
-      lost.kill();
-      lost.disk = new MemoryDisk();
-      await lost.start();
+      wiped.kill();
+      wiped.disk = new MemoryDisk();
+      await wiped.start();
       await cluster.untilConnected();
       await cluster.untilInSync();
-      cluster.cut([slow], [other, lost]);
+      cluster.cut([slow], [other, wiped]);
       const seen = valueOf(await cluster.run(other.get(key)));
 
-      cluster.heal([slow], [lost]);
-      free();
+      cluster.heal([slow], [wiped]);
+      resumeDisk();
       await cluster.time.advance(1_000);
-      cluster.cut([other], [slow, lost]);
-      expect(valueOf(await cluster.run(lost.get(key)))).toBe(seen);
+      cluster.cut([other], [slow, wiped]);
+      expect(valueOf(await cluster.run(wiped.get(key)))).toBe(seen);
     },
   );
 });
@@ -80,7 +80,7 @@ describe("a read that needs a proposal", () => {
   test("succeeds when disks are too full to accept writes", async () => {
     const cluster = await open({ options: { diskFreeBytesMin: MiB } });
     const n1 = cluster.node(1);
-    await cluster.run(n1.put("k", "over", { ttlSeconds: 1 }));
+    await cluster.run(n1.put("k", "expiring", { ttlSeconds: 1 }));
     for (const { disk } of cluster.nodes) disk.capacityBytes -= disk.freeBytes - (MiB - 1);
     await cluster.time.advance(2_000);
     expect((await cluster.errorOf(n1.put("k", "new"))).outcome).toBe("not-applied");
@@ -89,31 +89,31 @@ describe("a read that needs a proposal", () => {
 
   test("fails over to the next replica when the proposer dies", async () => {
     const cluster = await open();
-    const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(first, second, third);
-    await cluster.run(second.put(key, "over", { ttlSeconds: 1 }));
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const key = cluster.keyOf(n1, n2, n3);
+    await cluster.run(n2.put(key, "expiring", { ttlSeconds: 1 }));
     await cluster.time.advance(2_000);
     cluster.deliveryPolicy = (message) => {
-      if (kindOf(message) === "forward" && message.to === first.id)
-        cluster.time.after(0, () => first.kill());
+      if (kindOf(message) === "forward" && message.to === n1.id)
+        cluster.time.after(0, () => n1.kill());
       return [LATENCY_MS];
     };
-    expect((await cluster.run(third.get(key))).version).toMatchObject({ content: undefined });
+    expect((await cluster.run(n3.get(key))).version).toMatchObject({ content: undefined });
   });
 
   test("does not wait for an unresponsive replica when the other two disagree", async () => {
     const cluster = await open();
-    const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(first, second, third);
-    await cluster.run(first.put(key, "old"));
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const key = cluster.keyOf(n1, n2, n3);
+    await cluster.run(n1.put(key, "old"));
     await cluster.time.advance(10);
     cluster.deliveryPolicy = (message) =>
-      kindOf(message) === "accept" && message.to === second.id ? [] : [LATENCY_MS];
-    await cluster.run(first.put(key, "new"));
+      kindOf(message) === "accept" && message.to === n2.id ? [] : [LATENCY_MS];
+    await cluster.run(n1.put(key, "new"));
     cluster.deliveryPolicy = () => [LATENCY_MS];
-    cluster.silence([third]);
+    cluster.silence([n3]);
     const startedAt = cluster.time.now();
-    expect(valueOf(await cluster.run(second.get(key)))).toBe("new");
+    expect(valueOf(await cluster.run(n2.get(key)))).toBe("new");
     expect(cluster.time.now() - startedAt).toBeLessThan(200);
   });
 });
@@ -121,47 +121,45 @@ describe("a read that needs a proposal", () => {
 describe("a strong read concurrent with writes (N=3)", () => {
   test("retries instead of starting a proposal when each replica has a different version", async () => {
     const cluster = await open();
-    const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(first, second, third);
-    await cluster.run(first.put(key, "a"));
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const key = cluster.keyOf(n1, n2, n3);
+    await cluster.run(n1.put(key, "a"));
     await cluster.time.advance(10);
-    let delaysMs = new Map([[third.id, 50]]);
+    let delaysMs = new Map([[n3.id, 50]]);
     cluster.deliveryPolicy = (message) => [
       (kindOf(message) === "accept" ? delaysMs.get(message.to) : undefined) ?? LATENCY_MS,
     ];
-    await cluster.run(first.put(key, "b"));
+    await cluster.run(n1.put(key, "b"));
     delaysMs = new Map([
-      [second.id, 4],
-      [third.id, 50],
+      [n2.id, 4],
+      [n3.id, 50],
     ]);
-    const written = first.put(key, "c");
+    const written = n1.put(key, "c");
     cluster.requests.length = 0;
-    expect(valueOf(await cluster.run(third.get(key)))).toBe("c");
+    expect(valueOf(await cluster.run(n3.get(key)))).toBe("c");
     expect(cluster.requests.map(({ kind }) => kind)).not.toContain("forward");
     await cluster.run(written);
   });
 
   test("skips its proposal if the replicas agree by the time it gets the key's lock", async () => {
     const cluster = await open();
-    const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(first, second, third);
-    await cluster.run(first.put(key, "a"));
-    third.kill();
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const key = cluster.keyOf(n1, n2, n3);
+    await cluster.run(n1.put(key, "a"));
+    n3.kill();
     await cluster.time.advance(2_000);
-    for (const { clock, disk } of [first, second]) {
-      const syncMs = () => 20 + (disk === second.disk ? 10 : 0);
+    for (const { clock, disk } of [n1, n2]) {
+      const syncMs = () => 20 + (disk === n2.disk ? 10 : 0);
       disk.pause = (work) => (work === "sync" ? sleep(clock, syncMs()) : Promise.resolve());
     }
     cluster.requests.length = 0;
-    const operations: Promise<unknown>[] = [first.put(key, "b")];
+    const operations: Promise<unknown>[] = [n1.put(key, "b")];
     for (let i = 0; i < 100; i++) {
       await cluster.time.advance(1);
       operations.push(cluster.node(1 + (i % 2)).get(key));
     }
     await cluster.run(Promise.all(operations));
-    const proposals = cluster.requests.filter(
-      ({ kind, to }) => kind === "accept" && to === second.id,
-    );
+    const proposals = cluster.requests.filter(({ kind, to }) => kind === "accept" && to === n2.id);
     expect(proposals.length).toBeLessThan(5);
   });
 });

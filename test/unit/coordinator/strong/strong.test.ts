@@ -13,14 +13,14 @@ import {
 } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 
-const ABSENT = { condition: { ifNoneMatch: ["*"] } };
+const IF_ABSENT = { condition: { ifNoneMatch: ["*"] } };
 
 function open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
   return VirtualCluster.open({ ...opts, bucket: { mode: "strong", ...opts.bucket } });
 }
 
 function ifMatch({ version }: ReadResult | WriteResult) {
-  if (version === undefined) throw new Error("there is a version");
+  if (version === undefined) throw new Error("expected a version");
   return { condition: { ifMatch: [etagOf(version)] } };
 }
 
@@ -43,16 +43,16 @@ describe("a strong bucket (N=3)", () => {
 
   test("lets exactly one of ten concurrent clients create a key", async () => {
     const cluster = await open();
-    const ends = Array.from({ length: 10 }, (_, i) =>
+    const outcomes = Array.from({ length: 10 }, (_, i) =>
       cluster
         .node((i % 3) + 1)
-        .put("lock", `c${i}`, ABSENT)
+        .put("lock", `c${i}`, IF_ABSENT)
         .then(
           () => `c${i}`,
           (error: unknown) => (error instanceof KvError ? error.code : error),
         ),
     );
-    const observed = await cluster.run(Promise.all(ends));
+    const observed = await cluster.run(Promise.all(outcomes));
     const winners = observed.filter((end) => end !== "condition-unmet");
     expect(winners).toHaveLength(1);
     expect(valueOf(await cluster.run(cluster.node(1).get("lock")))).toBe(winners[0]);
@@ -61,7 +61,7 @@ describe("a strong bucket (N=3)", () => {
   test("applies a write if its ETag matches, and otherwise reports the current ETag", async () => {
     const cluster = await open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
-    const first = await cluster.run(n1.put("k", "a", ABSENT));
+    const first = await cluster.run(n1.put("k", "a", IF_ABSENT));
     const second = await cluster.run(n2.put("k", "b", ifMatch(first)));
     const error = await cluster.errorOf(n1.put("k", "c", ifMatch(first)));
     expect([error.code, error.outcome, error.data.etag]).toEqual([
@@ -72,7 +72,7 @@ describe("a strong bucket (N=3)", () => {
     await cluster.run(n1.delete("k", ifMatch(second)));
     const gone = await cluster.errorOf(n1.put("k", "d", ifMatch(second)));
     expect([gone.code, gone.data.etag]).toEqual(["condition-unmet", undefined]);
-    await cluster.run(n1.put("k", "e", ABSENT));
+    await cluster.run(n1.put("k", "e", IF_ABSENT));
   });
 
   test("writes in one round with a stable proposer, plus one forward from any other node", async () => {
@@ -97,7 +97,7 @@ describe("a strong bucket (N=3)", () => {
     const second = await cluster.run(n1.put(key, "b"));
     await cluster.time.advance(10);
     takeRequestKinds(cluster);
-    for (const condition of [ABSENT, ifMatch(first)]) {
+    for (const condition of [IF_ABSENT, ifMatch(first)]) {
       const error = await cluster.errorOf(n1.put(key, "c", condition));
       expect([error.code, error.data.etag]).toEqual(["condition-unmet", etagOf(second.version)]);
       expect(takeRequestKinds(cluster)).toEqual(["digest"]);
@@ -109,7 +109,7 @@ describe("a strong bucket (N=3)", () => {
     cluster.heal([n1], [n2, n3]);
     await cluster.untilConnected();
     await cluster.time.advance(3_000);
-    const { data } = await cluster.errorOf(n1.put(key, "f", ABSENT));
+    const { data } = await cluster.errorOf(n1.put(key, "f", IF_ABSENT));
     expect(data.etag).toBe(etagOf((await cluster.run(n3.get(key))).version ?? second.version));
     expect(valueOf(await cluster.run(n3.get(key)))).toBe("e");
   });
@@ -188,9 +188,9 @@ describe("a strong bucket (N=3)", () => {
 
   test("returns the original version for a retry of an applied conditional write", async () => {
     const cluster = await open();
-    const again = { writeId: writeIdOf("w"), ...ABSENT };
-    const first = await cluster.run(cluster.node(1).put("k", "a", again));
-    const second = await cluster.run(cluster.node(2).put("k", "a", { ...again, attempt: 2 }));
+    const retry = { writeId: writeIdOf("w"), ...IF_ABSENT };
+    const first = await cluster.run(cluster.node(1).put("k", "a", retry));
+    const second = await cluster.run(cluster.node(2).put("k", "a", { ...retry, attempt: 2 }));
     expect(second.version).toEqual({
       timestamp: first.version.timestamp,
       writeId: first.version.writeId,
@@ -202,20 +202,20 @@ describe("a strong bucket (N=3)", () => {
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const first = await cluster.run(n1.put("k", "a"));
     await cluster.run(n1.put("k", "b"));
-    const again = { ...ifMatch(first), writeId: writeIdOf("w"), attempt: 2 };
-    expect(await cluster.errorOf(n2.put("k", "c", again))).toMatchObject({
+    const retry = { ...ifMatch(first), writeId: writeIdOf("w"), attempt: 2 };
+    expect(await cluster.errorOf(n2.put("k", "c", retry))).toMatchObject({
       code: "condition-unmet",
       outcome: "not-applied",
     });
     for (let i = 0; i < 16; i++) await cluster.run(n1.put("k", String(i)));
-    expect((await cluster.errorOf(n2.put("k", "c", again))).outcome).toBe("unknown");
+    expect((await cluster.errorOf(n2.put("k", "c", retry))).outcome).toBe("unknown");
   });
 
   test("reports an unknown outcome for a retried create if the key already exists", async () => {
     const cluster = await open();
     await cluster.run(cluster.node(1).put("k", "a"));
-    const again = { ...ABSENT, writeId: writeIdOf("w"), attempt: 2 };
-    const error = await cluster.errorOf(cluster.node(2).put("k", "c", again));
+    const retry = { ...IF_ABSENT, writeId: writeIdOf("w"), attempt: 2 };
+    const error = await cluster.errorOf(cluster.node(2).put("k", "c", retry));
     expect([error.code, error.outcome]).toEqual(["condition-unmet", "unknown"]);
   });
 

@@ -62,13 +62,13 @@ describe("a touch", () => {
   describe.each([
     ["replaced", (node: VirtualNode) => node.put("k", "new"), "new"],
     ["deleted", (node: VirtualNode) => node.delete("k"), undefined],
-  ])("that is slow does not bring back a value that was %s meanwhile", (_, change, wanted) => {
+  ])("that is slow does not bring back a value that was %s meanwhile", (_, change, expected) => {
     test.each(["forward", "accept"])("(its %s requests are delayed)", async (delayed) => {
       const cluster = await open();
       const [proposer, other] = cluster
         .preferenceList("k")
         .map((id) => cluster.node(Number(id.slice(1))));
-      if (proposer === undefined || other === undefined) throw new Error("there are replicas");
+      if (proposer === undefined || other === undefined) throw new Error("expected two replicas");
       await cluster.run(proposer.put("k", "old"));
       cluster.deliveryPolicy = ({ leg, payload }) =>
         leg === "request" && decodeRequest(payload).request.kind === delayed ? [300] : [LATENCY_MS];
@@ -83,7 +83,7 @@ describe("a touch", () => {
       await cluster.run(slow);
       await cluster.time.advance(1_000);
       for (const node of cluster.nodes)
-        expect(valueOf(await cluster.run(node.get("k")))).toBe(wanted);
+        expect(valueOf(await cluster.run(node.get("k")))).toBe(expected);
     });
   });
 

@@ -24,10 +24,10 @@ const FAST_GC = {
 const IF_ABSENT = { condition: { ifNoneMatch: ["*"] } };
 const WAITING = { ...IF_ABSENT, wait: { hasLeft: () => false }, timeoutMs: 30_000 };
 /** A hand-over that involves no timer takes a few message delays. */
-const PROMPT_MS = 20;
+const HANDOVER_MS = 20;
 
 /** A cluster in which n1 proposes for a lock that is held. */
-async function heldLock(options: VirtualClusterOptions = {}, ttlSeconds?: number) {
+async function openWithHeldLock(options: VirtualClusterOptions = {}, ttlSeconds?: number) {
   const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, ...options });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const key = cluster.keyOf(n1, n2, n3);
@@ -48,22 +48,22 @@ async function heldLock(options: VirtualClusterOptions = {}, ttlSeconds?: number
     }
     return { waiters };
   };
-  const handOver = async (through: VirtualNode, withinMs = PROMPT_MS): Promise<void> => {
-    await cluster.run(through.delete(key));
+  const releaseLock = async (coordinator: VirtualNode, withinMs = HANDOVER_MS): Promise<void> => {
+    await cluster.run(coordinator.delete(key));
     await cluster.time.advance(withinMs);
   };
-  return { cluster, n1, n2, n3, key, first, granted, acquire, enqueue, handOver };
+  return { cluster, n1, n2, n3, key, first, granted, acquire, enqueue, releaseLock };
 }
 
 describe("writes that wait for a key to have no value", () => {
   test("are served in arrival order with increasing fencing tokens, whichever node coordinates them", async () => {
-    const { cluster, n1, n2, n3, first, granted, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, first, granted, enqueue, releaseLock } = await openWithHeldLock();
     const c1 = await cluster.coordinator();
     const nodes = [c1, n3, n1, n2, c1, n1];
     const { waiters } = await enqueue(nodes);
     for (const [i, node] of nodes.entries()) {
       expect(granted).toHaveLength(i);
-      await handOver(node);
+      await releaseLock(node);
     }
     expect(granted).toEqual(["w0", "w1", "w2", "w3", "w4", "w5"]);
     const tokens = [first, ...(await Promise.all(waiters))].map((one) => one.fencingToken ?? 0);
@@ -71,24 +71,25 @@ describe("writes that wait for a key to have no value", () => {
   });
 
   test("a holder that releases and reacquires the key queues behind the waiters", async () => {
-    const { cluster, n1, n2, key, granted, acquire, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, key, granted, acquire, enqueue, releaseLock } =
+      await openWithHeldLock();
     await enqueue([n2]);
     await cluster.run(n1.delete(key));
     void acquire(n1, "again");
-    await cluster.time.advance(PROMPT_MS);
-    await handOver(n2);
+    await cluster.time.advance(HANDOVER_MS);
+    await releaseLock(n2);
     expect(granted).toEqual(["w0", "again"]);
   });
 
   test.each([1, 100])(
     "%i waiters send nothing while they wait, and a hand-over is one forwarded write and one accept round",
     async (count) => {
-      const { cluster, n1, n2, granted, enqueue, handOver } = await heldLock();
+      const { cluster, n1, n2, granted, enqueue, releaseLock } = await openWithHeldLock();
       await enqueue(Array.from({ length: count }, () => n2));
       cluster.requests.length = 0;
       await cluster.time.advance(10_000);
       expect(cluster.requests).toEqual([]);
-      await handOver(n1, 1_000);
+      await releaseLock(n1, 1_000);
       expect(granted).toEqual(["w0"]);
       const release = ["accept", "accept"];
       const kinds = cluster.requests.map(({ kind }) => kind);
@@ -97,7 +98,7 @@ describe("writes that wait for a key to have no value", () => {
   );
 
   test("the first waiter gets the key when it expires, which a renewal postpones", async () => {
-    const { cluster, n1, n2, n3, key, granted, enqueue } = await heldLock({}, 2);
+    const { cluster, n1, n2, n3, key, granted, enqueue } = await openWithHeldLock({}, 2);
     const {
       waiters: [waiter],
     } = await enqueue([n2, n3]);
@@ -109,12 +110,12 @@ describe("writes that wait for a key to have no value", () => {
     } as const;
     await cluster.run(n1.delete(key, touch));
     cluster.requests.length = 0;
-    await cluster.time.advance(2_000 - PROMPT_MS);
+    await cluster.time.advance(2_000 - HANDOVER_MS);
     expect(cluster.requests).toEqual([]);
-    await cluster.time.advance(2 * PROMPT_MS);
+    await cluster.time.advance(2 * HANDOVER_MS);
     expect(granted).toEqual(["w0"]);
     const { waitedMs = 0 } = (await waiter) ?? {};
-    expect(Math.abs(waitedMs - 0.9 * 3_010)).toBeLessThan(PROMPT_MS);
+    expect(Math.abs(waitedMs - 0.9 * 3_010)).toBeLessThan(HANDOVER_MS);
   });
 
   test("waitedMs does not include a forward step of the wall clocks", async () => {
@@ -128,10 +129,10 @@ describe("writes that wait for a key to have no value", () => {
   });
 
   test("a release that another node proposes wakes the first waiter too", async () => {
-    const { cluster, n1, n2, n3, granted, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, granted, enqueue, releaseLock } = await openWithHeldLock();
     await enqueue([n1]);
     cluster.cut([n3], [n1]);
-    await handOver(n3, 100);
+    await releaseLock(n3, 100);
     expect(cluster.requests).toContainEqual(
       expect.objectContaining({ kind: "forward", to: n2.id }),
     );
@@ -139,7 +140,8 @@ describe("writes that wait for a key to have no value", () => {
   });
 
   test("a waiter that times out is refused, and keeps its place if it repeats its write id in time", async () => {
-    const { cluster, n1, n2, n3, granted, acquire, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, granted, acquire, enqueue, releaseLock } =
+      await openWithHeldLock();
     const late = failureOf(acquire(n2, "late", { timeoutMs: 1_000 }));
     await cluster.time.advance(5);
     const prompt = failureOf(acquire(n2, "prompt", { timeoutMs: 1_500 + PLACE_KEPT_MS }));
@@ -150,24 +152,26 @@ describe("writes that wait for a key to have no value", () => {
     void acquire(n3, "late");
     void acquire(n3, "prompt");
     await cluster.time.advance(5);
-    for (let i = 0; i < 3; i++) await handOver(n1);
+    for (let i = 0; i < 3; i++) await releaseLock(n1);
     expect(granted).toEqual(["prompt", "w0", "late"]);
   });
 
   test("a waiter whose client has left is not granted the key, and delays nobody", async () => {
-    const { cluster, n1, n2, n3, granted, acquire, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, granted, acquire, enqueue, releaseLock } =
+      await openWithHeldLock();
     let hasLeft = false;
     const gone = failureOf(acquire(n2, "gone", { wait: { hasLeft: () => hasLeft } }));
     await cluster.time.advance(5);
     await enqueue([n3]);
     hasLeft = true;
-    await handOver(n1);
+    await releaseLock(n1);
     expect(granted).toEqual(["w0"]);
     expect((await gone).outcome).toBe("not-applied");
   });
 
   test("a waiter whose access was revoked is not granted the key, and delays nobody", async () => {
-    const { cluster, n1, n2, n3, granted, acquire, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, granted, acquire, enqueue, releaseLock } =
+      await openWithHeldLock();
     let isRevoked = false;
     const checkAccess = (): void => {
       if (isRevoked) throw new KvError("unauthenticated", "the user was removed");
@@ -176,16 +180,16 @@ describe("writes that wait for a key to have no value", () => {
     await cluster.time.advance(5);
     await enqueue([n3]);
     isRevoked = true;
-    await handOver(n1);
+    await releaseLock(n1);
     expect(granted).toEqual(["w0"]);
     expect(await revoked).toMatchObject({ code: "unauthenticated", outcome: "not-applied" });
   });
 
   test("a waiter whose coordinator has crashed blocks the next one until its turn times out", async () => {
-    const { cluster, n1, n2, n3, granted, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, granted, enqueue, releaseLock } = await openWithHeldLock();
     await enqueue([n2, n3]);
     n2.kill();
-    await handOver(n1);
+    await releaseLock(n1);
     expect(granted).toEqual([]);
     await cluster.time.advance(TURN_MS);
     expect(granted).toEqual(["w1"]);
@@ -194,21 +198,22 @@ describe("writes that wait for a key to have no value", () => {
   test.each(["crashes", "stops", "falls silent"])(
     "if the proposer %s, the waiters move to the next replica",
     async (fault) => {
-      const { cluster, n1, n2, n3, granted, enqueue, handOver } = await heldLock();
+      const { cluster, n1, n2, n3, granted, enqueue, releaseLock } = await openWithHeldLock();
       await enqueue([n2, n3, n2]);
       if (fault === "crashes") n1.kill();
       else if (fault === "stops") await cluster.run(n1.stop());
       else cluster.silence([n1]);
       await cluster.time.advance(2_000);
       for (let i = 1; i <= 3; i++) {
-        await handOver(n3);
+        await releaseLock(n3);
         expect(granted).toHaveLength(i);
       }
     },
   );
 
   test("a draining node rejects its waiters immediately, and they keep their queue position on another node", async () => {
-    const { cluster, n1, n2, n3, granted, acquire, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, granted, acquire, enqueue, releaseLock } =
+      await openWithHeldLock();
     const {
       waiters: [waiter = Promise.resolve()],
     } = await enqueue([n2, n3]);
@@ -221,26 +226,29 @@ describe("writes that wait for a key to have no value", () => {
     await cluster.run(n2.idle());
     expect(cluster.time.now()).toBe(startedAt);
     void acquire(n1, "w0");
-    await handOver(n1);
+    await releaseLock(n1);
     expect(granted).toEqual(["w0"]);
   });
 
   test("waiters do not delay a decommission, and follow the key to its new proposer", async () => {
     const options = { requestTimeoutMaxMs: 5_000 };
-    const { cluster, n1, n2, granted, enqueue, handOver } = await heldLock({ nodes: 4, options });
+    const { cluster, n1, n2, granted, enqueue, releaseLock } = await openWithHeldLock({
+      nodes: 4,
+      options,
+    });
     await cluster.run(n2.change({ kind: "remove-member", id: n1.id }));
     // A rebalance always outlasts the longest request.
     await cluster.time.advance(4_000);
     await enqueue([n2]);
     await cluster.time.runUntil(() => n2.clusterConfig.layout.transfer === undefined);
-    await cluster.time.advance(PROMPT_MS);
-    await handOver(n2, 100);
+    await cluster.time.advance(HANDOVER_MS);
+    await releaseLock(n2, 100);
     expect(granted).toEqual(["w0"]);
   });
 
   test("long waits take no admission slots, make no peer suspect, and do not stall the GC watermark", async () => {
     const options = { operationsMax: 2, ...FAST_GC };
-    const { cluster, n1, n2, key, enqueue } = await heldLock({ options });
+    const { cluster, n1, n2, key, enqueue } = await openWithHeldLock({ options });
     const watermark = (): number => n2.telemetry.gauge("gcWatermark") ?? 0;
     await cluster.time.runUntil(() => watermark() > 0);
     await enqueue([n2, n2, n2]);
@@ -256,7 +264,7 @@ describe("writes that wait for a key to have no value", () => {
 
   test("a wait does not break the connection of an idle node, whose heartbeats are rare", async () => {
     const options = { restAfterMs: 1_000, peerSilenceMs: 300 };
-    const { cluster, n3, enqueue } = await heldLock({ options });
+    const { cluster, n3, enqueue } = await openWithHeldLock({ options });
     await enqueue([n3]);
     cluster.requests.length = 0;
     await cluster.time.advance(10_000);
@@ -266,19 +274,19 @@ describe("writes that wait for a key to have no value", () => {
 
 describe("a retry of a waiting write that was applied", () => {
   test("returns the original version immediately, without waitedMs, if it is still current", async () => {
-    const { cluster, n1, n2, n3, acquire, enqueue, handOver } = await heldLock();
+    const { cluster, n1, n2, n3, acquire, enqueue, releaseLock } = await openWithHeldLock();
     const {
       waiters: [applied],
     } = await enqueue([n2, n3]);
-    await handOver(n1);
+    await releaseLock(n1);
     const startedAt = cluster.time.now();
     const retried = await cluster.run(acquire(n3, "w0", { attempt: 2 }));
-    expect(cluster.time.now() - startedAt).toBeLessThan(PROMPT_MS);
+    expect(cluster.time.now() - startedAt).toBeLessThan(HANDOVER_MS);
     expect(retried).toMatchObject({ version: (await applied)?.version, waitedMs: undefined });
   });
 
   test("is refused once its version has expired", async () => {
-    const { cluster, n1, n2, key, acquire } = await heldLock();
+    const { cluster, n1, n2, key, acquire } = await openWithHeldLock();
     await cluster.run(n1.delete(key));
     await cluster.run(acquire(n2, "lost", { ttlSeconds: 1 }));
     await cluster.time.advance(1_100);
@@ -296,7 +304,7 @@ describe("a waiting write is refused", () => {
     ["with If-Match", "v", { condition: { ifMatch: ["*"] } }, "parameter-invalid"],
     ["with a large value", "v".repeat(16 * 1024 + 1), {}, "value-too-large"],
   ])("%s", async (_name, value, request, code) => {
-    const { cluster, n1, key } = await heldLock();
+    const { cluster, n1, key } = await openWithHeldLock();
     const error = await cluster.errorOf(n1.put(key, value, { ...WAITING, ...request }));
     expect(error).toMatchObject({ code, outcome: "not-applied" });
   });
@@ -312,7 +320,7 @@ describe("a waiting write is refused", () => {
   );
 
   test(`beyond ${WAITERS_MAX} waiters on the coordinator or the proposer`, async () => {
-    const { cluster, n1, n2, acquire } = await heldLock();
+    const { cluster, n1, n2, acquire } = await openWithHeldLock();
     for (let i = 0; i < WAITERS_MAX; i++) void acquire(n1, `w${i}`);
     for (const node of [n1, n2]) {
       const error = await cluster.errorOf(acquire(node, "excess"));

@@ -88,13 +88,13 @@ describe("a watch on a key (N=3 R=W=2)", () => {
       await cluster.run(n1.put(KEY, "a"));
       // Only two of the three replicas remain to confirm the value.
       n3.kill();
-      const [requests, begun] = [cluster.requests.length, cluster.time.now()];
+      const [requests, startedAt] = [cluster.requests.length, cluster.time.now()];
       const watched = await cluster.run(
         Promise.all([n1, n2].map((it) => watch(it, { known: "a" }))),
       );
       expect(watched.map(textOf)).toEqual(["a", "a"]);
-      expect(cluster.time.now() - begun).toBeGreaterThan(19_500);
-      expect(cluster.time.now() - begun).toBeLessThan(20_000);
+      expect(cluster.time.now() - startedAt).toBeGreaterThan(19_500);
+      expect(cluster.time.now() - startedAt).toBeLessThan(20_000);
       expect(cluster.requests.length - requests).toBeLessThan(100);
     },
   );

@@ -14,7 +14,7 @@ import type { Role, User } from "../../../../src/core/access/users.ts";
 const HASH = "0f".repeat(32);
 
 /** The contents of a users file. */
-const text = (users: unknown): string => JSON.stringify({ users });
+const usersFile = (users: unknown): string => JSON.stringify({ users });
 
 function allowed(user: User, role: Role, bucket?: string): boolean {
   try {
@@ -34,7 +34,7 @@ describe("the users file", () => {
   };
 
   test("round-trips through parsing and serialisation", () => {
-    const users = parseUsers(text(entries));
+    const users = parseUsers(usersFile(entries));
     expect([...users.keys()]).toEqual(Object.keys(entries));
     expect(parseUsers(usersText(users))).toEqual(users);
     expect(parseUsers(`\uFEFF${usersText(users)}`), "with a byte order mark").toEqual(users);
@@ -42,16 +42,22 @@ describe("the users file", () => {
   });
 
   test("has a fingerprint that ignores order but changes with the users or the secret", () => {
-    const mark = (users: object, secret = "s") => markOf(parseUsers(text(users)), secret);
-    const two = (buckets: readonly string[]) => ({
+    const fingerprint = (users: object, secret = "s") =>
+      markOf(parseUsers(usersFile(users)), secret);
+    const twoUsers = (buckets: readonly string[]) => ({
       a: { role: "reader", buckets },
       b: entries.shop,
     });
-    const { a, b } = two(["y", "x"]);
+    const { a, b } = twoUsers(["y", "x"]);
     // Pinned, because nodes of other releases compare this fingerprint with their own.
-    expect(mark(two(["x", "y"]))).toBe("e312f95bccd6");
-    expect(mark({ b, a })).toBe(mark(two(["x", "y"])));
-    const others = [mark(two(["x", "y"])), mark(two(["x"])), mark({ a }), mark({ a, b }, "t")];
+    expect(fingerprint(twoUsers(["x", "y"]))).toBe("e312f95bccd6");
+    expect(fingerprint({ b, a })).toBe(fingerprint(twoUsers(["x", "y"])));
+    const others = [
+      fingerprint(twoUsers(["x", "y"])),
+      fingerprint(twoUsers(["x"])),
+      fingerprint({ a }),
+      fingerprint({ a, b }, "t"),
+    ];
     expect(new Set(others).size).toBe(4);
   });
 
@@ -60,37 +66,43 @@ describe("the users file", () => {
     ["[]", "the file is not a JSON object"],
     ["{}", 'the file must have the form {"users": {…}}'],
     ['{"users": {}, "groups": {}}', 'the file must have the form {"users": {…}}'],
-    [text([]), "users is not a JSON object"],
+    [usersFile([]), "users is not a JSON object"],
     [
-      text({ "": { role: "reader" } }),
+      usersFile({ "": { role: "reader" } }),
       "'' is not a user name: use 1 to 64 printable ASCII characters",
     ],
-    [text({ a: "reader" }), "'a' is not a JSON object"],
-    [text({ a: {} }), "the role of 'a' must be one of reader, writer, operator"],
-    [text({ a: { role: "root" } }), "the role of 'a' must be one of reader, writer, operator"],
+    [usersFile({ a: "reader" }), "'a' is not a JSON object"],
+    [usersFile({ a: {} }), "the role of 'a' must be one of reader, writer, operator"],
+    [usersFile({ a: { role: "root" } }), "the role of 'a' must be one of reader, writer, operator"],
     [
-      text({ a: { role: "reader", bucket: "b" } }),
+      usersFile({ a: { role: "reader", bucket: "b" } }),
       "'a' has the unknown field 'bucket'; valid fields are role, buckets",
     ],
     [
-      text({ a: { role: "reader", buckets: "b" } }),
+      usersFile({ a: { role: "reader", buckets: "b" } }),
       "the buckets of 'a' must be a list of bucket names",
     ],
     [
-      text({ a: { role: "reader", buckets: ["B"] } }),
+      usersFile({ a: { role: "reader", buckets: ["B"] } }),
       "the buckets of 'a' must be a list of bucket names",
     ],
-    [text({ a: { role: "operator", buckets: ["b"] } }), "operators cannot be limited to buckets"],
     [
-      text({ a: { role: "reader", tokenSha256: "token" } }),
+      usersFile({ a: { role: "operator", buckets: ["b"] } }),
+      "operators cannot be limited to buckets",
+    ],
+    [
+      usersFile({ a: { role: "reader", tokenSha256: "token" } }),
       "must be 64 lower-case hexadecimal digits",
     ],
     [
-      text({ a: { role: "reader", tokenSha256: HASH }, b: { role: "writer", tokenSha256: HASH } }),
+      usersFile({
+        a: { role: "reader", tokenSha256: HASH },
+        b: { role: "writer", tokenSha256: HASH },
+      }),
       "'a' and 'b' have the same token",
     ],
-  ])("%s is refused: %s", (content, why) => {
-    expect(() => parseUsers(content)).toThrow(why);
+  ])("%s is refused: %s", (content, message) => {
+    expect(() => parseUsers(content)).toThrow(message);
   });
 });
 

@@ -6,7 +6,7 @@ import {
   parseProperties,
 } from "../../../../src/core/buckets/bucket-properties.ts";
 
-const FULL = defaultBucketProperties(3);
+const DEFAULTS = defaultBucketProperties(3);
 
 describe("bucket properties", () => {
   test("take their defaults when none are given", () => {
@@ -27,7 +27,7 @@ describe("bucket properties", () => {
   });
 
   test("round-trip through JSON", () => {
-    const complete = { ...FULL, r: 3, ttlSeconds: 60, durability: "async" };
+    const complete = { ...DEFAULTS, r: 3, ttlSeconds: 60, durability: "async" };
     expect(newBucket(parseProperties(JSON.parse(JSON.stringify(complete))), 3)).toEqual(complete);
     expect(parseProperties({ ttlSeconds: null })).toEqual({ ttlSeconds: undefined });
   });
@@ -66,15 +66,15 @@ describe("bucket properties", () => {
   });
 
   test("an update keeps the properties that it omits, is idempotent and is validated", () => {
-    const changed = changedBucket(FULL, { r: 1, ttlSeconds: 9 }, 3);
-    expect(changed).toEqual({ ...FULL, r: 1, ttlSeconds: 9 });
+    const changed = changedBucket(DEFAULTS, { r: 1, ttlSeconds: 9 }, 3);
+    expect(changed).toEqual({ ...DEFAULTS, r: 1, ttlSeconds: 9 });
     expect(changedBucket(changed, { r: 1, ttlSeconds: 9 }, 3)).toEqual(changed);
     expect(() => changedBucket(changed, { w: 4 }, 3)).toThrow(/^w: 4 replicas cannot/);
   });
 
   test("an update may repeat the current n but not change it", () => {
-    expect(changedBucket(FULL, { n: 3, mode: "lww" }, 3)).toEqual(FULL);
+    expect(changedBucket(DEFAULTS, { n: 3, mode: "lww" }, 3)).toEqual(DEFAULTS);
     const refused = expect.objectContaining({ code: "bucket-exists" });
-    expect(() => changedBucket(FULL, { n: 2 }, 3)).toThrow(refused);
+    expect(() => changedBucket(DEFAULTS, { n: 2 }, 3)).toThrow(refused);
   });
 });

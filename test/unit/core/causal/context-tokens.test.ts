@@ -18,7 +18,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { bitsOf, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
-const REFUSAL = expect.objectContaining({ code: "context-invalid" });
+const CONTEXT_INVALID = expect.objectContaining({ code: "context-invalid" });
 const BUCKET = parseBucketName("sets");
 const KEY = recordKey(BUCKET, parseKey(utf8("k")));
 const tokens = new ContextTokens(["secret"]);
@@ -31,8 +31,8 @@ const context: fc.Arbitrary<CausalContext> = fc
   .array(fc.tuple(fc.nat(5).map(actorOf), timestamp), { maxLength: 5 })
   .map((entries) => new Map(entries));
 
-function sorted(of: CausalContext): readonly (readonly [ActorId, HlcTimestamp])[] {
-  return [...of].toSorted(([a], [b]) => (a < b ? -1 : 1));
+function sorted(vector: CausalContext): readonly (readonly [ActorId, HlcTimestamp])[] {
+  return [...vector].toSorted(([a], [b]) => (a < b ? -1 : 1));
 }
 
 describe("a causal context", () => {
@@ -50,9 +50,9 @@ describe("a causal context", () => {
 
 describe("the token of a causal context", () => {
   test("can be parsed for the same key by any node with the cluster secret", () => {
-    forAll([context], (of) => {
-      const token = tokens.tokenOf(KEY, of);
-      expect(sorted(new ContextTokens(["secret"]).parse(KEY, token))).toEqual(sorted(of));
+    forAll([context], (vector) => {
+      const token = tokens.tokenOf(KEY, vector);
+      expect(sorted(new ContextTokens(["secret"]).parse(KEY, token))).toEqual(sorted(vector));
     });
   });
 
@@ -76,14 +76,16 @@ describe("the token of a causal context", () => {
 
   test("with any bit flipped is refused", () => {
     const token = fromBase64url(tokens.tokenOf(KEY, new Map([[actorOf(1), 5 as HlcTimestamp]])));
-    if (token === undefined) throw new Error("a token is base64url");
+    if (token === undefined) throw new Error("the token is not base64url");
     for (const bit of bitsOf(token)) {
-      expect(() => tokens.parse(KEY, base64url(withBitFlipped(token, bit)))).toThrow(REFUSAL);
+      expect(() => tokens.parse(KEY, base64url(withBitFlipped(token, bit)))).toThrow(
+        CONTEXT_INVALID,
+      );
     }
   });
 
   test.each(["", "A", "AQ", "not base64url!", "a".repeat(4_097)])("'%s' is refused", (text) => {
-    expect(() => tokens.parse(KEY, text)).toThrow(REFUSAL);
+    expect(() => tokens.parse(KEY, text)).toThrow(CONTEXT_INVALID);
   });
 
   test("is not even decoded if it exceeds 16 KiB", () => {

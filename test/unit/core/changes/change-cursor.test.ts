@@ -20,7 +20,7 @@ const IDENTITY = "0123456789abcdef";
 const DIRECTORY = "1".repeat(16);
 const TOO_OLD = expect.objectContaining({ code: "cursor-too-old" });
 const POSITION: LogPosition = { directory: DIRECTORY, number: 7 };
-const SIMPLE: ChangeCursor = {
+const SIMPLE_CURSOR: ChangeCursor = {
   since: 1,
   fence: 1 as HlcTimestamp,
   members: new Map([[N1, POSITION]]),
@@ -63,9 +63,9 @@ describe.each(["0.5.0", "0.6.0"])(
     const scope = scopeOf(release);
 
     test("round-trips through its text form", () => {
-      forAll([cursor], (one) => {
-        const { snapshot, ...rest } = parseCursor(scope, cursorText(scope, one));
-        const { snapshot: expected, ...expectedRest } = one;
+      forAll([cursor], (original) => {
+        const { snapshot, ...rest } = parseCursor(scope, cursorText(scope, original));
+        const { snapshot: expected, ...expectedRest } = original;
         expect(rest).toEqual(expectedRest);
         const plain = (it: typeof snapshot): unknown =>
           it && { ...it, after: it.after && [...it.after] };
@@ -74,8 +74,8 @@ describe.each(["0.5.0", "0.6.0"])(
     });
 
     test("is rejected if one character is changed", () => {
-      forAll([cursor, fc.nat()], (one, random) => {
-        const text = cursorText(scope, one);
+      forAll([cursor, fc.nat()], (original, random) => {
+        const text = cursorText(scope, original);
         const at = random % (text.length - 1);
         const changed = text.slice(0, at) + (text[at] === "A" ? "B" : "A") + text.slice(at + 1);
         expect(() => parseCursor(scope, changed)).toThrow("was not issued for the change feed");
@@ -87,7 +87,7 @@ describe.each(["0.5.0", "0.6.0"])(
       ["another prefix", { ...FEED, prefix: utf8("b/") }],
       ["no prefix", { ...FEED, prefix: utf8("") }],
     ])("is refused for %s", (_, followed) => {
-      const text = cursorText(scope, SIMPLE);
+      const text = cursorText(scope, SIMPLE_CURSOR);
       expect(() => parseCursor({ ...scope, followed }, text)).toThrow(
         "was not issued for the change feed",
       );
@@ -95,7 +95,7 @@ describe.each(["0.5.0", "0.6.0"])(
 
     test("drops the positions of members that have left", () => {
       const members = new Map([N1, N2].map((id) => [id, POSITION]));
-      const text = cursorText(scope, { ...SIMPLE, members });
+      const text = cursorText(scope, { ...SIMPLE_CURSOR, members });
       expect([...parseCursor({ ...scope, members: [N2] }, text).members.keys()]).toEqual([N2]);
     });
   },
@@ -105,20 +105,24 @@ describe("checking that a cursor belongs to this cluster", () => {
   const otherDirectories = new Map([[N1, "2".repeat(16)]]);
 
   test("a 0.6.0 cursor is checked by cluster identity, even if the data directories have changed", () => {
-    const text = cursorText(scopeOf("0.6.0"), SIMPLE);
-    expect(parseCursor(scopeOf("0.6.0", { voters: otherDirectories }), text)).toEqual(SIMPLE);
+    const text = cursorText(scopeOf("0.6.0"), SIMPLE_CURSOR);
+    expect(parseCursor(scopeOf("0.6.0", { voters: otherDirectories }), text)).toEqual(
+      SIMPLE_CURSOR,
+    );
     // This node has not heard yet that the upgrade is final.
-    expect(parseCursor(scopeOf("0.5.0"), text)).toEqual(SIMPLE);
+    expect(parseCursor(scopeOf("0.5.0"), text)).toEqual(SIMPLE_CURSOR);
     const finality = { release: "0.6.0", identity: "f".repeat(16) };
     expect(() => parseCursor(scopeOf("0.6.0", { finality }), text)).toThrow(TOO_OLD);
   });
 
   test("a 0.5.0 cursor must name a data directory of a current or removed member", () => {
-    const text = cursorText(scopeOf("0.5.0"), SIMPLE);
+    const text = cursorText(scopeOf("0.5.0"), SIMPLE_CURSOR);
     const parsedBy = (clusterConfig: CursorScope["clusterConfig"]): ChangeCursor =>
       parseCursor(scopeOf("0.6.0", clusterConfig), text);
-    expect(parsedBy({ voters: new Map([[N1, DIRECTORY]]) })).toEqual(SIMPLE);
-    expect(parsedBy({ voters: otherDirectories, gone: new Set([DIRECTORY]) })).toEqual(SIMPLE);
+    expect(parsedBy({ voters: new Map([[N1, DIRECTORY]]) })).toEqual(SIMPLE_CURSOR);
+    expect(parsedBy({ voters: otherDirectories, gone: new Set([DIRECTORY]) })).toEqual(
+      SIMPLE_CURSOR,
+    );
     expect(() => parsedBy({ voters: otherDirectories })).toThrow(TOO_OLD);
   });
 });

@@ -54,11 +54,11 @@ test("a page respects its key limit, and never advances a log position past an o
 test("excluding a key truncates the share before that key, so a later read returns it", () => {
   forAll([response, fc.nat({ max: 19 })], ({ entries, through = 0, ended }, name) => {
     const share = { entries, through, ended };
-    const left = without(share, new Set([`k${name}`]));
+    const truncated = without(share, new Set([`k${name}`]));
     const at = entries.findIndex(({ key }) => latin1Text(key) === `k${name}`);
-    const covered = entries.filter(({ number }) => number <= left.through);
-    expect(left.entries).toEqual(covered);
-    expect(left.entries.length).toBe(at < 0 ? entries.length : at);
-    expect(left.ended).toBe(ended && at < 0);
+    const covered = entries.filter(({ number }) => number <= truncated.through);
+    expect(truncated.entries).toEqual(covered);
+    expect(truncated.entries.length).toBe(at < 0 ? entries.length : at);
+    expect(truncated.ended).toBe(ended && at < 0);
   });
 });

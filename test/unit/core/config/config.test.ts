@@ -14,13 +14,13 @@ import { forAll } from "../support/for-all.ts";
 import { charOf, subsets } from "../support/arbitraries.ts";
 import { outcomeOf, thrownBy } from "../support/outcome.ts";
 
-type Texts = Partial<Record<string, string>>;
+type OptionValues = Partial<Record<string, string>>;
 type Origin = "flags" | "variables" | "file";
 
 const PEERS = "n1=127.0.0.1:7181,n2=127.0.0.1:7182,n3=127.0.0.1:7183";
-const REQUIRED: Texts = { id: "n1", peers: PEERS, data: "/var/lib/quorate" };
+const REQUIRED: OptionValues = { id: "n1", peers: PEERS, data: "/var/lib/quorate" };
 
-function config(origins: Partial<Record<Origin, Texts>>): Config {
+function config(origins: Partial<Record<Origin, OptionValues>>): Config {
   const textsOf = (origin: Origin): Map<string, string> => {
     const entries = Object.entries(origins[origin] ?? {});
     return new Map(entries.map(([name, text]) => [name, text ?? ""]));
@@ -33,7 +33,7 @@ function config(origins: Partial<Record<Origin, Texts>>): Config {
 }
 
 /** These options must be set together. */
-const TLS: Texts = { tlsCert: "cert", tlsKey: "key", tlsCa: "ca" };
+const TLS: OptionValues = { tlsCert: "cert", tlsKey: "key", tlsCa: "ca" };
 
 interface Sample {
   /** A valid value other than the default. */
@@ -128,12 +128,12 @@ describe("the option table", () => {
 });
 
 describe("option sources", () => {
-  const layered: readonly Origin[] = ["flags", "variables", "file"];
+  const byPrecedence: readonly Origin[] = ["flags", "variables", "file"];
 
-  test.each(subsets(layered).map((input) => [input]))(
+  test.each(subsets(byPrecedence).map((input) => [input]))(
     "precedence is flag, variable, file, default when an option is set in %j",
     (input) => {
-      const texts: Partial<Record<Origin, Texts>> = { file: REQUIRED };
+      const texts: Partial<Record<Origin, OptionValues>> = { file: REQUIRED };
       for (const [rank, origin] of input.entries()) {
         texts[origin] = { ...texts[origin], spareDelayMs: String(rank + 1) };
       }
@@ -145,11 +145,11 @@ describe("option sources", () => {
   test.each(OPTION_NAMES)("%s can be set by flag, environment variable or file", (name) => {
     const { good } = sampleOf(name);
     const needsSecret = ["users", "tlsClients", "secretFormer", "secretFormerFile"].includes(name);
-    const secret: Texts = needsSecret ? { secretFile: "f" } : {};
+    const secret: OptionValues = needsSecret ? { secretFile: "f" } : {};
     // A coordinator-only node has no data directory and is not in the peer list.
     const required = name === "role" ? { peers: PEERS } : REQUIRED;
     const base = { ...required, ...secret, ...(name.startsWith("tls") && TLS) };
-    for (const origin of layered) {
+    for (const origin of byPrecedence) {
       const others = origin === "file" ? {} : { file: base };
       const own = origin === "file" ? { ...base, [name]: good } : { [name]: good };
       const parsed = config({ ...others, [origin]: own });
@@ -190,12 +190,14 @@ describe("invalid options", () => {
   test.each(OPTION_NAMES)(
     "the error for an invalid %s names the flag, variable or file field that set it",
     (name) => {
-      for (const [origin, spelled] of origins) {
+      for (const [origin, displayName] of origins) {
         const others = origin === "file" ? {} : { file: REQUIRED };
         const own = { ...(origin === "file" ? REQUIRED : {}), [name]: sampleOf(name).bad };
         const error = thrownBy(() => config({ ...others, [origin]: own }));
         expect(error).toMatchObject({ name: "KvError", code: "option-invalid" });
-        expect(error instanceof Error && error.message.startsWith(`${spelled(name)}: `)).toBe(true);
+        expect(error instanceof Error && error.message.startsWith(`${displayName(name)}: `)).toBe(
+          true,
+        );
       }
     },
   );
@@ -303,7 +305,7 @@ describe("constraints between options", () => {
     expect(String(error)).toMatch(/--client-headers-timeout-ms .*--client-request-timeout-ms/);
   });
 
-  const singleNode: Texts = { ...REQUIRED, peers: "n1=127.0.0.1:7181" };
+  const singleNode: OptionValues = { ...REQUIRED, peers: "n1=127.0.0.1:7181" };
 
   test.each([
     [{ tlsCert: "c" }, "--tls-cert needs --tls-key"],
@@ -315,9 +317,9 @@ describe("constraints between options", () => {
       { tlsCert: "c", tlsKey: "k", tlsClients: "verified" },
       "--tls-clients verified needs --tls-ca",
     ],
-  ])("a single node rejects the incomplete TLS options %j", (input, why) => {
+  ])("a single node rejects the incomplete TLS options %j", (input, message) => {
     const error = thrownBy(() => config({ flags: { ...singleNode, ...input } }));
-    expect(error).toMatchObject({ code: "option-invalid", message: why });
+    expect(error).toMatchObject({ code: "option-invalid", message });
   });
 
   test("TLS requires a CA in a multi-node cluster, but not on a single node", () => {
@@ -341,18 +343,18 @@ describe("constraints between options", () => {
     [{ secret: "new", secretFormer: "old", secretFormerFile: "/etc/old" }, /both given/],
     [{ secretFormer: "old" }, /a previous secret .* needs a current one/],
     [{ secretFormerFile: "/etc/old" }, /a previous secret .* needs a current one/],
-  ])("a misconfigured previous secret is rejected without being revealed: %j", (input, why) => {
+  ])("a misconfigured previous secret is rejected without being revealed: %j", (input, message) => {
     const error = thrownBy(() => config({ flags: { ...REQUIRED, ...input } }));
     expect(error).toMatchObject({ code: "option-invalid" });
-    expect(String(error)).toMatch(why);
+    expect(String(error)).toMatch(message);
     expect(String(error)).not.toMatch(/"?old"?$/);
   });
 
   test("with --secret-former none, options that require a secret are still rejected", () => {
-    const changing = { ...REQUIRED, secret: "s", secretFormer: "none" };
-    expect(config({ flags: changing }).secretFormer).toBe("none");
+    const rotating = { ...REQUIRED, secret: "s", secretFormer: "none" };
+    expect(config({ flags: rotating }).secretFormer).toBe("none");
     for (const flags of [{ peerListen: "10.0.0.1:7180" }, { users: "u.json" }]) {
-      const error = thrownBy(() => config({ flags: { ...changing, ...flags } }));
+      const error = thrownBy(() => config({ flags: { ...rotating, ...flags } }));
       expect(error).toMatchObject({ code: "secret-required" });
     }
   });
@@ -384,13 +386,13 @@ describe("constraints between options", () => {
     expect(config({ flags: exposed, file: { secretFile: "f" } }).secretFile).toBe("f");
   });
 
-  test.each<[Partial<Record<Origin, Texts>>, string]>([
+  test.each<[Partial<Record<Origin, OptionValues>>, string]>([
     [{ flags: { users: "u.json" } }, "--users (u.json)"],
     [{ variables: { users: "u.json" } }, "KV_USERS (u.json)"],
     [{ file: { users: "u.json" } }, "'users' in the file (u.json)"],
     [{ flags: { ...TLS, tlsCa: "a", tlsClients: "verified" } }, "--tls-clients (verified)"],
-  ])("a node that authenticates clients requires a secret: %j", (guard, named) => {
-    const input = { ...guard, flags: { ...REQUIRED, ...guard.flags } };
+  ])("a node that authenticates clients requires a secret: %j", (authOptions, named) => {
+    const input = { ...authOptions, flags: { ...REQUIRED, ...authOptions.flags } };
     const error = thrownBy(() => config(input));
     expect(error).toMatchObject({ code: "secret-required" });
     expect(String(error)).toContain(named);
@@ -409,7 +411,7 @@ describe("constraints between options", () => {
 });
 
 describe("a coordinator-only node", () => {
-  const COORDINATOR: Texts = { role: "coordinator", peers: PEERS };
+  const COORDINATOR: OptionValues = { role: "coordinator", peers: PEERS };
 
   test("needs no id, data directory or secret", () => {
     expect(config({ flags: COORDINATOR })).toMatchObject({
@@ -427,9 +429,9 @@ describe("a coordinator-only node", () => {
     [{ recordCacheBytes: "0" }, "--record-cache-bytes is not for a node of --role coordinator"],
     [{ id: "n2" }, "--peers names this node, 'n2', which is not a member"],
     [{ tlsCert: "cert", tlsKey: "key" }, "--tls-cert needs --tls-ca"],
-  ])("is refused with %o", (input, why) => {
+  ])("is refused with %o", (input, message) => {
     const error = thrownBy(() => config({ flags: { ...COORDINATOR, ...input } }));
-    expect(String(error)).toContain(why);
+    expect(String(error)).toContain(message);
   });
 });
 

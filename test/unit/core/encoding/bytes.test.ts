@@ -18,12 +18,12 @@ import { forAll } from "../support/for-all.ts";
 
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-function bits(of: Uint8Array): string {
-  return [...of].map((byte) => byte.toString(2).padStart(8, "0")).join("");
+function bits(data: Uint8Array): string {
+  return [...data].map((byte) => byte.toString(2).padStart(8, "0")).join("");
 }
 
-function naiveBase64url(of: Uint8Array): string {
-  const sextets = bits(of).match(/.{1,6}/g) ?? [];
+function naiveBase64url(data: Uint8Array): string {
+  const sextets = bits(data).match(/.{1,6}/g) ?? [];
   return sextets.map((six) => ALPHABET[Number.parseInt(six.padEnd(6, "0"), 2)]).join("");
 }
 
@@ -59,39 +59,39 @@ describe("string conversion", () => {
         fc.constantFrom(0x41, 0x80, 0xbf, 0xc2, 0xe2, 0x82, 0xac, 0xed, 0xa0, 0xf0, 0x9f, 0xff),
       )
       .map((list) => Uint8Array.from(list));
-    const decode = (of: Uint8Array): string | undefined => {
+    const decode = (data: Uint8Array): string | undefined => {
       try {
         return decodeURIComponent(
-          [...of].map((b) => `%${b.toString(16).padStart(2, "0")}`).join(""),
+          [...data].map((b) => `%${b.toString(16).padStart(2, "0")}`).join(""),
         );
       } catch {
         return undefined;
       }
     };
-    forAll([nearlyUtf8], (of) => expect(utf8Text(of)).toBe(decode(of)), 1_000);
+    forAll([nearlyUtf8], (data) => expect(utf8Text(data)).toBe(decode(data)), 1_000);
   });
 
   test("Latin-1 maps each byte to one character and round-trips", () => {
-    forAll([bytes()], (of) => {
-      const text = latin1Text(of);
-      expect(text.split("").map((char) => char.charCodeAt(0))).toEqual([...of]);
-      expect([...latin1(text)]).toEqual([...of]);
+    forAll([bytes()], (data) => {
+      const text = latin1Text(data);
+      expect(text.split("").map((char) => char.charCodeAt(0))).toEqual([...data]);
+      expect([...latin1(text)]).toEqual([...data]);
     });
   });
 
   test("hex encodes each byte as two lower-case digits", () => {
-    forAll([bytes()], (of) =>
-      expect(hex(of)).toBe([...of].map((b) => (b + 256).toString(16).slice(1)).join("")),
+    forAll([bytes()], (data) =>
+      expect(hex(data)).toBe([...data].map((b) => (b + 256).toString(16).slice(1)).join("")),
     );
   });
 });
 
 describe("base64url", () => {
   test("is unpadded and decodes to what was encoded", () => {
-    forAll([bytes()], (of) => {
-      const text = base64url(of);
-      expect(text).toBe(naiveBase64url(of));
-      expect([...(fromBase64url(text) ?? [-1])]).toEqual([...of]);
+    forAll([bytes()], (data) => {
+      const text = base64url(data);
+      expect(text).toBe(naiveBase64url(data));
+      expect([...(fromBase64url(text) ?? [-1])]).toEqual([...data]);
     });
   });
 
@@ -115,11 +115,11 @@ describe("base64url", () => {
 });
 
 describe("order and equality", () => {
-  const few = fc.array(fc.constantFrom(0, 1, 0x7f, 0x80, 0xff), { maxLength: 5 });
+  const shortBytes = fc.array(fc.constantFrom(0, 1, 0x7f, 0x80, 0xff), { maxLength: 5 });
 
   test("byte arrays sort lexicographically and unsigned, with a prefix first", () => {
     forAll(
-      [few, few],
+      [shortBytes, shortBytes],
       (a, b) => {
         const [x, y] = [Uint8Array.from(a), Uint8Array.from(b)];
         expect(Math.sign(compareBytes(x, y))).toBe(naiveCompare(a, b));
@@ -136,13 +136,13 @@ describe("order and equality", () => {
   });
 
   test("a copy is equal and shares no memory", () => {
-    forAll([bytes({ minLength: 1 })], (of) => {
-      const before = [...of];
-      const copy = copyBytes(of);
-      of.fill(0);
+    forAll([bytes({ minLength: 1 })], (data) => {
+      const before = [...data];
+      const copy = copyBytes(data);
+      data.fill(0);
       expect([...copy]).toEqual(before);
       copy.fill(1);
-      expect([...of]).toEqual(before.map(() => 0));
+      expect([...data]).toEqual(before.map(() => 0));
     });
   });
 });

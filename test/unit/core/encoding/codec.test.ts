@@ -58,22 +58,22 @@ const raw = bytes({ maxLength: 20 }).map((value): Field => ({
   value: [...value],
 }));
 
-const hexDigits = bytes({ maxLength: 20 }).map((of): Field => {
-  const value = [...of].map((byte) => (byte + 256).toString(16).slice(1)).join("");
+const hexDigits = bytes({ maxLength: 20 }).map((data): Field => {
+  const value = [...data].map((byte) => (byte + 256).toString(16).slice(1)).join("");
   return {
-    expected: [...of],
+    expected: [...data],
     write: (writer) => writer.hex(value),
-    read: (reader) => reader.hex(of.byteLength),
+    read: (reader) => reader.hex(data.byteLength),
     value,
   };
 });
 
 const shortText = fc
   .oneof(bytes({ maxLength: 20 }), bytes({ minLength: 250, maxLength: 255, size: "max" }))
-  .map((of): Field => {
-    const value = String.fromCharCode(...of);
+  .map((data): Field => {
+    const value = String.fromCharCode(...data);
     return {
-      expected: [of.byteLength, ...of],
+      expected: [data.byteLength, ...data],
       write: (writer) => writer.shortText(value),
       read: (reader) => reader.shortText(),
       value,
@@ -114,17 +114,17 @@ describe("ByteWriter", () => {
   });
 
   test("a length known only afterwards is patched in place", () => {
-    forAll([fields, fields, fc.nat(0xffffffff)], (before, after, late) => {
+    forAll([fields, fields, fc.nat(0xffffffff)], (before, after, patchedValue) => {
       const writer = new ByteWriter(1);
       for (const field of before) field.write(writer);
       const at = writer.length;
       writer.u32(0);
       for (const field of after) field.write(writer);
-      writer.patchU32(at, late);
+      writer.patchU32(at, patchedValue);
       const [head, tail] = [before, after].map((list) => list.flatMap((field) => field.expected));
       expect([...writer.written()]).toEqual([
         ...(head ?? []),
-        ...bigEndian(late, 4),
+        ...bigEndian(patchedValue, 4),
         ...(tail ?? []),
       ]);
     });
@@ -184,8 +184,8 @@ describe("ByteReader", () => {
         const allBytes = encoded(list);
         const ends = list.map((_, i) => list.slice(0, i + 1).flatMap((it) => it.expected).length);
         for (let length = 0; length < allBytes.byteLength; length++) {
-          const held = list.filter((_, i) => (ends[i] ?? 0) <= length);
-          const values = held.map((field) => field.value);
+          const completeFields = list.filter((_, i) => (ends[i] ?? 0) <= length);
+          const values = completeFields.map((field) => field.value);
           expect(read(list, allBytes.subarray(0, length))).toEqual(values);
         }
       },

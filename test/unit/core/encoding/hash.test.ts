@@ -6,12 +6,12 @@ import { crc32, crc32OfText, equalMacs, hash32, Mac } from "../../../../src/core
 import { bytes, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
-const NOTHING = Uint8Array.of();
+const EMPTY = Uint8Array.of();
 
 /** The definition: the reflected polynomial 0x04c11db7, one bit at a time. */
-function naiveCrc32(of: Uint8Array): number {
+function naiveCrc32(data: Uint8Array): number {
   let crc = 0xffffffffn;
-  for (const byte of of) {
+  for (const byte of data) {
     crc ^= BigInt(byte);
     for (let bit = 0; bit < 8; bit++)
       crc = (crc & 1n) === 1n ? (crc >> 1n) ^ 0xedb88320n : crc >> 1n;
@@ -20,9 +20,9 @@ function naiveCrc32(of: Uint8Array): number {
 }
 
 /** fmix32 of MurmurHash3 (Appleby), computed with BigInt. */
-function naiveHash32(of: Uint8Array): number {
+function naiveHash32(data: Uint8Array): number {
   const mask = 0xffffffffn;
-  let h = BigInt(naiveCrc32(of));
+  let h = BigInt(naiveCrc32(data));
   h ^= h >> 16n;
   h = (h * 0x85ebca6bn) & mask;
   h ^= h >> 13n;
@@ -43,7 +43,7 @@ describe("crc32", () => {
   });
 
   test("agrees with the bitwise definition", () => {
-    forAll([bytes()], (of) => expect(crc32(of)).toBe(naiveCrc32(of)));
+    forAll([bytes()], (data) => expect(crc32(data)).toBe(naiveCrc32(data)));
   });
 
   test("is incremental: crc(b, crc(a)) equals the CRC of a followed by b", () => {
@@ -60,9 +60,9 @@ describe("crc32", () => {
   test("changes when any one bit is flipped", () => {
     forAll(
       [bytes({ minLength: 1, maxLength: 32 })],
-      (of) => {
-        for (let bit = 0; bit < of.byteLength * 8; bit++) {
-          expect(crc32(withBitFlipped(of, bit))).not.toBe(crc32(of));
+      (data) => {
+        for (let bit = 0; bit < data.byteLength * 8; bit++) {
+          expect(crc32(withBitFlipped(data, bit))).not.toBe(crc32(data));
         }
       },
       50,
@@ -76,7 +76,7 @@ describe("hash32", () => {
     [1, 0x514e28b7],
     [0xffffffff, 0x81f16f39],
   ])("matches MurmurHash3_x86_32 for empty input with seed %i", (seed, hash) => {
-    expect(hash32(NOTHING, seed)).toBe(hash);
+    expect(hash32(EMPTY, seed)).toBe(hash);
   });
 
   // Key placement depends on these values: changing them requires a new data directory format.
@@ -93,7 +93,7 @@ describe("hash32", () => {
   });
 
   test("agrees with the reference finaliser", () => {
-    forAll([bytes()], (of) => expect(hash32(of)).toBe(naiveHash32(of)));
+    forAll([bytes()], (data) => expect(hash32(data)).toBe(naiveHash32(data)));
   });
 
   test("can be seeded with the CRC-32 of a prefix", () => {

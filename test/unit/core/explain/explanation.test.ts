@@ -55,18 +55,18 @@ function recordOf(...versions: readonly Version[]): KvRecord | undefined {
 }
 
 const clock = fc.nat(12).map(timestampOfMs);
-const held = fc
+const storedRecord = fc
   .uniqueArray(fc.nat(8), { maxLength: 4 })
   .map((nths) => recordOf(...nths.map((nth) => write(nth))));
 const anyResponses = fc
-  .array(responseOf<ReadResponse>(fc.record({ record: held, clock })), {
+  .array(responseOf<ReadResponse>(fc.record({ record: storedRecord, clock })), {
     minLength: 1,
     maxLength: 5,
   })
   .map((all) => new Map(nodeIds(all.length).map((node, i) => [node, all[i] ?? SILENT] as const)));
 const SILENT: ReplicaResponse<ReadResponse> = { kind: "unknown", reason: "deadline" };
 
-function responding(
+function responsesWith(
   at: HlcTimestamp,
   ...records: readonly (KvRecord | undefined)[]
 ): ReadonlyMap<NodeId, ReplicaResponse<ReadResponse>> {
@@ -98,14 +98,18 @@ function inputOf(
   } = {},
 ): ExplainInput {
   const n = responses.size;
-  const { w = 1, background = false, clock: own = timestampOfMs(5) } = fields;
+  const { w = 1, background = false, clock: coordinatorClock = timestampOfMs(5) } = fields;
   const readRepair = background ? "background" : "blocking";
   const properties = { ...defaultBucketProperties(n), n, w: Math.min(w, n), readRepair } as const;
-  return { key: KEY, properties, clock: own, responses };
+  return { key: KEY, properties, clock: coordinatorClock, responses };
 }
 
 /** Brute-force reference: one line for each set of R replicas, with the outcome of reading it. */
-function naiveReads({ responses, properties, clock: own }: ExplainInput): readonly string[] {
+function naiveReads({
+  responses,
+  properties,
+  clock: coordinatorClock,
+}: ExplainInput): readonly string[] {
   const { n, w, readRepair } = properties;
   const repairable = [...responses.values()].filter(
     (answer) =>
@@ -121,7 +125,7 @@ function naiveReads({ responses, properties, clock: own }: ExplainInput): readon
     const newest = newestOf(set.map(({ record }) => record));
     const differ = new Set(set.map(({ record }) => digestOf(record))).size > 1;
     const holders = Math.max(w, n - set.length + 1, set.length);
-    const now = Math.max(own, ...set.map((it) => it.clock));
+    const now = Math.max(coordinatorClock, ...set.map((it) => it.clock));
     const isExpired = newest?.expiresAt !== undefined && timestampOfMs(newest.expiresAt) <= now;
     const seen =
       newest === undefined
@@ -162,8 +166,8 @@ describe("the forecast of read results", () => {
     ] = [anyResponses, clock, fc.integer({ min: 1, max: 5 }), fc.boolean()];
     forAll(
       inputs,
-      (responses, own, w, background) => {
-        const input = inputOf(responses, { w, background, clock: own });
+      (responses, coordinatorClock, w, background) => {
+        const input = inputOf(responses, { w, background, clock: coordinatorClock });
         expect(linesOf(explain(input))).toEqual(naiveReads(input));
       },
       1_000,
@@ -182,7 +186,7 @@ describe("the forecast of read results", () => {
   });
 
   test(`is omitted when more than ${FORECAST_REPLICAS_MAX} replicas respond`, () => {
-    const many = (n: number) => responding(timestampOfMs(1), ...nodeIds(n).map(() => undefined));
+    const many = (n: number) => responsesWith(timestampOfMs(1), ...nodeIds(n).map(() => undefined));
     expect(explain(inputOf(many(FORECAST_REPLICAS_MAX))).reads).toHaveLength(FORECAST_REPLICAS_MAX);
     expect(explain(inputOf(many(FORECAST_REPLICAS_MAX + 1))).reads).toBeUndefined();
   });
@@ -209,14 +213,14 @@ describe("siblings", () => {
   const b = written(undefined, write(4, { actor: parseActorId("b".repeat(24)) }));
   const both = merge(KEY, a, b);
   const after = written(a, write(6, { actor: parseActorId("a".repeat(24)) }), a.context);
-  const again = written(undefined, write(2, { actor: parseActorId("b".repeat(24)) }));
+  const retryOfA = written(undefined, write(2, { actor: parseActorId("b".repeat(24)) }));
 
   const explainAll = (...records: readonly (KvRecord | undefined)[]): Explanation =>
     explain({
       key: KEY,
       properties: { ...SIBLINGS, n: records.length },
       clock: timestampOfMs(5),
-      responses: responding(timestampOfMs(5), ...records),
+      responses: responsesWith(timestampOfMs(5), ...records),
     });
 
   test.each([
@@ -237,18 +241,18 @@ describe("siblings", () => {
   test("a read of two replicas with concurrent versions returns both and triggers read repair", () => {
     const { newest, reads } = explainAll(a, b);
     expect(newest).toHaveLength(2);
-    const [one, two] = reads ?? [];
-    expect(one?.results.map(({ outcome, versions }) => [outcome, versions.length])).toEqual([
+    const [atR1, atR2] = reads ?? [];
+    expect(atR1?.results.map(({ outcome, versions }) => [outcome, versions.length])).toEqual([
       ["found", 1],
       ["found", 1],
     ]);
-    expect(two?.results).toMatchObject([{ outcome: "siblings", repairs: true }]);
-    expect(two?.results[0]?.versions).toHaveLength(2);
+    expect(atR2?.results).toMatchObject([{ outcome: "siblings", repairs: true }]);
+    expect(atR2?.results[0]?.versions).toHaveLength(2);
   });
 
   test("two siblings with the same write id are read as one value", () => {
-    const [, two] = explainAll(a, again).reads ?? [];
-    expect(two?.results).toMatchObject([{ outcome: "found", repairs: true }]);
+    const [, atR2] = explainAll(a, retryOfA).reads ?? [];
+    expect(atR2?.results).toMatchObject([{ outcome: "found", repairs: true }]);
   });
 });
 
@@ -285,7 +289,7 @@ describe("the per-replica report", () => {
 
   test("includes sizes, write id, expiry and the number of recent writes, but not the value", () => {
     const record = recordOf(write(2), write(4));
-    const input = inputOf(responding(timestampOfMs(6), record), { clock: timestampOfMs(7) });
+    const input = inputOf(responsesWith(timestampOfMs(6), record), { clock: timestampOfMs(7) });
     expect(explain(input).replicas).toEqual([
       {
         node: "n1",
@@ -314,7 +318,7 @@ describe("the per-replica report", () => {
 
   test("shows a replica with the newest version but fewer recent writes as equal, out of sync and due for repair", () => {
     const both = [recordOf(write(2), write(6)), recordOf(write(6))];
-    const { replicas, reads } = explain(inputOf(responding(timestampOfMs(1), ...both)));
+    const { replicas, reads } = explain(inputOf(responsesWith(timestampOfMs(1), ...both)));
     expect(replicas.map((it) => it.failure === undefined && [it.relation, it.inSync])).toEqual([
       ["equal", true],
       ["equal", false],

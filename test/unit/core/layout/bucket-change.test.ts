@@ -13,17 +13,17 @@ import {
 import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 
-const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
+const INITIAL_CONFIG = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 const NAME = parseBucketName("carts");
 const CREATE = { kind: "put", name: NAME, properties: { w: 3 }, expect: "absent" } as const;
-const CREATED = changedConfig(FIRST, CREATE);
-const code = (wanted: string) => expect.objectContaining({ code: wanted });
+const CREATED = changedConfig(INITIAL_CONFIG, CREATE);
+const errorWithCode = (wanted: string) => expect.objectContaining({ code: wanted });
 
 test("creating a bucket increments the configuration version and keeps the layout", () => {
-  expect(CREATED.version).toBe(FIRST.version + 1);
-  expect(CREATED.layout).toBe(FIRST.layout);
+  expect(CREATED.version).toBe(INITIAL_CONFIG.version + 1);
+  expect(CREATED.layout).toBe(INITIAL_CONFIG.layout);
   expect(CREATED.buckets.get(NAME)).toMatchObject({ mode: "lww", n: 3, r: 2, w: 3 });
-  expect(FIRST.buckets.has(NAME)).toBe(false);
+  expect(INITIAL_CONFIG.buckets.has(NAME)).toBe(false);
 });
 
 test("repeating a change does not create a new version", () => {
@@ -33,10 +33,10 @@ test("repeating a change does not create a new version", () => {
 
 test("rejects creating an existing bucket with different properties, and updating a missing bucket", () => {
   expect(() => changedConfig(CREATED, { ...CREATE, properties: {} })).toThrow(
-    code("bucket-exists"),
+    errorWithCode("bucket-exists"),
   );
   const present = { ...CREATE, expect: "present" } as const;
-  expect(() => changedConfig(FIRST, present)).toThrow(code("bucket-not-found"));
+  expect(() => changedConfig(INITIAL_CONFIG, present)).toThrow(errorWithCode("bucket-not-found"));
   expect(
     changedConfig(CREATED, { ...present, properties: { r: 1 } }).buckets.get(NAME),
   ).toMatchObject({
@@ -47,14 +47,14 @@ test("rejects creating an existing bucket with different properties, and updatin
 
 test(`there are at most ${BUCKETS_MAX} buckets, not counting removed ones; those that exist can still be changed`, () => {
   const [properties] = CREATED.buckets.values();
-  if (properties === undefined) throw new Error("there is a first bucket");
+  if (properties === undefined) throw new Error("expected a bucket");
   const buckets = new Map(CREATED.buckets);
   for (let i = buckets.size; i < BUCKETS_MAX; i++) {
     buckets.set(parseBucketName(`b${i}`), properties);
   }
   const config = { ...CREATED, buckets };
   const more = { ...CREATE, name: parseBucketName("more") };
-  expect(() => changedConfig(config, more)).toThrow(code("too-many-buckets"));
+  expect(() => changedConfig(config, more)).toThrow(errorWithCode("too-many-buckets"));
   const removed = changedConfig(config, { kind: "remove", name: parseBucketName("b9") });
   expect(changedConfig(removed, more).buckets.size).toBe(BUCKETS_MAX);
   expect(changedConfig(config, { ...CREATE, properties: { r: 1 }, expect: "any" }).version).toBe(
@@ -69,7 +69,7 @@ test("removing a bucket is idempotent and reserves its name", () => {
   expect(changedConfig(removed, remove)).toBe(removed);
   for (const expected of ["any", "absent", "present"] as const) {
     const again = { ...CREATE, expect: expected };
-    expect(() => changedConfig(removed, again)).toThrow(code("bucket-removed"));
+    expect(() => changedConfig(removed, again)).toThrow(errorWithCode("bucket-removed"));
   }
 });
 
@@ -101,12 +101,12 @@ test("change feeds require a finalised upgrade, and restart each time they are t
 });
 
 test("rejects removing a missing bucket or the default bucket", () => {
-  expect(() => changedConfig(FIRST, { kind: "remove", name: NAME })).toThrow(
-    code("bucket-not-found"),
+  expect(() => changedConfig(INITIAL_CONFIG, { kind: "remove", name: NAME })).toThrow(
+    errorWithCode("bucket-not-found"),
   );
   const name = parseBucketName("default");
-  expect(() => changedConfig(FIRST, { kind: "remove", name })).toThrow(
-    code("bucket-property-invalid"),
+  expect(() => changedConfig(INITIAL_CONFIG, { kind: "remove", name })).toThrow(
+    errorWithCode("bucket-property-invalid"),
   );
 });
 
@@ -120,7 +120,7 @@ test("cluster configurations and bucket changes round-trip through JSON", () => 
   const other = { ...CREATE, name: parseBucketName("sets"), properties };
   const removed = changedConfig(changedConfig(CREATED, other), { kind: "remove", name: NAME });
   const json: unknown = JSON.parse(JSON.stringify(clusterConfigJson(removed)));
-  expect(parseClusterConfig(json, FIRST.layout)).toEqual(removed);
+  expect(parseClusterConfig(json, INITIAL_CONFIG.layout)).toEqual(removed);
   const changes = [
     other,
     { ...CREATE, properties: { ttlSeconds: undefined } },
@@ -139,7 +139,7 @@ test.each([
   { version: 0, buckets: {}, removed: [] },
   { version: 1, buckets: [], removed: [] },
 ])("%j is not a valid cluster configuration", (json) => {
-  expect(parseClusterConfig(json, FIRST.layout)).toBeUndefined();
+  expect(parseClusterConfig(json, INITIAL_CONFIG.layout)).toBeUndefined();
 });
 
 test.each([null, {}, { kind: "put", name: "b" }, { kind: "drop", name: "b" }, { kind: "remove" }])(
@@ -150,10 +150,12 @@ test.each([null, {}, { kind: "put", name: "b" }, { kind: "drop", name: "b" }, { 
 );
 
 test("while a rebalance lowers N, a bucket's value limit can be changed but R and W cannot", () => {
-  const voters = new Map(FIRST.layout.members.map(({ id }) => [id, id.slice(1).repeat(16)]));
+  const voters = new Map(
+    INITIAL_CONFIG.layout.members.map(({ id }) => [id, id.slice(1).repeat(16)]),
+  );
   const sizes = new Map([[DEFAULT_BUCKET, { n: 2 }]]);
   const plan = { ...NO_PLAN, leave: [parseNodeId("n3")], sizes };
-  const shrinking = changedConfig({ ...FIRST, voters }, plan);
+  const shrinking = changedConfig({ ...INITIAL_CONFIG, voters }, plan);
   const put = { kind: "put", name: DEFAULT_BUCKET, expect: "present" } as const;
   const changed = changedConfig(shrinking, { ...put, properties: { valueBytesMax: 100 } });
   expect(changed.buckets.get(DEFAULT_BUCKET)).toMatchObject({ valueBytesMax: 100, next: { n: 2 } });

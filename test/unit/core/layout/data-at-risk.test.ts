@@ -10,10 +10,10 @@ import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 
 const IDS = ["n1", "n2", "n3", "n4"].map(parseNodeId);
 const [N1, N2, , N4] = IDS as [NodeId, NodeId, NodeId, NodeId];
-const HEAVIER = { ...NO_PLAN, adjust: [{ id: N1, weight: 2 }] };
+const REWEIGHT_PLAN = { ...NO_PLAN, adjust: [{ id: N1, weight: 2 }] };
 
 /** A cluster that is rebalancing to remove a dead member. */
-function moving(n: number): ClusterConfig {
+function removingDeadMember(n: number): ClusterConfig {
   const voters = new Map(IDS.map((id) => [id, id.slice(1).repeat(16)]));
   const before = { ...clusterConfigOf(IDS, { n, r: n, w: n }), voters };
   const config = planned(before, { ...NO_PLAN, dead: [N4], acceptsLoss: true });
@@ -21,17 +21,17 @@ function moving(n: number): ClusterConfig {
 }
 
 test("rejects a new plan while a moving partition's only replica is dead (N=1), unless data loss is accepted", () => {
-  const config = moving(1);
-  expect(() => planned(config, HEAVIER)).toThrowError(
+  const config = removingDeadMember(1);
+  expect(() => planned(config, REWEIGHT_PLAN)).toThrowError(
     /wait until the current rebalance has finished/,
   );
   expect(() => planned(config, { ...NO_PLAN, leave: [N2] })).toThrowError(/would be lost/);
-  const accepted = planned(config, { ...HEAVIER, acceptsLoss: true });
+  const accepted = planned(config, { ...REWEIGHT_PLAN, acceptsLoss: true });
   expect(accepted.layout.transfer?.stage).toBe("planned");
   // Repeating the current plan is a no-op.
   expect(planned(config, { ...NO_PLAN, dead: [N4] })).toBe(config);
 });
 
 test("a new plan replaces the current one if every partition has a live old replica (N=2)", () => {
-  expect(planned(moving(2), HEAVIER).layout.transfer?.stage).toBe("planned");
+  expect(planned(removingDeadMember(2), REWEIGHT_PLAN).layout.transfer?.stage).toBe("planned");
 });

@@ -58,12 +58,13 @@ test("shares are proportional to weight, unless a member has every partition or 
       const isAtBound = Math.abs(replicas - Math.round(replicas)) < 1e-6;
       return { zone, isAtBound, isFull: share > 256 - 1e-6, perUnit: share / weight };
     });
-    const unfair = holders.flatMap((poor) =>
+    const unfair = holders.flatMap((underloaded) =>
       holders.filter(
-        (rich) =>
-          rich.perUnit > poor.perUnit + 1e-6 &&
-          !poor.isFull &&
-          (rich.zone === poor.zone || !(rich.isAtBound || poor.isAtBound)),
+        (overloaded) =>
+          overloaded.perUnit > underloaded.perUnit + 1e-6 &&
+          !underloaded.isFull &&
+          (overloaded.zone === underloaded.zone ||
+            !(overloaded.isAtBound || underloaded.isAtBound)),
       ),
     );
     expect(unfair).toEqual([]);

@@ -14,7 +14,7 @@ import type { FinaliseChange } from "../../../../src/core/layout/finalisation.ts
 import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
 import { members } from "../support/arbitraries.ts";
 
-const FIRST = firstClusterConfig(members(3));
+const INITIAL_CONFIG = firstClusterConfig(members(3));
 const FINALISE: FinaliseChange = {
   kind: "finalise",
   release: FORMAT_RELEASE,
@@ -23,35 +23,37 @@ const FINALISE: FinaliseChange = {
 
 describe("a cluster configuration", () => {
   test("is serialised in the 0.1.0 format until finalisation", () => {
-    const put = { mode: "lww", n: 3, r: 2, w: 2 };
-    const text = JSON.stringify(clusterConfigJson(FIRST));
+    const properties = { mode: "lww", n: 3, r: 2, w: 2 };
+    const text = JSON.stringify(clusterConfigJson(INITIAL_CONFIG));
     expect(text).toMatch(/^\{"version":1,"buckets":\{"default":\{.*\}\},"removed":\[\]\}$/);
-    expect(JSON.parse(text)).toMatchObject({ buckets: { default: put } });
+    expect(JSON.parse(text)).toMatchObject({ buckets: { default: properties } });
   });
 
   test("is finalised idempotently, and keeps its cluster identity through later changes", () => {
-    const final = changedConfig(FIRST, FINALISE);
-    expect(final.version).toBe(2);
-    expect(parseClusterConfig(clusterConfigJson(final), FIRST.layout)).toEqual(final);
-    expect(changedConfig(final, { ...FINALISE, identity: "f".repeat(16) })).toBe(final);
+    const finalised = changedConfig(INITIAL_CONFIG, FINALISE);
+    expect(finalised.version).toBe(2);
+    expect(parseClusterConfig(clusterConfigJson(finalised), INITIAL_CONFIG.layout)).toEqual(
+      finalised,
+    );
+    expect(changedConfig(finalised, { ...FINALISE, identity: "f".repeat(16) })).toBe(finalised);
     const later = { ...FINALISE, release: "9.0.0", identity: "f".repeat(16) };
-    expect(changedConfig(final, later).finality).toEqual({
+    expect(changedConfig(finalised, later).finality).toEqual({
       release: "9.0.0",
       identity: FINALISE.identity,
     });
     const removal = { kind: "remove-member", id: parseNodeId("n3") } as const;
-    const wide = changedConfig(firstClusterConfig(members(4)), FINALISE);
-    expect(changedConfig(wide, removal).finality).toEqual(wide.finality);
+    const fourMembers = changedConfig(firstClusterConfig(members(4)), FINALISE);
+    expect(changedConfig(fourMembers, removal).finality).toEqual(fourMembers.finality);
   });
 
   test("is rejected if it was finalised at a later release or its finality field is malformed", () => {
-    const json = clusterConfigJson(changedConfig(FIRST, FINALISE));
+    const json = clusterConfigJson(changedConfig(INITIAL_CONFIG, FINALISE));
     const later = { ...json, finality: { ...FINALISE, release: "9.1.0" } };
-    expect(() => parseClusterConfig(later, FIRST.layout)).toThrow(
+    expect(() => parseClusterConfig(later, INITIAL_CONFIG.layout)).toThrow(
       `the cluster's upgrade to 9.1.0 is final, and this is ${FORMAT_RELEASE}`,
     );
     for (const finality of [null, {}, { ...FINALISE, identity: "X" }, { ...FINALISE, release: 2 }])
-      expect(parseClusterConfig({ ...json, finality }, FIRST.layout)).toBeUndefined();
+      expect(parseClusterConfig({ ...json, finality }, INITIAL_CONFIG.layout)).toBeUndefined();
   });
 });
 

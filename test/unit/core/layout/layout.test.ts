@@ -10,11 +10,11 @@ import type { Member } from "../../../../src/core/layout/layout.ts";
 import { charOf, members } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
-const THREE = members(3);
+const THREE_MEMBERS = members(3);
 const ZONED = members(4, (index) => (index < 2 ? "a" : "b"));
 
-function layoutOf(of: readonly Member[], number = 1): Layout {
-  return new Layout({ number, members: of });
+function layoutOf(memberList: readonly Member[], number = 1): Layout {
+  return new Layout({ number, members: memberList });
 }
 
 const someMembers = fc
@@ -67,12 +67,12 @@ describe("a preference list", () => {
   });
 
   test("is cached: two calls return the same array", () => {
-    const layout = layoutOf(THREE);
+    const layout = layoutOf(THREE_MEMBERS);
     expect(layout.preferenceList(7, 2)).toBe(layout.preferenceList(7, 2));
   });
 
   test("fails an assertion when n or the partition is out of range", () => {
-    const layout = layoutOf(THREE);
+    const layout = layoutOf(THREE_MEMBERS);
     for (const n of [0, -1, 4, Number.NaN]) {
       expect(() => layout.preferenceList(0, n)).toThrow(AssertionError);
     }
@@ -86,7 +86,7 @@ describe("a preference list", () => {
 describe("an epoch", () => {
   // Computed by an independent implementation. Peers reject a node that computes a different hash.
   test.each([
-    ["n1, n2, n3", THREE, 0x16d9f090],
+    ["n1, n2, n3", THREE_MEMBERS, 0x16d9f090],
     ["n1 and n2 in zone a, n3 and n4 in zone b", ZONED, 0x638a919d],
     ["n1 to n5", members(5), 0x5a6e3603],
   ])("of %s has a pinned hash", (_, list, hash) => {
@@ -94,14 +94,17 @@ describe("an epoch", () => {
   });
 
   test("changes its hash when an id, a zone or the membership changes", () => {
-    const renamed = THREE.with(1, { ...(THREE[1] as Member), id: parseNodeId("n9") });
+    const renamed = THREE_MEMBERS.with(1, {
+      ...(THREE_MEMBERS[1] as Member),
+      id: parseNodeId("n9"),
+    });
     const rezoned = (zone: string): readonly Member[] =>
       ZONED.map((member, i) => (i === 1 ? { ...member, zone: parseZone(zone) } : member));
-    const zoneless = THREE.map((member) => ({ ...member, zone: parseZone("a") }));
+    const inOneZone = THREE_MEMBERS.map((member) => ({ ...member, zone: parseZone("a") }));
     const lists = [
-      THREE,
+      THREE_MEMBERS,
       renamed,
-      zoneless,
+      inOneZone,
       members(2),
       members(4),
       members(5),
@@ -136,12 +139,15 @@ describe("an epoch", () => {
   });
 
   test("does not depend on addresses: a node that moves to another machine keeps its data", () => {
-    const moved = THREE.map((member) => ({ ...member, address: { host: "elsewhere", port: 1 } }));
-    expect(layoutOf(moved).epoch).toEqual(layoutOf(THREE).epoch);
+    const moved = THREE_MEMBERS.map((member) => ({
+      ...member,
+      address: { host: "elsewhere", port: 1 },
+    }));
+    expect(layoutOf(moved).epoch).toEqual(layoutOf(THREE_MEMBERS).epoch);
   });
 
   test("is incompatible only with an epoch of the same number and a different hash", () => {
-    const { epoch } = layoutOf(THREE);
+    const { epoch } = layoutOf(THREE_MEMBERS);
     expect(areCompatible(epoch, { ...epoch })).toBe(true);
     expect(areCompatible(epoch, { ...epoch, number: 2 })).toBe(true);
     expect(areCompatible(epoch, { ...epoch, hash: epoch.hash ^ 1 })).toBe(false);

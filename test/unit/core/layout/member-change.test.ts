@@ -12,10 +12,10 @@ import type { ConfigChange } from "../../../../src/core/layout/config-change.ts"
 import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
 import { MEMBERS_MAX } from "../../../../src/core/layout/member-change.ts";
 
-const THREE = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
+const THREE_MEMBERS = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 const add = (peer: string): ConfigChange => {
   const [member] = parsePeers(peer);
-  if (member === undefined) throw new Error("one peer");
+  if (member === undefined) throw new Error("expected one peer");
   return { kind: "add-member", member };
 };
 const remove = (id: string): ConfigChange => ({ kind: "remove-member", id: parseNodeId(id) });
@@ -26,25 +26,25 @@ const stateOf = ({ layout }: ClusterConfig): readonly unknown[] => [
   layout.transfer?.stage,
   layout.members.map(({ id }) => id).join(),
 ];
-const refused = (why: string) =>
-  expect.objectContaining({ code: "members-refused", message: expect.stringContaining(why) });
+const refused = (message: string) =>
+  expect.objectContaining({ code: "members-refused", message: expect.stringContaining(message) });
 
-const PLANNED = changedConfig(THREE, add("n4=h4:4"));
+const PLANNED = changedConfig(THREE_MEMBERS, add("n4=h4:4"));
 const MOVING = advance(PLANNED);
-const FOUR = advance(MOVING);
+const FOUR_MEMBERS = advance(MOVING);
 
 test("a join has three stages, each with a new epoch and version", () => {
-  expect([PLANNED, MOVING, FOUR].map(stateOf)).toEqual([
+  expect([PLANNED, MOVING, FOUR_MEMBERS].map(stateOf)).toEqual([
     [2, "planned", "n1,n2,n3,n4"],
     [3, "moving", "n1,n2,n3,n4"],
     [4, undefined, "n1,n2,n3,n4"],
   ]);
-  expect(FOUR.version).toBe(THREE.version + 3);
-  expect(advance(FOUR)).toBe(FOUR);
+  expect(FOUR_MEMBERS.version).toBe(THREE_MEMBERS.version + 3);
+  expect(advance(FOUR_MEMBERS)).toBe(FOUR_MEMBERS);
 });
 
 test("a decommission has three stages, each with a new epoch", () => {
-  const planned = changedConfig(FOUR, remove("n1"));
+  const planned = changedConfig(FOUR_MEMBERS, remove("n1"));
   expect([planned, advance(planned), advance(advance(planned))].map(stateOf)).toEqual([
     [5, "planned", "n1,n2,n3,n4"],
     [6, "moving", "n1,n2,n3,n4"],
@@ -57,18 +57,21 @@ test("an advance for an earlier epoch is ignored", () => {
 });
 
 test("repeating a join or a decommission is a no-op", () => {
-  for (const config of [PLANNED, MOVING, FOUR]) {
+  for (const config of [PLANNED, MOVING, FOUR_MEMBERS]) {
     expect(changedConfig(config, add("n4=h4:4"))).toBe(config);
   }
-  const planned = changedConfig(FOUR, remove("n4"));
+  const planned = changedConfig(FOUR_MEMBERS, remove("n4"));
   expect(changedConfig(planned, remove("n4"))).toBe(planned);
 });
 
-test.each([PLANNED, MOVING])(
-  "a join or decommission can be cancelled before it completes",
-  (config) => {
+test.each([
+  ["planned", PLANNED],
+  ["moving", MOVING],
+])(
+  "a join or decommission can be cancelled before it completes (join stage: %s)",
+  (_stage, config) => {
     expect(stateOf(changedConfig(config, remove("n4"))).slice(1)).toEqual([undefined, "n1,n2,n3"]);
-    const leaving = changedConfig(FOUR, remove("n4"));
+    const leaving = changedConfig(FOUR_MEMBERS, remove("n4"));
     expect(stateOf(changedConfig(leaving, add("n4=h4:4"))).slice(1)).toEqual([
       undefined,
       "n1,n2,n3,n4",
@@ -77,7 +80,7 @@ test.each([PLANNED, MOVING])(
 );
 
 describe("a membership change is rejected for", () => {
-  const ofFour = changedConfig(FOUR, {
+  const withFourReplicas = changedConfig(FOUR_MEMBERS, {
     kind: "put",
     name: parseBucketName("wide"),
     properties: { n: 4 },
@@ -87,23 +90,38 @@ describe("a membership change is rejected for", () => {
   test.each([
     ["a join during another join", PLANNED, add("n5=h5:5"), "in progress"],
     ["a decommission during a join", MOVING, remove("n2"), "in progress"],
-    ["an id that is taken", THREE, add("n3=elsewhere:3"), "n3 is a member already, at h3:3"],
-    ["an existing member in a different zone", THREE, add("n3@z=h3:3"), "n3 is a member already"],
-    ["fewer members than replicas", THREE, remove("n2"), "'default' keeps 3 replicas"],
-    ["fewer members than the largest bucket's N", ofFour, remove("n2"), "'wide' keeps 4 replicas"],
+    [
+      "an id that is taken",
+      THREE_MEMBERS,
+      add("n3=elsewhere:3"),
+      "n3 is a member already, at h3:3",
+    ],
+    [
+      "an existing member in a different zone",
+      THREE_MEMBERS,
+      add("n3@z=h3:3"),
+      "n3 is a member already",
+    ],
+    ["fewer members than replicas", THREE_MEMBERS, remove("n2"), "'default' keeps 3 replicas"],
+    [
+      "fewer members than the largest bucket's N",
+      withFourReplicas,
+      remove("n2"),
+      "'wide' keeps 4 replicas",
+    ],
     [
       "too many members",
       firstClusterConfig(parsePeers(peers)),
       add("n1=h:99"),
       `${MEMBERS_MAX} members`,
     ],
-  ])("%s", (_, config, change, why) => {
-    expect(() => changedConfig(config, change)).toThrow(refused(why));
+  ])("%s", (_, config, change, message) => {
+    expect(() => changedConfig(config, change)).toThrow(refused(message));
   });
 });
 
 test("removing a non-member fails with member-not-found", () => {
-  expect(() => changedConfig(THREE, remove("n9"))).toThrow(
+  expect(() => changedConfig(THREE_MEMBERS, remove("n9"))).toThrow(
     expect.objectContaining({ code: "member-not-found" }),
   );
 });
@@ -111,15 +129,17 @@ test("removing a non-member fails with member-not-found", () => {
 test("a bucket created during a decommission cannot have more replicas than remaining members", () => {
   const properties = { n: 4 };
   const create = { kind: "put", name: parseBucketName("b"), properties, expect: "absent" } as const;
-  expect(() => changedConfig(changedConfig(FOUR, remove("n4")), create)).toThrow("replicas");
-  expect(changedConfig(FOUR, create).version).toBe(FOUR.version + 1);
+  expect(() => changedConfig(changedConfig(FOUR_MEMBERS, remove("n4")), create)).toThrow(
+    "replicas",
+  );
+  expect(changedConfig(FOUR_MEMBERS, create).version).toBe(FOUR_MEMBERS.version + 1);
 });
 
 test("layouts and membership changes round-trip through JSON", () => {
   const parsed = (config: ClusterConfig): ClusterConfig | undefined =>
-    parseClusterConfig(JSON.parse(JSON.stringify(clusterConfigJson(config))), THREE.layout);
-  for (const config of [PLANNED, MOVING, FOUR]) {
-    expect(stateOf(parsed(config) ?? THREE)).toEqual(stateOf(config));
+    parseClusterConfig(JSON.parse(JSON.stringify(clusterConfigJson(config))), THREE_MEMBERS.layout);
+  for (const config of [PLANNED, MOVING, FOUR_MEMBERS]) {
+    expect(stateOf(parsed(config) ?? THREE_MEMBERS)).toEqual(stateOf(config));
     expect(parsed(config)?.layout.epoch).toEqual(config.layout.epoch);
     expect(parsed(config)?.layout.members).toEqual(config.layout.members);
   }
@@ -130,9 +150,9 @@ test("layouts and membership changes round-trip through JSON", () => {
 });
 
 test("rejects a configuration whose layout hash differs from the computed one", () => {
-  const json = clusterConfigJson(FOUR);
+  const json = clusterConfigJson(FOUR_MEMBERS);
   const layout = { ...(json.layout as object), hash: 7 };
-  expect(() => parseClusterConfig({ ...json, layout }, THREE.layout)).toThrow(
+  expect(() => parseClusterConfig({ ...json, layout }, THREE_MEMBERS.layout)).toThrow(
     expect.objectContaining({ code: "directory-refused" }),
   );
 });
@@ -144,23 +164,23 @@ test.each([
   { transfer: { stage: "later", to: [] } },
   { transfer: null },
 ])("a layout with %j is invalid", (wrong) => {
-  const json = clusterConfigJson(FOUR);
+  const json = clusterConfigJson(FOUR_MEMBERS);
   const layout = { ...(json.layout as object), ...wrong };
-  expect(parseClusterConfig({ ...json, layout }, THREE.layout)).toBeUndefined();
+  expect(parseClusterConfig({ ...json, layout }, THREE_MEMBERS.layout)).toBeUndefined();
 });
 
 describe("a member's weight", () => {
   const [member] = parsePeers("n4=h4:4");
   const json = { id: "n4", zone: null, address: "h4:4" };
-  const voters = new Map(THREE.layout.members.map(({ id }) => [id, "0".repeat(16)]));
-  const FINAL: ClusterConfig = { ...THREE, voters };
+  const voters = new Map(THREE_MEMBERS.layout.members.map(({ id }) => [id, "0".repeat(16)]));
+  const FINALISED: ClusterConfig = { ...THREE_MEMBERS, voters };
   const heavy = { kind: "add-member", member: { ...member, weight: 2 } } as ConfigChange;
 
   test("is serialised unless it is 1, because release 0.2.0 does not know the field", () => {
-    const added = changedConfig(FINAL, heavy);
+    const added = changedConfig(FINALISED, heavy);
     const text = JSON.stringify(clusterConfigJson(added));
     expect(text.match(/"weight":\d+/g)).toEqual(['"weight":2']);
-    const read = parseClusterConfig(JSON.parse(text), THREE.layout);
+    const read = parseClusterConfig(JSON.parse(text), THREE_MEMBERS.layout);
     expect(read?.layout.epoch).toEqual(added.layout.epoch);
     expect(changeJson({ ...heavy, member: { ...member, weight: 1 } } as ConfigChange)).toEqual({
       kind: "add-member",
@@ -169,7 +189,7 @@ describe("a member's weight", () => {
   });
 
   test("is refused while a member may run release 0.2.0, which would place keys elsewhere", () => {
-    expect(() => changedConfig(THREE, heavy)).toThrow(
+    expect(() => changedConfig(THREE_MEMBERS, heavy)).toThrow(
       expect.objectContaining({
         code: "upgrade-incomplete",
         message: "weights are available once the upgrade to 0.3.0 or a later release is final",
@@ -178,14 +198,14 @@ describe("a member's weight", () => {
   });
 
   test("cannot be changed by adding the member again", () => {
-    const added = changedConfig(FINAL, heavy);
+    const added = changedConfig(FINALISED, heavy);
     expect(changedConfig(added, heavy)).toBe(added);
     const heavier = { ...heavy, member: { ...member, weight: 3 } } as ConfigChange;
     expect(() => changedConfig(added, heavier)).toThrow(refused("n4 is a member already"));
   });
 
   test("is kept when a leaving member is added back without a weight", () => {
-    const four = advance(advance(changedConfig(FINAL, heavy)));
+    const four = advance(advance(changedConfig(FINALISED, heavy)));
     const back = changedConfig(changedConfig(four, remove("n4")), add("n4=h4:4"));
     expect([back.layout.transfer, back.layout.member(parseNodeId("n4")).weight]).toEqual([
       undefined,

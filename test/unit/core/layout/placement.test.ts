@@ -14,16 +14,16 @@ interface Placeable {
   readonly zone: Zone | undefined;
   readonly weight?: number | undefined;
 }
-type Orders = readonly (readonly string[])[];
+type PreferenceLists = readonly (readonly string[])[];
 
 /** Each partition's preference list as ids, with the members sorted as a layout sorts them. */
-function orders(members: readonly Placeable[]): Orders {
+function preferenceLists(members: readonly Placeable[]): PreferenceLists {
   const sorted = members.toSorted((a, b) => (a.id < b.id ? -1 : 1));
   return placeMembers(sorted).map((order) => order.map((index) => sorted[index]?.id ?? "?"));
 }
 
 /** Reference placement: fills each position of each partition with the best-ranked free member. */
-function naiveOrders(members: readonly Placeable[]): Orders {
+function referenceLists(members: readonly Placeable[]): PreferenceLists {
   const result: Placeable[][] = Array.from({ length: 256 }, () => []);
   for (let position = 1; position <= members.length; position++) {
     for (const [partition, order] of result.entries()) {
@@ -43,22 +43,22 @@ function naiveOrders(members: readonly Placeable[]): Orders {
   return result.map((order) => order.map(({ id }) => id));
 }
 
-function loads(of: Orders, n: number): ReadonlyMap<string, number> {
-  const counts = new Map((of[0] ?? []).map((id) => [id, 0]));
-  for (const id of of.flatMap((order) => order.slice(0, n))) {
+function loads(lists: PreferenceLists, n: number): ReadonlyMap<string, number> {
+  const counts = new Map((lists[0] ?? []).map((id) => [id, 0]));
+  for (const id of lists.flatMap((order) => order.slice(0, n))) {
     counts.set(id, (counts.get(id) ?? 0) + 1);
   }
   return counts;
 }
 
 /** The difference between the most and the fewest partitions per member, with n replicas. */
-function imbalance(of: Orders, n: number): number {
-  const counts = [...loads(of, n).values()];
+function imbalance(lists: PreferenceLists, n: number): number {
+  const counts = [...loads(lists, n).values()];
   return Math.max(...counts) - Math.min(...counts);
 }
 
 /** The number of partition replicas that a change assigns to new owners. */
-function moved(before: Orders, after: Orders, n: number): number {
+function moved(before: PreferenceLists, after: PreferenceLists, n: number): number {
   const gained = (order: readonly string[], partition: number): number => {
     const held = before[partition]?.slice(0, n) ?? [];
     return order.slice(0, n).filter((id) => !held.includes(id)).length;
@@ -116,7 +116,7 @@ describe("placement", () => {
   test("matches the reference implementation", () => {
     forAll(
       [membersOf({ min: 1, max: 4 }, ["a", "b", undefined])],
-      (members) => expect(orders(members)).toEqual(naiveOrders(members)),
+      (members) => expect(preferenceLists(members)).toEqual(referenceLists(members)),
       8,
     );
   });
@@ -167,10 +167,10 @@ describe("imbalance (max − min partitions per member) with 3 to 12 members", (
     forAll(
       [unzoned(3, 12)],
       (members) => {
-        const of = orders(members);
-        expect(imbalance(of, 1)).toBeLessThanOrEqual(8);
-        expect(imbalance(of, 2)).toBeLessThanOrEqual(48);
-        expect(imbalance(of, 3)).toBeLessThanOrEqual(48);
+        const lists = preferenceLists(members);
+        expect(imbalance(lists, 1)).toBeLessThanOrEqual(8);
+        expect(imbalance(lists, 2)).toBeLessThanOrEqual(48);
+        expect(imbalance(lists, 3)).toBeLessThanOrEqual(48);
       },
       40,
     );
@@ -178,16 +178,16 @@ describe("imbalance (max − min partitions per member) with 3 to 12 members", (
 
   test("is at most 12 at n=1, 2, 3 for members named n1, n2, …", () => {
     for (let m = 3; m <= 12; m++) {
-      const of = orders(named(m));
-      for (const n of [1, 2, 3]) expect(imbalance(of, n)).toBeLessThanOrEqual(12);
+      const lists = preferenceLists(named(m));
+      for (const n of [1, 2, 3]) expect(imbalance(lists, n)).toBeLessThanOrEqual(12);
     }
   });
 
   test("is at most 12 for 3 zones of 1 to 4 members each", () => {
     for (const size of [1, 2, 3, 4]) {
-      const of = orders(named(3 * size, (i) => `z${i % 3}`));
+      const lists = preferenceLists(named(3 * size, (i) => `z${i % 3}`));
       for (const n of [1, 2, 3]) {
-        expect(imbalance(of, n)).toBeLessThanOrEqual(12);
+        expect(imbalance(lists, n)).toBeLessThanOrEqual(12);
       }
     }
   });
@@ -209,7 +209,7 @@ describe("data movement when one member joins or leaves a cluster of 3 to 11 oth
     forAll(
       [joined],
       ({ before, after }) => {
-        const [old, grown] = [orders(before), orders(after)];
+        const [old, grown] = [preferenceLists(before), preferenceLists(after)];
         for (const [n, bound] of [
           [1, 2.5],
           [2, 2.2],
@@ -225,7 +225,7 @@ describe("data movement when one member joins or leaves a cluster of 3 to 11 oth
   });
 
   test("is 180 to 202 replicas, against an ideal 192, when a fourth member joins at n=3", () => {
-    const copies = moved(orders(named(3)), orders(named(4)), 3);
+    const copies = moved(preferenceLists(named(3)), preferenceLists(named(4)), 3);
     expect(copies).toBeGreaterThanOrEqual(180);
     expect(copies).toBeLessThanOrEqual(202);
   });

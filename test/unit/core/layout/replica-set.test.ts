@@ -25,7 +25,7 @@ const QUORUM_SIZES: readonly ((sizes: ReplicaSizes) => number)[] = [
   ({ n }) => n,
 ];
 
-const change = fc
+const anyRebalance = fc
   .record({
     from: fc.integer({ min: 1, max: 6 }),
     to: fc.integer({ min: 1, max: 6 }),
@@ -50,7 +50,7 @@ const change = fc
 
 test("every quorum of a moving partition contains a quorum of both the old and the new replicas", () => {
   fc.assert(
-    fc.property(change, ({ before, after, dead, bucket, next }) => {
+    fc.property(anyRebalance, ({ before, after, dead, bucket, next }) => {
       const sizes = sizesAfter(NAME, bucket, { n: next });
       const moving: Bucket = next === bucket.n ? bucket : { ...bucket, next: sizes };
       const to = after.map(memberOf);
@@ -59,23 +59,23 @@ test("every quorum of a moving partition contains a quorum of both the old and t
         members: before.map(memberOf),
         transfer: { stage: "moving", to, ...(dead.length > 0 && { dead }) },
       });
-      const present = new Layout({ number: 1, members: before.map(memberOf) });
-      const coming = new Layout({ number: 3, members: to });
+      const oldLayout = new Layout({ number: 1, members: before.map(memberOf) });
+      const newLayout = new Layout({ number: 3, members: to });
       for (const partition of PARTITIONS) {
         const set = layout.replicaSet(partition, moving);
-        const former = present.preferenceList(partition, bucket.n);
-        const survivors = former.filter((node) => !dead.includes(node));
+        const oldReplicas = oldLayout.preferenceList(partition, bucket.n);
+        const survivors = oldReplicas.filter((node) => !dead.includes(node));
         const hasQuorum = survivors.length >= Math.max(bucket.r, bucket.w, queryQuorumMin(bucket));
         for (const sizeOf of QUORUM_SIZES) {
           const size = sizeOf(set) + set.extra;
           expect(size).toBeLessThanOrEqual(set.list.length);
           // The fewest members of `side` that a quorum of this size can contain.
-          const least = (side: readonly NodeId[]): number =>
+          const minOverlap = (side: readonly NodeId[]): number =>
             Math.max(0, size - set.list.filter((node) => !side.includes(node)).length);
-          const nextList = coming.preferenceList(partition, next);
-          expect(least(nextList)).toBeGreaterThanOrEqual(sizeOf(sizes));
-          expect(least(survivors)).toBeGreaterThanOrEqual(
-            hasQuorum ? sizeOf(bucket) - (former.length - survivors.length) : survivors.length,
+          const newReplicas = newLayout.preferenceList(partition, next);
+          expect(minOverlap(newReplicas)).toBeGreaterThanOrEqual(sizeOf(sizes));
+          expect(minOverlap(survivors)).toBeGreaterThanOrEqual(
+            hasQuorum ? sizeOf(bucket) - (oldReplicas.length - survivors.length) : survivors.length,
           );
         }
         if (!hasQuorum) continue;
@@ -84,7 +84,7 @@ test("every quorum of a moving partition contains a quorum of both the old and t
           size + set.extra - set.list.filter((node) => !survivors.includes(node)).length;
         expect(survivorsAmong(set.r)).toBeGreaterThanOrEqual(bucket.r);
         expect(survivorsAmong(set.w)).toBeGreaterThanOrEqual(bucket.w);
-        const holders = bucket.w - (former.length - survivors.length);
+        const holders = bucket.w - (oldReplicas.length - survivors.length);
         expect(survivorsAmong(queryQuorumSize(set)) + holders).toBeGreaterThan(survivors.length);
       }
     }),

@@ -6,8 +6,11 @@ import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
 import { members, subsets } from "../support/arbitraries.ts";
 
 const PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
-const layoutOf = (of: readonly Member[], to?: readonly Member[], stage: TransferStage = "moving") =>
-  new Layout({ number: 2, members: of, transfer: to && { stage, to } });
+const layoutOf = (
+  current: readonly Member[],
+  to?: readonly Member[],
+  stage: TransferStage = "moving",
+) => new Layout({ number: 2, members: current, transfer: to && { stage, to } });
 
 describe.each([
   { from: 3, to: 4 },
@@ -23,13 +26,15 @@ describe.each([
     for (const partition of PARTITIONS) {
       const list = moving.preferenceList(partition, n);
       const extra = list.length - n;
-      const [former, next] = [before, after].map((it) => it.preferenceList(partition, n));
+      const [oldReplicas, newReplicas] = [before, after].map((it) =>
+        it.preferenceList(partition, n),
+      );
       for (const quorum of subsets(list)) {
         if (quorum.length !== 2 + extra) continue;
-        const among = (others: readonly NodeId[] = []): number =>
+        const overlapWith = (others: readonly NodeId[] = []): number =>
           quorum.filter((node) => others.includes(node)).length;
-        expect(among(former)).toBeGreaterThanOrEqual(2);
-        expect(among(next)).toBeGreaterThanOrEqual(2);
+        expect(overlapWith(oldReplicas)).toBeGreaterThanOrEqual(2);
+        expect(overlapWith(newReplicas)).toBeGreaterThanOrEqual(2);
       }
     }
   });

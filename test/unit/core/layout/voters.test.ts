@@ -48,13 +48,17 @@ test("a leaving member keeps its vote while the others have no live majority wit
 
 test("a member cannot be declared dead while a majority needs its vote", () => {
   const { layout } = clusterConfigOf(IDS.slice(0, 3));
-  const two = new Map(["n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
-  const three = new Map(["n1", "n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
-  expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: two })).toThrow(
+  const twoVoters = new Map(["n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]));
+  const threeVoters = new Map(
+    ["n1", "n2", "n3"].map(parseNodeId).map((id) => [id, "0123456789abcdef"]),
+  );
+  expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: twoVoters })).toThrow(
     "without n3 too few voters",
   );
-  expect(() => checkVotesWithout([parseNodeId("n3")], { layout, voters: three })).not.toThrow();
-  expect(() => checkVotesWithout([], { layout, voters: two })).not.toThrow();
+  expect(() =>
+    checkVotesWithout([parseNodeId("n3")], { layout, voters: threeVoters }),
+  ).not.toThrow();
+  expect(() => checkVotesWithout([], { layout, voters: twoVoters })).not.toThrow();
 });
 
 test("a live member cannot lose its vote if a majority would then need a dead member", () => {

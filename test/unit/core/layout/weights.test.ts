@@ -8,9 +8,9 @@ import { forAll } from "../support/for-all.ts";
 
 const PARTITIONS = Array.from({ length: 256 }, (_, partition) => partition);
 
-const layoutOf = (of: readonly Member[]): Layout => new Layout({ number: 1, members: of });
+const layoutOf = (list: readonly Member[]): Layout => new Layout({ number: 1, members: list });
 
-function weigh(list: readonly Member[], weights: readonly (number | undefined)[]): Member[] {
+function withWeights(list: readonly Member[], weights: readonly (number | undefined)[]): Member[] {
   return list.map((member, index) => ({ ...member, weight: weights[index] }));
 }
 
@@ -55,7 +55,7 @@ describe.each([
     "with equal weights of %s are placed as if they had no weights",
     (weight) => {
       const weights = list.map(() => weight);
-      expect(layoutOf(weigh(list, weights)).epoch.hash).toBe(hash);
+      expect(layoutOf(withWeights(list, weights)).epoch.hash).toBe(hash);
     },
   );
 });
@@ -63,9 +63,9 @@ describe.each([
 test("weights affect the epoch hash, even if every member stores every partition", () => {
   const one = members(1);
   const weights = [[], [1, 1, 2], [1, 2, 1], [2, 1, 1], [2, 2, 1], [4, 2, 2]];
-  const hashes = weights.map((it) => layoutOf(weigh(members(3), it)).epoch.hash);
+  const hashes = weights.map((it) => layoutOf(withWeights(members(3), it)).epoch.hash);
   expect(new Set(hashes).size).toBe(weights.length);
-  expect(layoutOf(weigh(one, [2])).epoch).toEqual(layoutOf(one).epoch);
+  expect(layoutOf(withWeights(one, [2])).epoch).toEqual(layoutOf(one).epoch);
 });
 
 const weights = fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 3, maxLength: 12 });
@@ -75,7 +75,7 @@ const differing = weights.map((list) => [1, 2, ...list.slice(2)]);
 test("weighted placement does not depend on the order of the members", () => {
   const shuffled = differing
     .map((it) =>
-      weigh(
+      withWeights(
         members(it.length, (index) => `z${index % 3}`),
         it,
       ),
@@ -95,8 +95,8 @@ test.each([
   [[1, 1, 2], 2, [128, 128, 256]],
   [[1, 1, 2], 3, [256, 256, 256]],
   [[1, 2, 1, 2], 3, [128, 256, 128, 256]],
-])("weights %j at n=%i give the members %j partitions", (of, n, loads) => {
-  expect(loadsOf(weigh(members(of.length), of), n)).toEqual(loads);
+])("weights %j at n=%i give the members %j partitions", (memberWeights, n, loads) => {
+  expect(loadsOf(withWeights(members(memberWeights.length), memberWeights), n)).toEqual(loads);
 });
 
 /**
@@ -106,10 +106,10 @@ test.each([
 test("each member is within 1 partition of its fair share, or 10 with zones, at n=1, 2, 3", () => {
   forAll(
     [differing, fc.boolean()],
-    (of, isZoned) => {
-      const list = weigh(
-        members(of.length, (i) => (isZoned ? `z${(i * i) % 5}` : undefined)),
-        of,
+    (memberWeights, isZoned) => {
+      const list = withWeights(
+        members(memberWeights.length, (i) => (isZoned ? `z${(i * i) % 5}` : undefined)),
+        memberWeights,
       );
       for (const n of [1, 2, 3]) {
         const shares = fairShares(list, n);
@@ -128,10 +128,10 @@ test("each member is within 1 partition of its fair share, or 10 with zones, at 
 test("changing a weight or removing a member moves at most 100 more replicas than necessary", () => {
   forAll(
     [differing, fc.nat(11)],
-    (of, random) => {
-      const index = random % of.length;
-      const list = weigh(members(of.length), of);
-      const heavier = weigh(list, of.with(index, (of[index] ?? 0) + 1));
+    (memberWeights, random) => {
+      const index = random % memberWeights.length;
+      const list = withWeights(members(memberWeights.length), memberWeights);
+      const heavier = withWeights(list, memberWeights.with(index, (memberWeights[index] ?? 0) + 1));
       const fewer = list.filter((_, other) => other !== index);
       const n = Math.min(3, fewer.length);
       for (const changed of [heavier, fewer]) {

@@ -17,21 +17,21 @@ describe("InFlight", () => {
         const inFlight = new InFlight<string>();
         const oracle = new Map<number, string>();
         const numbers: number[] = [];
-        const took: unknown[] = [];
+        const actual: unknown[] = [];
         const expected: unknown[] = [];
-        for (const [at, ends] of steps.entries()) {
-          if (ends === undefined) {
+        for (const [at, takeIndex] of steps.entries()) {
+          if (takeIndex === undefined) {
             const number = inFlight.add(`v${at}`);
             numbers.push(number);
             oracle.set(number, `v${at}`);
           } else {
-            const number = numbers[ends] ?? ends;
-            took.push(inFlight.take(number), inFlight.size);
+            const number = numbers[takeIndex] ?? takeIndex;
+            actual.push(inFlight.take(number), inFlight.size);
             expected.push(oracle.get(number), oracle.size - Number(oracle.delete(number)));
           }
         }
         expect(new Set(numbers).size).toBe(numbers.length);
-        expect(took).toEqual(expected);
+        expect(actual).toEqual(expected);
         const sorted = inFlight.entries().toSorted(([a], [b]) => a - b);
         expect(sorted).toEqual([...oracle].toSorted(([a], [b]) => a - b));
       },
@@ -41,11 +41,12 @@ describe("InFlight", () => {
 
   test("a long-lived entry keeps its number while a million others are added and taken", () => {
     const inFlight = new InFlight<string>();
-    const stays = inFlight.add("stays");
+    const longLived = inFlight.add("long-lived");
     for (let i = 0; i < 1_000_000; i++) {
-      const number = inFlight.add("goes");
-      if (number === stays || inFlight.take(number) !== "goes") throw new Error(`${i}: ${number}`);
+      const number = inFlight.add("short-lived");
+      if (number === longLived || inFlight.take(number) !== "short-lived")
+        throw new Error(`${i}: ${number}`);
     }
-    expect(inFlight.entries()).toEqual([[stays, "stays"]]);
+    expect(inFlight.entries()).toEqual([[longLived, "long-lived"]]);
   });
 });

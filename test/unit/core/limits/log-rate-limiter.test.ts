@@ -10,10 +10,10 @@ const BURST = 5;
 
 describe("a log rate limit of 10 lines per second with a burst of 5", () => {
   test("suppresses lines beyond the burst, and reports their count with the next line", () => {
-    const budget = new LogRateLimiter({ perSecond: PER_SECOND, burst: BURST });
-    const at = (now: number) => budget.take(now);
-    expect([0, 0, 0, 0, 0, 0, 0].map(at)).toEqual([0, 0, 0, 0, 0, undefined, undefined]);
-    expect([99, 101, 102].map(at)).toEqual([undefined, 3, undefined]);
+    const limiter = new LogRateLimiter({ perSecond: PER_SECOND, burst: BURST });
+    const takeAt = (now: number) => limiter.take(now);
+    expect([0, 0, 0, 0, 0, 0, 0].map(takeAt)).toEqual([0, 0, 0, 0, 0, undefined, undefined]);
+    expect([99, 101, 102].map(takeAt)).toEqual([undefined, 3, undefined]);
   });
 
   test("never exceeds the rate in any interval, and accounts for every suppressed line", () => {
@@ -21,14 +21,14 @@ describe("a log rate limit of 10 lines per second with a burst of 5", () => {
       fc.property(
         fc.array(fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, fc.nat({ max: 3_000 }))),
         (pauses) => {
-          const budget = new LogRateLimiter({ perSecond: PER_SECOND, burst: BURST });
+          const limiter = new LogRateLimiter({ perSecond: PER_SECOND, burst: BURST });
           let now = 0;
           const lines: number[] = [];
           let reported = 0;
           let pending = 0;
           for (const pause of pauses) {
             now += pause;
-            const suppressed = budget.take(now);
+            const suppressed = limiter.take(now);
             if (suppressed === undefined) pending += 1;
             else {
               lines.push(now);

@@ -29,17 +29,17 @@ function codeOf(parse: () => unknown): string | undefined {
 
 describe("the cursor of a listing", () => {
   test("can be parsed for the same bucket and prefix by any node with the cluster secret", () => {
-    forAll([bucketName, key, fc.nat(30)], (bucket, some, length) => {
-      const listing = { bucket, prefix: some.subarray(0, length) };
-      const token = cursors.tokenOf(listing, some);
+    forAll([bucketName, key, fc.nat(30)], (bucket, lastKey, length) => {
+      const listing = { bucket, prefix: lastKey.subarray(0, length) };
+      const token = cursors.tokenOf(listing, lastKey);
       const found = new CursorTokens(["new", "secret"]).parse(listing, token);
-      expect(Buffer.from(found)).toEqual(Buffer.from(some));
+      expect(Buffer.from(found)).toEqual(Buffer.from(lastKey));
     });
   });
 
   test("is refused for another bucket, a shorter or longer prefix, and another cluster", () => {
     const token = cursors.tokenOf(LISTING, KEY);
-    const rest = cursors.tokenOf({ ...LISTING, prefix: EMPTY_BYTES }, KEY);
+    const tokenWithoutPrefix = cursors.tokenOf({ ...LISTING, prefix: EMPTY_BYTES }, KEY);
     const others = [
       { ...LISTING, bucket: parseBucketName("c") },
       { ...LISTING, prefix: utf8("user") },
@@ -49,7 +49,7 @@ describe("the cursor of a listing", () => {
     ];
     for (const other of others)
       expect(codeOf(() => cursors.parse(other, token))).toBe("cursor-invalid");
-    expect(codeOf(() => cursors.parse(LISTING, rest))).toBe("cursor-invalid");
+    expect(codeOf(() => cursors.parse(LISTING, tokenWithoutPrefix))).toBe("cursor-invalid");
     expect(codeOf(() => new CursorTokens(["s"]).parse(LISTING, token))).toBe("cursor-invalid");
   });
 

@@ -28,8 +28,8 @@ const longKey = boundaryBytes({ min: 1, max: 4 }).map((bytes) => {
 });
 const keys = fc.oneof(boundaryBytes({ min: 1, max: 4 }).map(parseKey), longKey);
 
-function isBetween(address: Uint8Array, bounds: ReturnType<typeof boundsIn>): boolean {
-  return compareBytes(address, bounds.after) > 0 && compareBytes(address, bounds.before) < 0;
+function isBetween(storageKey: Uint8Array, bounds: ReturnType<typeof boundsIn>): boolean {
+  return compareBytes(storageKey, bounds.after) > 0 && compareBytes(storageKey, bounds.before) < 0;
 }
 
 describe("the bounds of a range of keys in a partition", () => {
@@ -86,10 +86,10 @@ describe("the bounds of a range of keys in a partition", () => {
 
   test("use the same key encoding as stored records", () => {
     forAll([bucketName, key], (bucket, candidate) => {
-      const address = recordKey(bucket, candidate);
-      const made = recordKeyIn(partitionOfRecordKey(address), { bucket }, candidate);
-      expect(Buffer.from(made)).toEqual(Buffer.from(address));
-      expect(Buffer.from(keyOfRecordKey(address))).toEqual(Buffer.from(candidate));
+      const storageKey = recordKey(bucket, candidate);
+      const made = recordKeyIn(partitionOfRecordKey(storageKey), { bucket }, candidate);
+      expect(Buffer.from(made)).toEqual(Buffer.from(storageKey));
+      expect(Buffer.from(keyOfRecordKey(storageKey))).toEqual(Buffer.from(candidate));
     });
     expect(keyOfRecordKey(recordKey(parseBucketName("b"), parseKey(utf8("a\0b"))))).toEqual(
       Buffer.from("a\0b"),

@@ -33,7 +33,7 @@ const FIRST_ACTOR = parseActorId("0".repeat(24));
 type ReplicaEntries = readonly PageEntry<KvRecord>[];
 type RecordOf = (key: Key, version: Version) => KvRecord;
 
-function sibling(key: Key, version: Version): KvRecord {
+function siblingsRecord(key: Key, version: Version): KvRecord {
   const recent = recentOf(version.timestamp, writeIdentity({ ...version, ttlSeconds: undefined }));
   // Some writers have seen what the first actor wrote.
   const seen = version.writeId === "b" && version.actor !== FIRST_ACTOR;
@@ -43,7 +43,7 @@ function sibling(key: Key, version: Version): KvRecord {
 }
 
 /** Each ballot maps to exactly one version. */
-function register(key: Key, { timestamp, actor, writeId }: Version): KvRecord {
+function strongRecord(key: Key, { timestamp, actor, writeId }: Version): KvRecord {
   const value = { value: new Uint8Array(), contentType: undefined, contentEncoding: undefined };
   const content = actor === FIRST_ACTOR ? undefined : value;
   const version = {
@@ -60,8 +60,8 @@ function register(key: Key, { timestamp, actor, writeId }: Version): KvRecord {
 
 const MODES: readonly (readonly [string, RecordOf])[] = [
   ["lww", (key, version) => newLwwRecord(recordKey(BUCKET, key), version)],
-  ["siblings", sibling],
-  ["strong", register],
+  ["siblings", siblingsRecord],
+  ["strong", strongRecord],
 ];
 
 function merged(key: Key, records: readonly KvRecord[]): KvRecord | undefined {
@@ -137,8 +137,8 @@ describe("merging the live keys that replicas report", () => {
           through,
         );
         expect(listed.map(({ key }) => hex(key))).toEqual(expected.map(({ key }) => hex(key)));
-        const least = Math.min(...[first, second].flatMap((it) => it.slice(0, all.length)));
-        expect(through && hex(through)).toBe(KEYS[least] && hex(KEYS[least]));
+        const earliestEnd = Math.min(...[first, second].flatMap((it) => it.slice(0, all.length)));
+        expect(through && hex(through)).toBe(KEYS[earliestEnd] && hex(KEYS[earliestEnd]));
       });
     },
   );

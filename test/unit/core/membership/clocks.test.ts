@@ -30,12 +30,12 @@ describe("PeerClock", () => {
       ],
       (roundTrips, trueMs) => {
         const clock = new PeerClock();
-        for (const { at, thereMs, backMs } of roundTrips) {
-          const wallMs = Math.floor(WALL_MS + at + thereMs + trueMs);
-          clock.add({ sentAt: at, respondedAt: at + thereMs + backMs, wallMs });
+        for (const { at, thereMs: requestMs, backMs: responseMs } of roundTrips) {
+          const wallMs = Math.floor(WALL_MS + at + requestMs + trueMs);
+          clock.add({ sentAt: at, respondedAt: at + requestMs + responseMs, wallMs });
         }
         const offset = clock.offset(localClocks(2_000_000));
-        if (offset === undefined) throw new Error("it was measured");
+        if (offset === undefined) throw new Error("expected an offset");
         expect(Math.abs(offset.offsetMs - trueMs)).toBeLessThanOrEqual(offset.errorMs);
       },
     );
@@ -53,8 +53,8 @@ describe("PeerClock", () => {
 
   test("four delayed responses out of five do not affect the estimate", () => {
     const clock = new PeerClock();
-    for (const backMs of [90, 200, 0, 240, 3_000]) {
-      clock.add({ sentAt: 0, respondedAt: 2 + backMs, wallMs: WALL_MS + 61_001 });
+    for (const responseMs of [90, 200, 0, 240, 3_000]) {
+      clock.add({ sentAt: 0, respondedAt: 2 + responseMs, wallMs: WALL_MS + 61_001 });
     }
     expect(clock.offset(localClocks(0))).toEqual({ offsetMs: 61_000, errorMs: 2 });
   });
@@ -89,8 +89,10 @@ describe("clocksAgainst", () => {
     );
   };
   const precise = (offsetMs: number): ClockOffset => ({ offsetMs, errorMs: 1 });
-  const against = (members: number, ...all: readonly (ClockOffset | undefined)[]): number =>
-    clocksAgainst(offsets(...all), { members, clockOffsetMaxMs: LIMIT_MS }).length;
+  const disagreeingCount = (
+    members: number,
+    ...all: readonly (ClockOffset | undefined)[]
+  ): number => clocksAgainst(offsets(...all), { members, clockOffsetMaxMs: LIMIT_MS }).length;
 
   test("returns the peers whose offset certainly exceeds the limit, if they are a majority of the members", () => {
     const offset = fc.option(
@@ -110,30 +112,32 @@ describe("clocksAgainst", () => {
             (each.offsetMs > LIMIT_MS + each.errorMs || each.offsetMs < -LIMIT_MS - each.errorMs),
         ).length;
         const isUnsafe = surelyOff > members / 2;
-        expect(against(members, ...all)).toBe(isUnsafe ? surelyOff : 0);
+        expect(disagreeingCount(members, ...all)).toBe(isUnsafe ? surelyOff : 0);
       },
       1_000,
     );
   });
 
   test("with three members, both peers must disagree with the local clock", () => {
-    expect(against(3, precise(60_000), precise(59_000))).toBe(2);
-    expect(against(3, precise(60_000), precise(0))).toBe(0);
-    expect(against(3, precise(60_000), undefined)).toBe(0);
+    expect(disagreeingCount(3, precise(60_000), precise(59_000))).toBe(2);
+    expect(disagreeingCount(3, precise(60_000), precise(0))).toBe(0);
+    expect(disagreeingCount(3, precise(60_000), undefined)).toBe(0);
   });
 
   test("with two members, one disagreeing peer is not a majority", () => {
-    expect(against(2, precise(3_600_000))).toBe(0);
+    expect(disagreeingCount(2, precise(3_600_000))).toBe(0);
   });
 
   test("returns no peers for a single node or a node without measurements", () => {
-    expect(against(1)).toBe(0);
-    expect(against(5)).toBe(0);
+    expect(disagreeingCount(1)).toBe(0);
+    expect(disagreeingCount(5)).toBe(0);
   });
 
   test("ignores an offset that is within its measurement error of the limit", () => {
     const imprecise = { offsetMs: 600, errorMs: 100 };
-    expect(against(3, imprecise, imprecise)).toBe(0);
-    expect(against(3, { ...imprecise, errorMs: 99 }, { ...imprecise, errorMs: 99 })).toBe(2);
+    expect(disagreeingCount(3, imprecise, imprecise)).toBe(0);
+    expect(disagreeingCount(3, { ...imprecise, errorMs: 99 }, { ...imprecise, errorMs: 99 })).toBe(
+      2,
+    );
   });
 });

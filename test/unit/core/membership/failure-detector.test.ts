@@ -24,8 +24,8 @@ class ReferenceDetector {
   readonly #evaluatedAt: number[] = [];
   readonly #silences: { readonly from: number; until: number }[] = [];
 
-  do(event: "send" | "judge", at: number): SentRequest | undefined {
-    if (event === "judge") {
+  do(event: "send" | "evaluate", at: number): SentRequest | undefined {
+    if (event === "evaluate") {
       this.#evaluatedAt.push(at);
       const since = this.#waitingSince(at);
       if (!this.#isSilent() && since !== undefined && at - since > this.#timeout(at)) {
@@ -91,21 +91,21 @@ class ReferenceDetector {
   }
 
   #lateAt(): number[] {
-    const lates: number[] = [];
+    const lateTimes: number[] = [];
     const isQuiet = (at: number): boolean =>
       this.#silences.some(({ from, until }) => from <= at && at <= until);
     for (const { sentAt, end } of this.#requests) {
       if (end !== undefined && this.#counts(sentAt, end.at)) {
         const limit = end.how === "answered" ? MAX_MS : this.#timeout(end.at);
-        if (end.at - sentAt > limit && !isQuiet(end.at)) lates.push(end.at);
+        if (end.at - sentAt > limit && !isQuiet(end.at)) lateTimes.push(end.at);
       }
       for (const at of this.#evaluatedAt) {
         const isOpen = sentAt < at && (end === undefined || end.at > at);
         if (!isOpen || isQuiet(at) || !this.#counts(sentAt, at)) continue;
-        if (at - sentAt > MAX_MS) lates.push(at);
+        if (at - sentAt > MAX_MS) lateTimes.push(at);
       }
     }
-    return lates;
+    return lateTimes;
   }
 }
 
@@ -115,7 +115,7 @@ const step = fc.record({
     { weight: 8, arbitrary: fc.integer({ min: 1, max: 40 }) },
     { weight: 1, arbitrary: fc.integer({ min: 100, max: 900 }) },
   ),
-  what: fc.constantFrom("send", "send", "answer", "answer", "end", "judge", "judge"),
+  what: fc.constantFrom("send", "send", "answer", "answer", "end", "evaluate", "evaluate"),
   which: fc.nat(),
 });
 
@@ -125,26 +125,26 @@ describe("FailureDetector", () => {
       [fc.array(step, { maxLength: 90 })],
       (steps) => {
         const detector = new FailureDetector(OPTIONS);
-        const naive = new ReferenceDetector();
+        const reference = new ReferenceDetector();
         const open: { request: SentRequest; id: number }[] = [];
         let now = 0;
         for (const { pauseMs, what, which } of steps) {
           now += pauseMs;
           if (what === "send") {
-            const request = naive.do("send", now);
+            const request = reference.do("send", now);
             if (request !== undefined) open.push({ request, id: detector.sent(now) });
-          } else if (what === "judge") {
-            naive.do("judge", now);
+          } else if (what === "evaluate") {
+            reference.do("evaluate", now);
             detector.evaluate(now);
           } else if (open.length > 0) {
             const [ending] = open.splice(which % open.length, 1);
-            if (ending === undefined) throw new Error("one is open");
-            naive.end(ending.request, what === "answer" ? "answered" : "ended", now);
+            if (ending === undefined) throw new Error("expected a pending request");
+            reference.end(ending.request, what === "answer" ? "answered" : "ended", now);
             if (what === "answer") detector.recordResponse(ending.id, now);
             else detector.ended(ending.id, now);
           }
-          expect(detector.status(now)).toBe(naive.status(now));
-          expect(detector.isSilent).toBe(naive.status(now) === "silent");
+          expect(detector.status(now)).toBe(reference.status(now));
+          expect(detector.isSilent).toBe(reference.status(now) === "silent");
           expect(detector.inFlight).toBe(open.length);
         }
       },
@@ -218,11 +218,11 @@ describe("FailureDetector", () => {
   test("a peer that responds only to heartbeats is marked late", () => {
     const { detector, now } = warmedUp(1);
     detector.sent(now);
-    const beat = (at: number): void => {
+    const heartbeat = (at: number): void => {
       detector.recordResponse(detector.sent(at), at + 1);
       detector.evaluate(at + 2);
     };
-    for (let at = now; at <= now + 1_000; at += 200) beat(at);
+    for (let at = now; at <= now + 1_000; at += 200) heartbeat(at);
     expect(detector.status(now + 1_000)).toBe("late");
   });
 
@@ -252,15 +252,15 @@ describe("FailureDetector", () => {
   test("requests queued on one key do not mark a peer late while its disk completes writes quickly", () => {
     const { detector, now } = warmedUp(1);
     const [first, second] = [detector.sent(now, "key"), detector.sent(now, "key")];
-    const beat = (at: number): void => detector.recordResponse(detector.sent(at), at + 1);
+    const heartbeat = (at: number): void => detector.recordResponse(detector.sent(at), at + 1);
     for (let at = now; at <= now + 1_000; at += 200) {
-      beat(at);
+      heartbeat(at);
       detector.storedQuickly(at);
       detector.evaluate(at + 2);
     }
     detector.ended(first, now + 1_100);
     expect(detector.status(now + 1_100)).toBe("prompt");
-    for (let at = now + 1_200; at <= now + 1_600; at += 200) beat(at);
+    for (let at = now + 1_200; at <= now + 1_600; at += 200) heartbeat(at);
     detector.evaluate(now + 1_000 + MAX_MS);
     expect(detector.status(now + 1_000 + MAX_MS)).toBe("prompt");
     detector.recordResponse(second, now + 1_001 + MAX_MS);

@@ -8,14 +8,14 @@ import { partsOfRefusal, refusalOfPeer } from "../../../../src/core/membership/p
 
 const SELF = parseNodeId("n1");
 const PEER = parseNodeId("n2");
-const OWN = "aaaaaaaaaaaaaaaa";
-const FOREIGN = "bbbbbbbbbbbbbbbb";
+const OWN_IDENTITY = "aaaaaaaaaaaaaaaa";
+const FOREIGN_IDENTITY = "bbbbbbbbbbbbbbbb";
 
-function refusal(
+function rejectionReason(
   release: string | undefined,
   { final, identity }: { final?: string; identity?: string },
 ) {
-  const finality = final === undefined ? undefined : { release: final, identity: OWN };
+  const finality = final === undefined ? undefined : { release: final, identity: OWN_IDENTITY };
   const nodeInfo: NodeInfo | undefined =
     release === undefined ? undefined : { release, features: [], since: 0, identity };
   return refusalOfPeer({ id: SELF, finality }, { peer: PEER, nodeInfo });
@@ -23,58 +23,88 @@ function refusal(
 
 test.each([
   ["an unfinalised cluster accepts release 0.1.0", undefined, {}],
-  ["an unfinalised cluster accepts any cluster identity", "0.2.0", { identity: FOREIGN }],
-  ["a finalised cluster accepts its own members", "0.2.0", { final: "0.2.0", identity: OWN }],
+  ["an unfinalised cluster accepts any cluster identity", "0.2.0", { identity: FOREIGN_IDENTITY }],
+  [
+    "a finalised cluster accepts its own members",
+    "0.2.0",
+    { final: "0.2.0", identity: OWN_IDENTITY },
+  ],
   ["a finalised cluster accepts a peer with no identity yet", "0.2.0", { final: "0.2.0" }],
-  ["a finalised cluster accepts a later release", "0.10.0", { final: "0.2.0", identity: OWN }],
+  [
+    "a finalised cluster accepts a later release",
+    "0.10.0",
+    { final: "0.2.0", identity: OWN_IDENTITY },
+  ],
   ["a finalised cluster accepts the same release", "0.2.0", { final: "0.2.0" }],
 ])("%s", (_name, release, cluster) => {
-  expect(refusal(release, cluster)).toBeUndefined();
+  expect(rejectionReason(release, cluster)).toBeUndefined();
 });
 
 test("a finalised cluster rejects an earlier release and advises upgrading it", () => {
-  expect(refusal(undefined, { final: "0.2.0" })).toBe(
+  expect(rejectionReason(undefined, { final: "0.2.0" })).toBe(
     "'n2' runs release 0.1.0, and this cluster's upgrade to 0.2.0 is final: start 'n2' with 0.2.0 or a later release",
   );
-  expect(refusal("0.2.7", { final: "0.3.0", identity: OWN })).toMatch(/^'n2' runs release 0\.2\.7/);
+  expect(rejectionReason("0.2.7", { final: "0.3.0", identity: OWN_IDENTITY })).toMatch(
+    /^'n2' runs release 0\.2\.7/,
+  );
 });
 
 describe("a finalised node and an unfinalised node", () => {
-  const [former, present, other] = ["1", "2", "3"].map((digit) => digit.repeat(16));
-  const met = { directoryId: present, remembered: [former, present] } as const;
+  const [oldDirectory, currentDirectory, unknownDirectory] = ["1", "2", "3"].map((digit) =>
+    digit.repeat(16),
+  );
+  const acquainted = {
+    directoryId: currentDirectory,
+    remembered: [oldDirectory, currentDirectory],
+  } as const;
   const refusalBetween = (host: object, peer: object) =>
     refusalOfPeer(
       { id: SELF, finality: undefined, ...host },
       {
         peer: PEER,
-        nodeInfo: { release: "0.2.0", features: [], since: 0, identity: OWN, ...peer },
+        nodeInfo: { release: "0.2.0", features: [], since: 0, identity: OWN_IDENTITY, ...peer },
       },
     );
 
   test.each([
-    ["each remembers the other's data directory", met, met],
-    ["one of them has a new disk", { directoryId: other }, { ...met, remembered: [former] }],
-    ["one of them has a salvaged disk", { ...met, directoryId: other }, met],
-    ["the peer restarted with an older disk", met, { ...met, directoryId: former }],
+    ["each remembers the other's data directory", acquainted, acquainted],
+    [
+      "one of them has a new disk",
+      { directoryId: unknownDirectory },
+      { ...acquainted, remembered: [oldDirectory] },
+    ],
+    [
+      "one of them has a salvaged disk",
+      { ...acquainted, directoryId: unknownDirectory },
+      acquainted,
+    ],
+    [
+      "the peer restarted with an older disk",
+      acquainted,
+      { ...acquainted, directoryId: oldDirectory },
+    ],
     ["neither remembers a data directory", {}, {}],
   ])("accept each other when %s", (_name, host, peer) => {
     expect(refusalBetween(host, peer)).toBeUndefined();
-    expect(refusalBetween({ ...peer, finality: { release: "0.2.0", identity: OWN } }, host)).toBe(
-      undefined,
-    );
+    expect(
+      refusalBetween({ ...peer, finality: { release: "0.2.0", identity: OWN_IDENTITY } }, host),
+    ).toBe(undefined);
   });
 
   test("belong to different clusters if neither recognises the other's data directory", () => {
-    const reason = refusalBetween(met, { directoryId: other, remembered: [former] });
-    expect(reason).toContain(`its identity is ${OWN}, that of 'n1' is still to come`);
+    const reason = refusalBetween(acquainted, {
+      directoryId: unknownDirectory,
+      remembered: [oldDirectory],
+    });
+    expect(reason).toContain(`its identity is ${OWN_IDENTITY}, that of 'n1' is still to come`);
   });
 });
 
 test.each([
-  ["another cluster", { identity: FOREIGN }, "correct --peers, and give each"],
+  ["another cluster", { identity: FOREIGN_IDENTITY }, "correct --peers, and give each"],
   ["an earlier release", {}, "start 'n2' with 0.3.0"],
 ])("a rejection reason splits into problem and advice: %s", (_name, nodeInfo, advice) => {
-  const reason = refusal("0.2.0", { final: "0.3.0", ...nodeInfo }) ?? "";
+  const reason = rejectionReason("0.2.0", { final: "0.3.0", ...nodeInfo }) ?? "";
   const parts = partsOfRefusal(reason);
   expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
   expect(parts?.advice.startsWith(advice)).toBe(true);
@@ -83,9 +113,9 @@ test.each([
 });
 
 test("a finalised cluster rejects a member of another cluster, even on a later release", () => {
-  const reason = refusal("0.3.0", { final: "0.2.0", identity: FOREIGN });
+  const reason = rejectionReason("0.3.0", { final: "0.2.0", identity: FOREIGN_IDENTITY });
   expect(reason).toContain("'n2' belongs to another cluster of the same name");
-  for (const part of [OWN, FOREIGN, "--peers", "--cluster-id", "--secret"]) {
+  for (const part of [OWN_IDENTITY, FOREIGN_IDENTITY, "--peers", "--cluster-id", "--secret"]) {
     expect(reason).toContain(part);
   }
 });

@@ -73,7 +73,7 @@ describe("a heartbeat response", () => {
 describe("scan pages", () => {
   const entry = fc
     .tuple(recordKeys, version)
-    .map(([key, of]) => ({ key, record: newLwwRecord(key, of) }));
+    .map(([key, fields]) => ({ key, record: newLwwRecord(key, fields) }));
   const page: fc.Arbitrary<ScanPage> = fc
     .record({ entries: fc.array(entry, { maxLength: 3 }), ended: fc.boolean() })
     .filter(({ entries, ended }) => ended || entries.length > 0);
@@ -126,8 +126,8 @@ describe("list pages", () => {
     return { key, value: newLwwRecord(recordKey(bucket, key), one) };
   };
   const [one] = fc.sample(version, 1) as [Version];
-  const sent = (of: Partial<ListResponse>): Uint8Array => {
-    const value = { clock: 5 as HlcTimestamp, entries: [], ended: true, ...of };
+  const sent = (fields: Partial<ListResponse>): Uint8Array => {
+    const value = { clock: 5 as HlcTimestamp, entries: [], ended: true, ...fields };
     return encoded((writer) => encodeListResponse(writer, { kind: "ok", value }));
   };
 
@@ -136,7 +136,7 @@ describe("list pages", () => {
     for (const ended of [true, false]) {
       const payload = sent({ entries, ended });
       const found = decodeListResponse(payload, listRequest);
-      if (found.kind !== "ok") throw new Error("a page");
+      if (found.kind !== "ok") throw new Error("expected a page");
       expect(found.value.clock).toBe(5);
       expect(found.value.ended).toBe(ended);
       const plain = (page: Pick<ListResponse, "entries">): unknown =>
@@ -177,7 +177,7 @@ describe("list pages", () => {
     test("carry their end key, which may be past their last entry", () => {
       for (const entries of [[], [entry("k1")], [entry("k5")]]) {
         const found = decodeListResponse(sent({ entries, ended: false, through }), live);
-        if (found.kind !== "ok") throw new Error("a page");
+        if (found.kind !== "ok") throw new Error("expected a page");
         expect([found.value.ended, hex(found.value.through ?? utf8(""))]).toEqual([
           false,
           hex(through),

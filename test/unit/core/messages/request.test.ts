@@ -47,11 +47,11 @@ describe("requests", () => {
   ] as const)(
     "for a strong %s are encoded with the placeholder condition %s, as in earlier releases",
     (intent, expected) => {
-      const about = { content: undefined, ttlSeconds: undefined };
-      const identity = writeIdentity({ ...about, writeId: parseWriteId("w") });
+      const noValue = { content: undefined, ttlSeconds: undefined };
+      const identity = writeIdentity({ ...noValue, writeId: parseWriteId("w") });
       const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
       const fields = {
-        ...about,
+        ...noValue,
         key,
         identity,
         durability: "sync",
@@ -69,8 +69,8 @@ describe("requests", () => {
     const remaining = fc.double({ min: -1_000, max: 30_000, noNaN: true });
     forAll([message, remaining], ({ envelope: header, request }, remainingMs) => {
       const payload = requestBytes({ envelope: { ...header, remainingMs }, request });
-      const arrived = decodeRequest(payload).envelope.remainingMs;
-      expect(arrived).toBe(remainingMs <= 0 ? 0 : Math.ceil(remainingMs));
+      const decoded = decodeRequest(payload).envelope.remainingMs;
+      expect(decoded).toBe(remainingMs <= 0 ? 0 : Math.ceil(remainingMs));
     });
   });
 
@@ -79,21 +79,26 @@ describe("requests", () => {
       [envelope, write],
       (header, request) => {
         const payload = requestBytes({ envelope: header, request });
-        const arrived = decodeRequest(payload).request;
-        if (arrived.kind !== "write" || request.kind !== "write") throw new Error("a write");
+        const decoded = decodeRequest(payload).request;
+        if (decoded.kind !== "write" || request.kind !== "write")
+          throw new Error("expected a write");
         payload.fill(0);
-        expect(hex(arrived.record.bytes)).toBe(hex(request.record.bytes));
+        expect(hex(decoded.record.bytes)).toBe(hex(request.record.bytes));
       },
       50,
     );
   });
 
   test("are rejected if truncated or followed by an extra byte", () => {
-    forAll([message, fc.nat(255)], (sent, more) => {
+    forAll([message, fc.nat(255)], (sent, extraByte) => {
       const payload = requestBytes(sent);
-      const accepted = truncationsOf(payload).filter((cut) => decodedOr(() => decodeRequest(cut)));
+      const accepted = truncationsOf(payload).filter((truncated) =>
+        decodedOr(() => decodeRequest(truncated)),
+      );
       expect(accepted).toEqual([]);
-      expect(decodedOr(() => decodeRequest(Uint8Array.from([...payload, more])))).toBeUndefined();
+      expect(
+        decodedOr(() => decodeRequest(Uint8Array.from([...payload, extraByte]))),
+      ).toBeUndefined();
     });
   });
 
@@ -111,8 +116,8 @@ describe("requests", () => {
     forAll(
       [fc.oneof(bytes({ maxLength: 80 }), almostValid)],
       (payload) => {
-        const arrived = decodedOr(() => decodeRequest(payload));
-        const again = arrived === undefined ? payload : requestBytes(arrived);
+        const decoded = decodedOr(() => decodeRequest(payload));
+        const again = decoded === undefined ? payload : requestBytes(decoded);
         expect(hex(again)).toBe(hex(payload));
       },
       2_000,
@@ -126,11 +131,11 @@ describe("requests", () => {
       (header, request) => {
         const sent = { envelope: header, request };
         const payload = requestBytes(sent);
-        const arrived = bitsOf(payload).map((bit) =>
+        const decoded = bitsOf(payload).map((bit) =>
           decodedOr(() => decodeRequest(withBitFlipped(payload, bit))),
         );
-        const ofEnvelope = arrived.splice(ENVELOPE.start * 8, ENVELOPE.byteLength * 8);
-        expect(arrived.filter((it) => it !== undefined)).toEqual([]);
+        const ofEnvelope = decoded.splice(ENVELOPE.start * 8, ENVELOPE.byteLength * 8);
+        expect(decoded.filter((it) => it !== undefined)).toEqual([]);
         const requests = ofEnvelope.map((it) => it && plain({ ...it, envelope: header }));
         expect(requests).toEqual(ofEnvelope.map(() => plain(sent)));
       },
@@ -145,13 +150,13 @@ describe("requests", () => {
         const payload = requestBytes({ envelope: header, request });
         const flips = bitsOf(payload).map((bit) => withBitFlipped(payload, bit));
         const accepted = flips.flatMap((flipped) => {
-          const arrived = decodedOr(() => decodeRequest(flipped));
-          return arrived === undefined ? [] : [{ flipped, arrived }];
+          const decoded = decodedOr(() => decodeRequest(flipped));
+          return decoded === undefined ? [] : [{ flipped, arrived: decoded }];
         });
         expect(accepted.length).toBeGreaterThanOrEqual(ENVELOPE.byteLength * 8);
-        for (const { flipped, arrived } of accepted) {
-          expect(arrived.request.kind).toBe(request.kind);
-          expect(hex(requestBytes(arrived))).toBe(hex(flipped));
+        for (const { flipped, arrived: decoded } of accepted) {
+          expect(decoded.request.kind).toBe(request.kind);
+          expect(hex(requestBytes(decoded))).toBe(hex(flipped));
         }
       },
       25,

@@ -26,13 +26,13 @@ describe("replica responses", () => {
   const queryResult = fc.record({ newest: timestamp, known: fc.option(known, { nil: undefined }) });
 
   test("a read response round-trips with a record, no record or any failure", () => {
-    forAll([recordKeys, records, timestamp], (some, of, clock) => {
-      const key = of?.key ?? some;
-      const payload = encoded((w) => encodeReadResponse(w, readOf(of?.record, clock)));
+    forAll([recordKeys, records, timestamp], (fallbackKey, sample, clock) => {
+      const key = sample?.key ?? fallbackKey;
+      const payload = encoded((w) => encodeReadResponse(w, readOf(sample?.record, clock)));
       const decoded = decodeReadResponse(payload, key);
-      if (decoded.kind !== "ok") throw new Error("a record or its absence");
+      if (decoded.kind !== "ok") throw new Error("expected a successful response");
       const { record } = decoded.value;
-      expect(record && hex(record.bytes)).toBe(of && hex(of.record.bytes));
+      expect(record && hex(record.bytes)).toBe(sample && hex(sample.record.bytes));
       expect(decoded.value.clock).toBe(clock);
     });
     const [key] = fc.sample(recordKeys, 1);
@@ -43,8 +43,8 @@ describe("replica responses", () => {
   });
 
   test("a digest response round-trips with a record, no record or any failure", () => {
-    forAll([records, timestamp], (of, clock) => {
-      const response = { kind: "ok", value: { digest: digestOf(of?.record), clock } } as const;
+    forAll([records, timestamp], (sample, clock) => {
+      const response = { kind: "ok", value: { digest: digestOf(sample?.record), clock } } as const;
       expect(decodeDigestResponse(encoded((w) => encodeDigestResponse(w, response)))).toEqual(
         response,
       );
@@ -152,9 +152,11 @@ describe("replica responses", () => {
         const read = encoded((w) => encodeReadResponse(w, readOf(record)));
         const query = encoded((w) => encodeTimestampQueryResponse(w, { kind: "ok", value }));
         const accepted = [
-          ...truncationsOf(read).filter((cut) => decodedOr(() => decodeReadResponse(cut, key))),
-          ...truncationsOf(query).filter((cut) =>
-            decodedOr(() => decodeTimestampQueryResponse(cut)),
+          ...truncationsOf(read).filter((truncated) =>
+            decodedOr(() => decodeReadResponse(truncated, key)),
+          ),
+          ...truncationsOf(query).filter((truncated) =>
+            decodedOr(() => decodeTimestampQueryResponse(truncated)),
           ),
         ];
         expect(accepted).toEqual([]);
@@ -164,7 +166,9 @@ describe("replica responses", () => {
   });
 
   test("arbitrary bytes throw only DecodeError, and an unknown failure reason is rejected", () => {
-    const short = bytes({ maxLength: 20 }).map((of) => Uint8Array.from([(of[0] ?? 0) % 6, ...of]));
+    const short = bytes({ maxLength: 20 }).map((sample) =>
+      Uint8Array.from([(sample[0] ?? 0) % 6, ...sample]),
+    );
     forAll(
       [recordKeys, fc.oneof(short, bytes({ maxLength: 40 }))],
       (key, payload) => {

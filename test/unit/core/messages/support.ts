@@ -102,7 +102,7 @@ const clusterConfig: fc.Arbitrary<PeerRequest> = fc
     } as const,
     { ask: "change", change: { kind: "remove", name: parseBucketName("b") } } as const,
   )
-  .map((asked) => ({ kind: "document", question: asked }));
+  .map((fields) => ({ kind: "document", question: fields }));
 export const list: fc.Arbitrary<PeerRequest & { kind: "list" }> = fc
   .record({
     bucket: bucketName,
@@ -129,8 +129,8 @@ const keyLookup: fc.Arbitrary<PeerRequest & { kind: "list" }> = fc
   .map(([bucket, keys]) => {
     const partitions = new Set(keys.map((it) => partitionOfRecordKey(recordKey(bucket, it))));
     const range = { bucket, prefix: new Uint8Array(0), after: undefined };
-    const asked = { entriesMax: keys.length, withRecent: false, keys };
-    const list = { range, partitions: [...partitions].toSorted((a, b) => a - b), ...asked };
+    const fields = { entriesMax: keys.length, withRecent: false, keys };
+    const list = { range, partitions: [...partitions].toSorted((a, b) => a - b), ...fields };
     return { kind: "list", list };
   });
 const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
@@ -158,11 +158,11 @@ const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
       { withEffects: true, update: { kind: "increment", delta: -3, min: -9, attempt: "retry" } },
     ),
   })
-  .map(({ of: { writeId, content }, asked, extension, ...others }) => {
+  .map(({ of: { writeId, content }, asked: fields, extension, ...others }) => {
     const { ttlSeconds } = others;
     const rest = {
       ...others,
-      ...asked,
+      ...fields,
       withEffects: extension.withEffects,
       update: content === undefined ? extension.update : undefined,
       ttlSeconds:

@@ -18,19 +18,19 @@ import { requestedBy } from "../../../../src/core/plans/requested-changes.ts";
 
 const [logs, carts] = [parseBucketName("logs"), parseBucketName("carts")];
 const [n1, n2, n4, n5] = ["n1", "n2", "n4", "n5"].map(parseNodeId) as [never, never, never, never];
-const FIRST = firstClusterConfig(parsePeers("n1@a=h:1,n2@b=h:2,n3@b=h:3,n4@c=h:4"));
-const FOUR: ClusterConfig = {
-  ...FIRST,
+const INITIAL_CONFIG = firstClusterConfig(parsePeers("n1@a=h:1,n2@b=h:2,n3@b=h:3,n4@c=h:4"));
+const FOUR_MEMBERS: ClusterConfig = {
+  ...INITIAL_CONFIG,
   buckets: new Map([
-    ...FIRST.buckets,
+    ...INITIAL_CONFIG.buckets,
     [logs, newBucket({ n: 1 }, 4)],
     [carts, defaultBucketProperties(4)],
   ]),
-  voters: new Map(FIRST.layout.members.map(({ id }) => [id, "0".repeat(16)])),
+  voters: new Map(INITIAL_CONFIG.layout.members.map(({ id }) => [id, "0".repeat(16)])),
 };
 
 function planOf(change: Partial<PlanChange>): ClusterConfig {
-  return planned(FOUR, { ...NO_PLAN, ...change });
+  return planned(FOUR_MEMBERS, { ...NO_PLAN, ...change });
 }
 
 test("a plan's preview matches partition ownership after the rebalance (one join, one decommission, N=1 to 2)", () => {
@@ -44,16 +44,16 @@ test("a plan's preview matches partition ownership after the rebalance (one join
     epoch: 3,
   });
   expect(after.layout.transfer).toBeUndefined();
-  const [before, during, ended] = [FOUR, plan, after].map(ownershipOf);
+  const [before, during, ended] = [FOUR_MEMBERS, plan, after].map(ownershipOf);
   expect(during?.map(({ n, nextN, buckets }) => [n, nextN, buckets])).toEqual([
     [1, 2, ["logs"]],
     [3, 3, ["default", "carts"]],
   ]);
   for (const [at, { members, nextN }] of (during ?? []).entries()) {
-    const heldBy = (ownership: typeof ended, id: string): number =>
+    const ownedBy = (ownership: typeof ended, id: string): number =>
       ownership?.[at]?.members.find((member) => member.id === id)?.now ?? 0;
     for (const { id, next, now } of members) {
-      expect([id, now, next]).toEqual([id, heldBy(before, id), heldBy(ended, id)]);
+      expect([id, now, next]).toEqual([id, ownedBy(before, id), ownedBy(ended, id)]);
     }
     expect(members.reduce((sum, { next }) => sum + next, 0)).toBe(nextN * PARTITION_COUNT);
   }
@@ -62,13 +62,13 @@ test("a plan's preview matches partition ownership after the rebalance (one join
 });
 
 test("when N is lowered, each remaining replica must copy all its partitions", () => {
-  const [, held] = ownershipOf(planOf({ sizes: new Map([[carts, { n: 2 }]]) }));
-  expect([held?.n, held?.nextN, held?.buckets]).toEqual([3, 2, ["carts"]]);
-  for (const { next, toCopy } of held?.members ?? []) expect(toCopy).toBe(next);
+  const [, group] = ownershipOf(planOf({ sizes: new Map([[carts, { n: 2 }]]) }));
+  expect([group?.n, group?.nextN, group?.buckets]).toEqual([3, 2, ["carts"]]);
+  for (const { next, toCopy } of group?.members ?? []) expect(toCopy).toBe(next);
 });
 
 test("requestedBy reconstructs the plan, listing dead and leaving members separately", () => {
-  expect(requestedBy(FOUR)).toBeUndefined();
+  expect(requestedBy(FOUR_MEMBERS)).toBeUndefined();
   const adjust = [{ id: n1, zone: null }];
   const [joining] = parsePeers("n5@a=h:5");
   const plan = planOf({

@@ -17,7 +17,7 @@ function upTo(n: number): number[] {
   return Array.from({ length: n }, (_, i) => i + 1);
 }
 
-const ALL: readonly Sizes[] = upTo(N_MAX).flatMap((n) =>
+const ALL_SIZES: readonly Sizes[] = upTo(N_MAX).flatMap((n) =>
   upTo(n).flatMap((r) => upTo(n).map((w) => ({ n, r, w }))),
 );
 
@@ -38,11 +38,11 @@ function alwaysIntersect(n: number, a: number, b: number): boolean {
 
 describe("quorum intersection for all R and W at N = 1..7", () => {
   test("the tests enumerate all 140 combinations of N, R and W", () => {
-    expect(ALL).toHaveLength(140);
+    expect(ALL_SIZES).toHaveLength(140);
   });
 
   test("a timestamp query intersects every write quorum W' with W' >= min(R, W) or R + W' > N", () => {
-    const missed = ALL.filter(({ n, r, w }) =>
+    const missed = ALL_SIZES.filter(({ n, r, w }) =>
       upTo(n).some(
         (write) =>
           (write >= Math.min(r, w) || r + write > n) &&
@@ -53,26 +53,28 @@ describe("quorum intersection for all R and W at N = 1..7", () => {
   });
 
   test("a timestamp query intersects every read quorum", () => {
-    expect(ALL.filter((it) => !alwaysIntersect(it.n, queryQuorumSize(it), it.r))).toEqual([]);
+    expect(ALL_SIZES.filter((it) => !alwaysIntersect(it.n, queryQuorumSize(it), it.r))).toEqual([]);
   });
 
   test("a write-back intersects every read quorum, so reads are monotonic", () => {
-    expect(ALL.filter((it) => !alwaysIntersect(it.n, writeBackQuorumSize(it), it.r))).toEqual([]);
+    expect(ALL_SIZES.filter((it) => !alwaysIntersect(it.n, writeBackQuorumSize(it), it.r))).toEqual(
+      [],
+    );
   });
 
   test("a write-back intersects every timestamp query", () => {
-    const missed = ALL.filter(
+    const missed = ALL_SIZES.filter(
       (it) => !alwaysIntersect(it.n, queryQuorumSize(it), writeBackQuorumSize(it)),
     );
     expect(missed).toEqual([]);
   });
 
   test("read and write quorums intersect exactly when R + W > N", () => {
-    expect(ALL.filter(({ n, r, w }) => alwaysIntersect(n, r, w) !== r + w > n)).toEqual([]);
+    expect(ALL_SIZES.filter(({ n, r, w }) => alwaysIntersect(n, r, w) !== r + w > n)).toEqual([]);
   });
 
   test("a timestamp query needs 1 to N replicas, and a write-back W to N", () => {
-    const impossible = ALL.filter((it) => {
+    const impossible = ALL_SIZES.filter((it) => {
       const [query, writeBack] = [queryQuorumSize(it), writeBackQuorumSize(it)];
       return query < 1 || query > it.n || writeBack < it.w || writeBack > it.n;
     });
@@ -82,14 +84,14 @@ describe("quorum intersection for all R and W at N = 1..7", () => {
 
 describe("no quorum is larger than it must be", () => {
   test("a timestamp query with one replica fewer would miss some write or read quorum", () => {
-    const larger = ALL.filter((it) =>
+    const larger = ALL_SIZES.filter((it) =>
       alwaysIntersect(it.n, queryQuorumSize(it) - 1, Math.min(it.r, it.w, it.n + 1 - it.r)),
     );
     expect(larger).toEqual([]);
   });
 
   test("a write-back with one replica fewer would fall below W or miss a read with R + R' > N", () => {
-    const larger = ALL.filter(({ n, r }) => 2 * r > n).filter((it) => {
+    const larger = ALL_SIZES.filter(({ n, r }) => 2 * r > n).filter((it) => {
       const less = writeBackQuorumSize(it) - 1;
       const later = Array.from({ length: it.n }, (_, i) => i + 1).filter((r) => it.r + r > it.n);
       return less >= it.w && later.every((r) => alwaysIntersect(it.n, less, r));
@@ -98,7 +100,7 @@ describe("no quorum is larger than it must be", () => {
   });
 
   test("both a write-back and R matching responses intersect every later read with R + R' > N", () => {
-    for (const it of ALL) {
+    for (const it of ALL_SIZES) {
       for (let later = it.n - it.r + 1; later <= it.n; later++) {
         expect(alwaysIntersect(it.n, writeBackQuorumSize(it), later)).toBe(true);
         expect(alwaysIntersect(it.n, it.r, later)).toBe(true);
@@ -114,12 +116,12 @@ describe("no quorum is larger than it must be", () => {
 
 describe("the minimum number of responses to a timestamp query", () => {
   test("is the full query quorum when R + W > N", () => {
-    const strict = ALL.filter(({ n, r, w }) => r + w > n);
+    const strict = ALL_SIZES.filter(({ n, r, w }) => r + w > n);
     expect(strict.map(queryQuorumMin)).toEqual(strict.map(queryQuorumSize));
   });
 
   test("is the smaller of W and the full query quorum when R + W <= N", () => {
-    const weak = ALL.filter(({ n, r, w }) => r + w <= n);
+    const weak = ALL_SIZES.filter(({ n, r, w }) => r + w <= n);
     expect(weak.map(queryQuorumMin)).toEqual(weak.map((it) => Math.min(it.w, queryQuorumSize(it))));
   });
 

@@ -31,7 +31,7 @@ const newestIs = (newest: number): ReplicaResponse<TimestampQueryResponse> => ({
   kind: "ok",
   value: { newest: newest as HlcTimestamp, known: undefined },
 });
-const script: fc.Arbitrary<QueryScript> = roundOf(responseOf(queryResult)).chain((round) =>
+const anyRound: fc.Arbitrary<QueryScript> = roundOf(responseOf(queryResult)).chain((round) =>
   fc.record({
     replicas: fc.constant(round.replicas),
     needed: fc.constant(round.needed),
@@ -49,7 +49,7 @@ function naiveQueryVerdict(round: QueryScript, soFar: QueryScript["answers"]): V
   return naiveVerdict({ replicas: round.replicas, needed: round.least }, soFar);
 }
 
-function play(
+function replay(
   round: QueryScript,
   check: (quorum: QueryQuorum, soFar: QueryScript["answers"]) => void,
 ): void {
@@ -65,9 +65,9 @@ function play(
 describe("QueryQuorum", () => {
   test("agrees with the reference verdict and newest timestamp after each response, whenever hurry() is called", () => {
     forAll(
-      [script],
+      [anyRound],
       (round) => {
-        play(round, (quorum, soFar) => {
+        replay(round, (quorum, soFar) => {
           const results = soFar.flatMap(([node, response]) =>
             response.kind === "ok" ? [{ node, ...response.value }] : [],
           );
@@ -88,10 +88,10 @@ describe("QueryQuorum", () => {
 
   test("never changes a verdict once it is reached", () => {
     forAll(
-      [script],
+      [anyRound],
       (round) => {
         const verdicts: Verdict[] = [];
-        play(round, (quorum) => verdicts.push(quorum.verdict()));
+        replay(round, (quorum) => verdicts.push(quorum.verdict()));
         expect(isMonotone(verdicts)).toBe(true);
       },
       1_000,
@@ -99,7 +99,7 @@ describe("QueryQuorum", () => {
   });
 
   test("without a minimum, needs the full quorum even after hurry()", () => {
-    forAll([script], ({ replicas, needed, answers }) => {
+    forAll([anyRound], ({ replicas, needed, answers }) => {
       const quorum = new QueryQuorum({ replicas, needed });
       quorum.hurry();
       for (const response of answers) quorum.add(...response);

@@ -23,29 +23,33 @@ type StoredRecord = KvRecord | undefined;
 
 const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 /** Each replica decodes its own copy, so equality must not depend on object identity. */
-const held = fc.option(
-  collidingVersion.map((of) => newLwwRecord(KEY, of)),
+const stored = fc.option(
+  collidingVersion.map((version) => newLwwRecord(KEY, version)),
   { nil: undefined, freq: 3 },
 );
-const [few] = fc.sample(fc.uniqueArray(collidingVersion, { minLength: 2, maxLength: 2 }), {
+const [twoVersions] = fc.sample(fc.uniqueArray(collidingVersion, { minLength: 2, maxLength: 2 }), {
   numRuns: 1,
   seed: 1,
 });
-const fewHeld = fc
-  .constantFrom(undefined, ...(few ?? []))
-  .map((of) => (of === undefined ? undefined : newLwwRecord(KEY, of)));
+const oftenEqualRecord = fc
+  .constantFrom(undefined, ...(twoVersions ?? []))
+  .map((version) => (version === undefined ? undefined : newLwwRecord(KEY, version)));
 /** A response with the full record or only its digest. */
 const reply = fc
-  .record({ record: fc.oneof(held, fewHeld, fewHeld), full: fc.boolean(), clock: fc.nat(9) })
+  .record({
+    record: fc.oneof(stored, oftenEqualRecord, oftenEqualRecord),
+    full: fc.boolean(),
+    clock: fc.nat(9),
+  })
   .map(({ record, full, clock }) => ({ record, full, clock: clock as HlcTimestamp }));
 interface Reply {
   readonly record: StoredRecord;
   readonly full: boolean;
   readonly clock: HlcTimestamp;
 }
-const script = roundOf(responseOf<Reply>(reply));
+const anyRound = roundOf(responseOf<Reply>(reply));
 
-function wire({ record, full, clock }: Reply): ReadResponse | DigestResponse {
+function toResponse({ record, full, clock }: Reply): ReadResponse | DigestResponse {
   return full ? { record, clock } : { digest: digestOf(record), clock };
 }
 
@@ -53,7 +57,10 @@ function addResponse(
   quorum: ReadQuorum,
   [node, response]: RoundScript<Reply>["answers"][number],
 ): void {
-  quorum.add(node, response.kind === "ok" ? { kind: "ok", value: wire(response.value) } : response);
+  quorum.add(
+    node,
+    response.kind === "ok" ? { kind: "ok", value: toResponse(response.value) } : response,
+  );
 }
 
 function repliesOf(round: RoundScript<Reply>): Map<NodeId, Reply> {
@@ -69,14 +76,14 @@ function text(record: StoredRecord): string {
 }
 
 function naiveMerge(records: readonly StoredRecord[]): StoredRecord {
-  const held = records.filter((it) => it !== undefined);
-  return held.reduce<StoredRecord>((all, next) => merge(KEY, all, next), undefined);
+  const stored = records.filter((it) => it !== undefined);
+  return stored.reduce<StoredRecord>((all, next) => merge(KEY, all, next), undefined);
 }
 
 describe("ReadQuorum", () => {
   test("agrees with the reference verdict after each response, and never changes a final verdict", () => {
     forAll(
-      [script],
+      [anyRound],
       (round) => {
         const quorum = new ReadQuorum(KEY, round);
         const verdicts = prefixes(round.answers).map((soFar) => {
@@ -95,7 +102,7 @@ describe("ReadQuorum", () => {
   test("fetches records known only by digest, then returns if replicas agree or writes back their merge", () => {
     const seen = { respond: 0, fetch: 0, "write-back": 0 };
     forAll(
-      [script],
+      [anyRound],
       (round) => {
         fc.pre(naiveVerdict(round, round.answers) === "met");
         const quorum = new ReadQuorum(KEY, round);
@@ -126,7 +133,7 @@ describe("ReadQuorum", () => {
   });
 
   test("a later round reuses earlier responses, except digests that match no full record", () => {
-    forAll([script], (round) => {
+    forAll([anyRound], (round) => {
       const earlier = new ReadQuorum(KEY, round);
       for (const response of round.answers) addResponse(earlier, response);
       const later = new ReadQuorum(KEY, round);
@@ -143,12 +150,12 @@ describe("ReadQuorum", () => {
 
   test("a later round keeps the highest replica clock of the earlier round, for expiry checks", () => {
     const [record] = fc.sample(collidingVersion, { numRuns: 1, seed: 1 });
-    const held = record && newLwwRecord(KEY, record);
+    const stored = record && newLwwRecord(KEY, record);
     const round = { replicas: ["a", "b"] as NodeId[], needed: 2 };
     const earlier = new ReadQuorum(KEY, round);
     const later = new ReadQuorum(KEY, round);
     const [a, b] = round.replicas as [NodeId, NodeId];
-    earlier.add(a, { kind: "ok", value: { record: held, clock: 9 as HlcTimestamp } });
+    earlier.add(a, { kind: "ok", value: { record: stored, clock: 9 as HlcTimestamp } });
     earlier.add(b, {
       kind: "ok",
       value: { digest: digestOf(undefined), clock: 1 as HlcTimestamp },
@@ -174,7 +181,7 @@ describe("ReadQuorum", () => {
   });
 
   test("finalAction throws until the quorum is met", () => {
-    forAll([script], (round) => {
+    forAll([anyRound], (round) => {
       const quorum = new ReadQuorum(KEY, round);
       for (const soFar of prefixes(round.answers)) {
         const last = soFar.at(-1);

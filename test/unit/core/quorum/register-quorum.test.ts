@@ -18,11 +18,11 @@ import { newLwwRecord, nodeIds } from "../support/arbitraries.ts";
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
 const ACTOR = parseActorId("0123456789abcdef01234567");
 
-function accepted(ms: number, promisedMs = ms) {
+function acceptedAt(ms: number, promisedMs = ms) {
   const [ballot, promised] = [ms, promisedMs].map((at) =>
     ballotOf({ timestamp: timestampOfMs(at), actor: ACTOR }),
   );
-  if (ballot === undefined || promised === undefined) throw new Error("two ballots");
+  if (ballot === undefined || promised === undefined) throw new Error("expected two ballots");
   const content = { value: utf8(`v${ms}`), contentType: undefined, contentEncoding: undefined };
   const dot = { timestamp: timestampOfMs(ms), actor: ACTOR };
   const held = newLwwRecord(KEY, { ...dot, writeId: "w" as never, content, expiresAt: undefined });
@@ -30,12 +30,14 @@ function accepted(ms: number, promisedMs = ms) {
 }
 
 const clock = timestampOfMs(9);
-const full = (record: ReturnType<typeof accepted> | undefined): ReplicaResponse<ReadResponse> => ({
+const full = (
+  record: ReturnType<typeof acceptedAt> | undefined,
+): ReplicaResponse<ReadResponse> => ({
   kind: "ok",
   value: { record, clock },
 });
 const digest = (
-  record: ReturnType<typeof accepted> | undefined,
+  record: ReturnType<typeof acceptedAt> | undefined,
 ): ReplicaResponse<DigestResponse> => ({
   kind: "ok",
   value: { digest: digestOf(record), clock },
@@ -53,14 +55,14 @@ function verdicts(responses: readonly ReplicaResponse<ReadResponse | DigestRespo
   return { quorum, after };
 }
 
-const [a, b, c] = [accepted(1), accepted(2), accepted(3)];
+const [a, b, c] = [acceptedAt(1), acceptedAt(2), acceptedAt(3)];
 
 describe("a read of a strong key (N=3)", () => {
   test.each([
     ["two replicas accepted the same ballot", [full(a), digest(a)], ["pending", "met"], a],
     [
       "one replica has promised a higher ballot and the other two agree",
-      [full(a), digest(accepted(1, 5)), full(a)],
+      [full(a), digest(acceptedAt(1, 5)), full(a)],
       ["pending", "pending", "met"],
       a,
     ],

@@ -8,12 +8,12 @@ import { nodeIds } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
 
-const script = roundOf(responseOf(fc.constant("applied")));
+const anyRound = roundOf(responseOf(fc.constant("applied")));
 
 describe("Tally", () => {
   test("agrees with a recount of all responses after each new one", () => {
     forAll(
-      [script],
+      [anyRound],
       (round) => {
         const tally = new Tally(round);
         for (const soFar of prefixes(round.answers)) {
@@ -34,7 +34,7 @@ describe("Tally", () => {
 
   test("never changes a verdict once it is reached", () => {
     forAll(
-      [script],
+      [anyRound],
       (round) => {
         const tally = new Tally(round);
         const verdicts = round.answers.map(([node, response]) => {
@@ -48,7 +48,7 @@ describe("Tally", () => {
   });
 
   test("has a verdict once all replicas have responded", () => {
-    const complete = script.filter(({ replicas, answers }) => answers.length === replicas.length);
+    const complete = anyRound.filter(({ replicas, answers }) => answers.length === replicas.length);
     forAll([complete], (round) => {
       const tally = new Tally(round);
       for (const [node, response] of round.answers) tally.add(node, response.kind);
@@ -59,7 +59,7 @@ describe("Tally", () => {
   test("at N=3 W=2, one failure leaves the quorum pending and two make it unreachable", () => {
     const tally = new Tally({ replicas: nodeIds(3), needed: 2 });
     const [n1, n2] = nodeIds(3);
-    if (n1 === undefined || n2 === undefined) throw new Error("three nodes");
+    if (n1 === undefined || n2 === undefined) throw new Error("expected three nodes");
     tally.add(n1, "refused");
     expect(tally.verdict()).toBe("pending");
     tally.add(n2, "unknown");
@@ -68,7 +68,7 @@ describe("Tally", () => {
 
   test("fails an assertion on a duplicate response or one from outside the preference list", () => {
     const [n1, n2] = nodeIds(2);
-    if (n1 === undefined || n2 === undefined) throw new Error("two nodes");
+    if (n1 === undefined || n2 === undefined) throw new Error("expected two nodes");
     const tally = new Tally({ replicas: [n1], needed: 1 });
     expect(() => tally.add(n2, "ok")).toThrow(AssertionError);
     tally.add(n1, "refused");

@@ -8,12 +8,12 @@ import { WriteQuorum } from "../../../../src/core/quorum/write-quorum.ts";
 import { forAll } from "../support/for-all.ts";
 import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
 
-const script = roundOf(responseOf(fc.constant("applied" as const)));
+const anyRound = roundOf(responseOf(fc.constant("applied" as const)));
 
 describe("WriteQuorum", () => {
   test("agrees with the reference verdict after each response, and never changes a final verdict", () => {
     forAll(
-      [script],
+      [anyRound],
       (round) => {
         const quorum = new WriteQuorum(round);
         const verdicts = prefixes(round.answers).map((soFar) => {
@@ -37,7 +37,7 @@ describe("WriteQuorum", () => {
   );
 
   test("reports not-applied only when every replica that was sent the write rejected it", () => {
-    let proven = 0;
+    let notAppliedCount = 0;
     forAll(
       [mostlyRefused, fc.nat({ max: 5 })],
       (round, unanswered) => {
@@ -49,11 +49,11 @@ describe("WriteQuorum", () => {
           round.answers.length === sent &&
           round.answers.every(([, { kind }]) => kind === "refused");
         expect(quorum.failedOutcome()).toBe(refused ? "not-applied" : "unknown");
-        if (refused) proven += 1;
+        if (refused) notAppliedCount += 1;
       },
       2_000,
     );
-    expect(proven).toBeGreaterThan(50);
+    expect(notAppliedCount).toBeGreaterThan(50);
   });
 
   test("when W is unreachable, waits while outstanding responses could still prove not-applied", () => {

@@ -22,13 +22,14 @@ describe("the remembered state of a member's data directory", () => {
 
   test("keeps the highest start epoch and position, in any order of announcements", () => {
     forAll([fc.array(state, { minLength: 1, maxLength: 6 })], (announced) => {
-      const one = announced.map((each) => ({ ...each, directoryId: "aaaaaaaaaaaaaaaa" }));
+      const sameDirectory = announced.map((each) => ({ ...each, directoryId: "aaaaaaaaaaaaaaaa" }));
       let known = undefined;
-      for (const directory of one) known = remember(known, { directory, resynchronising: true });
+      for (const directory of sameDirectory)
+        known = remember(known, { directory, resynchronising: true });
       expect(known).toEqual({
         directoryId: "aaaaaaaaaaaaaaaa",
-        startEpoch: Math.max(...one.map(({ startEpoch }) => startEpoch)),
-        position: Math.max(...one.map(({ position }) => position)),
+        startEpoch: Math.max(...sameDirectory.map(({ startEpoch }) => startEpoch)),
+        position: Math.max(...sameDirectory.map(({ position }) => position)),
       });
     });
   });
@@ -68,7 +69,7 @@ describe("detecting a lost or rolled-back data directory", () => {
       true,
     ],
     ["this directory's predecessor", { ...own, directoryId: "cccccccccccccccc" }, false],
-  ])("when a peer remembers %s: %o", (_name, remembered, expected) => {
+  ])("gives the expected verdict when a peer remembers %s", (_name, remembered, expected) => {
     expect(contradicts(remembered, own, ["cccccccccccccccc"])).toBe(expected);
   });
 

@@ -18,7 +18,7 @@ function clusterConfigOf(members: number, ...sizes: readonly { n: number; w: num
   const names = Array.from({ length: members }, (_, i) => `n${i + 1}=n${i + 1}:1`);
   const clusterConfig = firstClusterConfig(parsePeers(names.join()));
   const properties = clusterConfig.buckets.get(DEFAULT_BUCKET);
-  if (properties === undefined) throw new Error("the bucket 'default' always exists");
+  if (properties === undefined) throw new Error("the default bucket is missing");
   const buckets = sizes.map(
     (size, i) => [parseBucketName(`bucket-${i}`), { ...properties, ...size }] as const,
   );
@@ -38,7 +38,11 @@ function subsets<T>(items: readonly T[]): readonly (readonly T[])[] {
  * Reference rule: every write quorum that includes this node must also include a copied source.
  * With W = 1 that is impossible, so every other replica must be copied.
  */
-function isEnough(clusterConfig: ClusterConfig, partition: number, copied: ReadonlySet<NodeId>) {
+function referenceAreEnough(
+  clusterConfig: ClusterConfig,
+  partition: number,
+  copied: ReadonlySet<NodeId>,
+) {
   return [...clusterConfig.buckets.values()].every(({ n, w }) => {
     const list = clusterConfig.layout.preferenceList(partition, n);
     if (!list.includes(N1)) return true;
@@ -77,7 +81,9 @@ describe("resync sources", () => {
         const copy = { clusterConfig, partition, node: N1, isInbound: false };
         const sources = sourcesOf(copy);
         for (const copied of subsets(sources).map((nodes) => new Set(nodes))) {
-          expect(areEnough(copied, copy)).toBe(isEnough(clusterConfig, partition, copied));
+          expect(areEnough(copied, copy)).toBe(
+            referenceAreEnough(clusterConfig, partition, copied),
+          );
         }
         // All sources together must suffice, or a resync would never finish.
         expect(areEnough(new Set(sources), copy)).toBe(true);
@@ -111,12 +117,12 @@ const MOVES = [
 
 describe.each(MOVES)("the sources of an inbound transfer (%o)", ({ n, w, ...to }) => {
   const next = "next" in to ? to.next : n;
-  const five = clusterConfigOf(5, { n, w });
-  const [name = DEFAULT_BUCKET] = five.buckets.keys();
-  const voters = new Map(five.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
+  const fiveMembers = clusterConfigOf(5, { n, w });
+  const [name = DEFAULT_BUCKET] = fiveMembers.buckets.keys();
+  const voters = new Map(fiveMembers.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const join = [{ id: parseNodeId("n6"), zone: undefined, address: { host: "n6", port: 1 } }];
   const planned = changedConfig(
-    { ...five, voters },
+    { ...fiveMembers, voters },
     {
       ...NO_PLAN,
       join,
@@ -127,7 +133,7 @@ describe.each(MOVES)("the sources of an inbound transfer (%o)", ({ n, w, ...to }
   const { epoch } = planned.layout;
   const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   const [bucket] = clusterConfig.buckets.values();
-  if (bucket === undefined) throw new Error("there is one bucket");
+  if (bucket === undefined) throw new Error("expected a bucket");
   const copies = Array.from({ length: 32 }, (_, partition) =>
     clusterConfig.layout
       .gaining(partition, bucket)
@@ -137,8 +143,8 @@ describe.each(MOVES)("the sources of an inbound transfer (%o)", ({ n, w, ...to }
   test("a node that gains a partition must copy from every other old replica", () => {
     expect(copies).not.toEqual([]);
     for (const copy of copies) {
-      const former = clusterConfig.layout.sources(copy.partition, bucket);
-      const others = former.filter((node) => node !== copy.node);
+      const oldReplicas = clusterConfig.layout.sources(copy.partition, bucket);
+      const others = oldReplicas.filter((node) => node !== copy.node);
       for (const copied of subsets(others)) {
         expect(areEnough(new Set(copied), copy)).toBe(copied.length === others.length);
       }
@@ -147,11 +153,11 @@ describe.each(MOVES)("the sources of an inbound transfer (%o)", ({ n, w, ...to }
 
   test("replicas that are down are skipped if the rest cover every acknowledged write", () => {
     for (const copy of copies) {
-      const former = clusterConfig.layout.sources(copy.partition, bucket);
-      const others = former.filter((node) => node !== copy.node);
+      const oldReplicas = clusterConfig.layout.sources(copy.partition, bucket);
+      const others = oldReplicas.filter((node) => node !== copy.node);
       for (const copied of subsets(others).map((nodes) => new Set(nodes))) {
         const down = new Set(others.filter((node) => !copied.has(node)));
-        const holdsAll = subsets(former)
+        const holdsAll = subsets(oldReplicas)
           .filter((quorum) => quorum.length === w)
           .every((quorum) => quorum.some((node) => node === copy.node || copied.has(node)));
         expect(areEnough(copied, copy, down)).toBe(holdsAll);
@@ -161,10 +167,10 @@ describe.each(MOVES)("the sources of an inbound transfer (%o)", ({ n, w, ...to }
 });
 
 test("a member removed as dead is not a source, and no transfer waits for it", () => {
-  const five = clusterConfigOf(5, { n: 3, w: 2 });
-  const voters = new Map(five.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
+  const fiveMembers = clusterConfigOf(5, { n: 3, w: 2 });
+  const voters = new Map(fiveMembers.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const dead = parseNodeId("n5");
-  const planned = changedConfig({ ...five, voters }, { ...NO_PLAN, dead: [dead] });
+  const planned = changedConfig({ ...fiveMembers, voters }, { ...NO_PLAN, dead: [dead] });
   const { epoch } = planned.layout;
   const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   for (const partition of Array.from({ length: 256 }, (_, i) => i)) {

@@ -10,7 +10,7 @@ import type { Fingerprint, Seen } from "../../../../src/core/session/session.ts"
 import { bitsOf, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 
-const REFUSAL = expect.objectContaining({ code: "session-invalid" });
+const SESSION_INVALID = expect.objectContaining({ code: "session-invalid" });
 const tokens = new SessionTokens(["secret"]);
 const lacking = fc.nat(999);
 const seen: fc.Arbitrary<Seen> = fc.record({
@@ -43,13 +43,13 @@ describe("a session token", () => {
   test("is rejected if corrupt, malformed or from another cluster", () => {
     const token = tokens.tokenOf(FRESH_SESSION);
     const bytes = fromBase64url(token);
-    if (bytes === undefined) throw new Error("a token is base64url");
+    if (bytes === undefined) throw new Error("the token is not base64url");
     for (const bit of bitsOf(bytes)) {
-      expect(() => tokens.parse(base64url(withBitFlipped(bytes, bit)))).toThrow(REFUSAL);
+      expect(() => tokens.parse(base64url(withBitFlipped(bytes, bit)))).toThrow(SESSION_INVALID);
     }
     expect(() => new SessionTokens(["other"]).parse(token)).toThrow("another cluster");
     for (const malformed of ["", "New", "AQ", "not base64url!"]) {
-      expect(() => tokens.parse(malformed)).toThrow(REFUSAL);
+      expect(() => tokens.parse(malformed)).toThrow(SESSION_INVALID);
     }
   });
 });

@@ -17,14 +17,14 @@ import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { forAll } from "../support/for-all.ts";
 
 const N = 3;
-const ADDRESSES = Array.from({ length: SEEN_MAX + 8 }, (_, i) =>
+const RECORD_KEYS = Array.from({ length: SEEN_MAX + 8 }, (_, i) =>
   recordKey(parseBucketName("b"), parseKey(utf8(`key-${i}`))),
 );
 
 function addressOf(key: number): RecordKey {
-  const address = ADDRESSES[key];
-  if (address === undefined) throw new Error("there is no such key");
-  return address;
+  const storageKey = RECORD_KEYS[key];
+  if (storageKey === undefined) throw new Error("there is no such key");
+  return storageKey;
 }
 
 function recordOf(key: number, timestamp: number, writeId = `w-${timestamp}`): LwwRecord {
@@ -76,7 +76,7 @@ describe("a session", () => {
       const newestSeen = new Map<number, number>();
       let session: Session = FRESH_SESSION;
       for (let step = 1; step <= 200; step++) {
-        const key = rng.below(ADDRESSES.length);
+        const key = rng.below(RECORD_KEYS.length);
         const size = 1 + rng.below(N);
         const kind = rng.below(3);
         if (kind === 0) {

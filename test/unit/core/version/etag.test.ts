@@ -15,8 +15,10 @@ test("the ETag of a version is pinned, because clients store it and all nodes mu
 });
 
 test("an ETag starts with the timestamp in base 36, with no zero digit lost", () => {
-  const round = fc.tuple(fc.nat(10), fc.nat(1)).map(([digits, less]) => 36 ** digits - less);
-  forAll([fc.oneof(fc.maxSafeNat(), round)], (timestamp) => {
+  const nearPowerOf36 = fc
+    .tuple(fc.nat(10), fc.nat(1))
+    .map(([digits, less]) => 36 ** digits - less);
+  forAll([fc.oneof(fc.maxSafeNat(), nearPowerOf36)], (timestamp) => {
     const etag = etagOf({ timestamp: timestamp as HlcTimestamp, writeId: parseWriteId("w") });
     expect(etag.slice(1, etag.indexOf("-"))).toBe(BigInt(timestamp).toString(36));
   });

@@ -14,27 +14,27 @@ const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 
 const record: fc.Arbitrary<LwwRecord> = fc
   .oneof({ weight: 9, arbitrary: collidingVersion }, { weight: 1, arbitrary: version })
-  .map((of) => newLwwRecord(KEY, of));
+  .map((source) => newLwwRecord(KEY, source));
 /** Records that result from earlier merges. */
-const mixed = fc
+const mergedRecord = fc
   .array(record, { minLength: 1, maxLength: 3 })
   .map((list) => list.reduce((all, next) => merge(all, next)));
 const maybeRecord = fc.option(record, { nil: undefined, freq: 5 });
 
 function merge(a: LwwRecord | undefined, b: LwwRecord): LwwRecord {
   const both = mergeRecords(KEY, a, b);
-  if (both.mode !== "lww") throw new Error("an lww record");
+  if (both.mode !== "lww") throw new Error("expected an lww record");
   return both;
 }
 
 /** A sort key: timestamp, tombstone over value, actor, write id, then the remaining fields. */
-function naiveSortKey({ version: of }: LwwRecord): string {
-  const { content, expiresAt } = of;
+function naiveSortKey({ version: source }: LwwRecord): string {
+  const { content, expiresAt } = source;
   return [
-    String(of.timestamp).padStart(16, "0"),
+    String(source.timestamp).padStart(16, "0"),
     content === undefined ? "tombstone" : "a value",
-    of.actor,
-    hex(utf8(of.writeId)).padEnd(128, "0"),
+    source.actor,
+    hex(utf8(source.writeId)).padEnd(128, "0"),
     String(expiresAt ?? "never").padStart(16, "0"),
     hex(content?.value ?? utf8("")),
     content && JSON.stringify([content.contentType, content.contentEncoding]),
@@ -104,7 +104,7 @@ describe("merge", () => {
 
   test("keeps the greater version by (timestamp, tombstone, actor, write id) and the recent writes of both", () => {
     forAll(
-      [mixed, mixed],
+      [mergedRecord, mergedRecord],
       (a, b) => {
         const result = merge(a, b);
         const order = naiveOrder(a, b);
@@ -171,9 +171,9 @@ describe("merge", () => {
 });
 
 describe("last-write-wins ordering", () => {
-  const of = (fields: {
+  const recordWith = (fields: {
     timestamp?: number;
-    dead?: boolean;
+    isTombstone?: boolean;
     actor?: string;
     writeId?: string;
     value?: number;
@@ -184,7 +184,7 @@ describe("last-write-wins ordering", () => {
       actor: parseActorId((fields.actor ?? "5").repeat(24)),
       writeId: parseWriteId(fields.writeId ?? "m"),
       content:
-        fields.dead === true
+        fields.isTombstone === true
           ? undefined
           : {
               value: Uint8Array.of(fields.value ?? 5),
@@ -196,35 +196,35 @@ describe("last-write-wins ordering", () => {
   test.each([
     [
       "the later timestamp wins regardless of other fields",
-      of({ timestamp: 6, actor: "0", writeId: "0", value: 0 }),
-      of({ dead: true, actor: "f", writeId: "z" }),
+      recordWith({ timestamp: 6, actor: "0", writeId: "0", value: 0 }),
+      recordWith({ isTombstone: true, actor: "f", writeId: "z" }),
     ],
     [
       "a tombstone wins over a value with the same timestamp",
-      of({ dead: true, actor: "0", writeId: "0" }),
-      of({ actor: "f", writeId: "z", value: 9 }),
+      recordWith({ isTombstone: true, actor: "0", writeId: "0" }),
+      recordWith({ actor: "f", writeId: "z", value: 9 }),
     ],
     [
       "the greater actor breaks a tie between two values",
-      of({ actor: "6", writeId: "0", value: 0 }),
-      of({ writeId: "z", value: 9 }),
+      recordWith({ actor: "6", writeId: "0", value: 0 }),
+      recordWith({ writeId: "z", value: 9 }),
     ],
     [
       "the greater actor breaks a tie between two tombstones",
-      of({ dead: true, actor: "6" }),
-      of({ dead: true, writeId: "z" }),
+      recordWith({ isTombstone: true, actor: "6" }),
+      recordWith({ isTombstone: true, writeId: "z" }),
     ],
     [
       "the greater write id wins if timestamp and actor are equal",
-      of({ writeId: "n", value: 0 }),
-      of({ value: 9 }),
+      recordWith({ writeId: "n", value: 0 }),
+      recordWith({ value: 9 }),
     ],
     [
       "a lower-case write id wins over an upper-case one",
-      of({ writeId: "a" }),
-      of({ writeId: "Z" }),
+      recordWith({ writeId: "a" }),
+      recordWith({ writeId: "Z" }),
     ],
-    ["the greater value wins if all else is equal", of({ value: 6 }), of({})],
+    ["the greater value wins if all else is equal", recordWith({ value: 6 }), recordWith({})],
   ])("%s", (_, winner, loser) => {
     for (const result of [merge(loser, winner), merge(winner, loser)]) {
       expect(naiveSortKey(result)).toBe(naiveSortKey(winner));

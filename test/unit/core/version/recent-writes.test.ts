@@ -43,7 +43,7 @@ const list: fc.Arbitrary<RecentWrites> = fc
   .map((entries) => entries.map(encoded).reduce(mergeRecent));
 
 /** By definition: each entry once, newest first, at most 16, none older than ten minutes. */
-function naive(...lists: readonly RecentWrites[]): string {
+function referenceMerge(...lists: readonly RecentWrites[]): string {
   const all = lists.flatMap((recent) => hex(recent).match(/.{40}/g) ?? []);
   const sorted = [...new Set(all)].toSorted().toReversed().slice(0, 16);
   const timestamps = sorted.map((it) => Number.parseInt(it.slice(0, 16), 16));
@@ -54,7 +54,11 @@ function naive(...lists: readonly RecentWrites[]): string {
 
 describe("a record's recent writes", () => {
   test("merge to the newest 16 of their union, within ten minutes of the newest", () => {
-    forAll([list, list], (a, b) => expect(hex(mergeRecent(a, b))).toBe(naive(a, b)), 1_000);
+    forAll(
+      [list, list],
+      (a, b) => expect(hex(mergeRecent(a, b))).toBe(referenceMerge(a, b)),
+      1_000,
+    );
   });
 
   test("either contain each merged write or report that it may have been evicted", () => {
@@ -91,7 +95,7 @@ describe("a record's recent writes", () => {
       );
       const since = mergeRecent(before, encoded(newest));
       expect(mergeRecent(after, before)).toBe(after);
-      expect(hex(mergeRecent(since, before))).toBe(naive(since, before));
+      expect(hex(mergeRecent(since, before))).toBe(referenceMerge(since, before));
     });
   });
 

@@ -47,47 +47,47 @@ interface Step {
   readonly at: number;
   readonly from: number;
   readonly blind: boolean;
-  readonly dead: boolean;
+  readonly isTombstone: boolean;
   readonly expiresAt: number | undefined;
 }
 const step: fc.Arbitrary<Step> = fc.record({
   at: fc.nat(2),
   from: fc.nat(2),
   blind: fc.boolean(),
-  dead: fc.boolean(),
+  isTombstone: fc.boolean(),
   expiresAt: fc.constantFrom(undefined, 1, 2),
 });
 
 function replicasAfter(steps: readonly Step[]): SiblingsRecord[] {
-  const held: (SiblingsRecord | undefined)[] = [undefined, undefined, undefined];
-  for (const [i, { at, from, blind, dead, expiresAt }] of steps.entries()) {
-    const both = merged([held[at], held[from]].filter((it) => it !== undefined));
+  const replicas: (SiblingsRecord | undefined)[] = [undefined, undefined, undefined];
+  for (const [i, { at, from, blind, isTombstone, expiresAt }] of steps.entries()) {
+    const both = merged([replicas[at], replicas[from]].filter((it) => it !== undefined));
     const before = both?.mode === "siblings" ? both : undefined;
-    const version = versionOf({ at, i, dead, expiresAt });
+    const version = versionOf({ at, i, isTombstone, expiresAt });
     const identity = writeIdentity({ ...version, ttlSeconds: undefined });
     const context = blind ? NOTHING_SEEN : (before?.context ?? NOTHING_SEEN);
     const recent = recentOf(version.timestamp, identity);
-    held[at] = supersede(KEY, before, { version, context, recent, clock: NO_TIMESTAMP });
+    replicas[at] = supersede(KEY, before, { version, context, recent, clock: NO_TIMESTAMP });
   }
-  return held.filter((it) => it !== undefined);
+  return replicas.filter((it) => it !== undefined);
 }
 
 function pairsOf<T>(all: readonly T[]): readonly (readonly [T, T])[] {
   return all.flatMap((one, at) => all.slice(at + 1).map((other) => [one, other] as const));
 }
 
-function versionOf(of: {
+function versionOf(fields: {
   at: number;
   i: number;
-  dead: boolean;
+  isTombstone: boolean;
   expiresAt: number | undefined;
 }): Version {
-  const { at, i, dead, expiresAt } = of;
+  const { at, i, isTombstone, expiresAt } = fields;
   return {
     actor: parseActorId(String(at).repeat(24)),
     timestamp: (i + 1) as HlcTimestamp,
     writeId: `w${i}` as Version["writeId"],
-    content: dead
+    content: isTombstone
       ? undefined
       : { value: utf8(`value ${i}`), contentType: "text/plain", contentEncoding: undefined },
     expiresAt,
@@ -120,9 +120,9 @@ describe("record metadata", () => {
     forAll(
       [fc.array(step, { minLength: 2, maxLength: 8 })],
       (steps) => {
-        const held = replicasAfter(steps);
-        const together = [merged(held), merged(held.toReversed())];
-        const all = [...held, ...together.filter((it) => it !== undefined)];
+        const replicas = replicasAfter(steps);
+        const together = [merged(replicas), merged(replicas.toReversed())];
+        const all = [...replicas, ...together.filter((it) => it !== undefined)];
         for (const records of pairsOf(all)) {
           const [a, b] = records.map((record) => digestOf(metadataOf(KEY, record, true)));
           const [one, other] = records.map((record) => hex(record.bytes));
@@ -138,7 +138,7 @@ describe("record metadata", () => {
   test("is a valid record with its values emptied", () => {
     const content = { value: new Uint8Array(100_000), contentType: "a", contentEncoding: "b" };
     const record = newLwwRecord(KEY, {
-      ...versionOf({ at: 1, i: 0, dead: false, expiresAt: 5 }),
+      ...versionOf({ at: 1, i: 0, isTombstone: false, expiresAt: 5 }),
       content,
     });
     const metadata = metadataOf(KEY, record);

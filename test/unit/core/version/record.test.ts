@@ -28,10 +28,10 @@ import { forAll } from "../support/for-all.ts";
 const KEY = recordKey(parseBucketName("default"), parseKey(utf8("some/key")));
 
 /** Reference encoding of the documented record format. */
-function naiveRecordBytes(key: RecordKey, of: Version, recent: RecentWrites): number[] {
+function naiveRecordBytes(key: RecordKey, sample: Version, recent: RecentWrites): number[] {
   const text = (it: string): number[] => [it.length, ...utf8(it)];
   const u64 = (it: number): number[] => [...bigEndian(it, 8)];
-  const { timestamp, actor, writeId, content, expiresAt } = of;
+  const { timestamp, actor, writeId, content, expiresAt } = sample;
   const flags =
     (content === undefined ? 1 : 0) +
     (content?.contentType === undefined ? 0 : 2) +
@@ -102,13 +102,13 @@ describe("a record", () => {
   test("round-trips any version", () => {
     forAll(
       [recordKeys, version],
-      (key, of) => {
-        const { bytes: encoded, version: kept } = newLwwRecord(key, of);
-        expect(plain(kept)).toEqual(plain(of));
+      (key, sample) => {
+        const { bytes: encoded, version: kept } = newLwwRecord(key, sample);
+        expect(plain(kept)).toEqual(plain(sample));
         const record = decodeRecord(key, encoded);
-        expect(record.kind === "record" && record.versions.map(plain)).toEqual([plain(of)]);
+        expect(record.kind === "record" && record.versions.map(plain)).toEqual([plain(sample)]);
         expect(record.kind === "record" && record.bytes).toBe(encoded);
-        expect(record.kind === "record" && record.timestamp).toBe(of.timestamp);
+        expect(record.kind === "record" && record.timestamp).toBe(sample.timestamp);
       },
       1_000,
     );
@@ -118,13 +118,15 @@ describe("a record", () => {
     const entries = fc
       .nat(3)
       .chain((count) => bytes({ minLength: 20 * count, maxLength: 20 * count }));
-    forAll([recordKeys, version, entries], (key, of, recent) =>
-      expect([...encodeRecord(key, of, recent).bytes]).toEqual(naiveRecordBytes(key, of, recent)),
+    forAll([recordKeys, version, entries], (key, sample, recent) =>
+      expect([...encodeRecord(key, sample, recent).bytes]).toEqual(
+        naiveRecordBytes(key, sample, recent),
+      ),
     );
   });
 
   // Existing data must stay readable: changing these bytes requires a new format number.
-  const of: Version = {
+  const sample: Version = {
     timestamp: 0x1234567890abc as HlcTimestamp,
     actor: parseActorId("00112233445566778899aabb"),
     writeId: parseWriteId("w1"),
@@ -145,7 +147,7 @@ describe("a record", () => {
       "60c5590f72eef292346d78b9" +
       "6869" +
       "90db569c";
-    const { bytes: encoded } = newLwwRecord(KEY, { ...of, expiresAt: 0x19123456789 });
+    const { bytes: encoded } = newLwwRecord(KEY, { ...sample, expiresAt: 0x19123456789 });
     expect(Buffer.from(encoded).toString("hex")).toBe(stored);
     expect(decodeRecord(KEY, Buffer.from(stored, "hex"))).toMatchObject({ kind: "record" });
   });
@@ -160,12 +162,12 @@ describe("a record", () => {
       "6869" +
       "b7b0527a";
     const old = decodeRecord(KEY, Buffer.from(stored, "hex"));
-    if (old.kind !== "record" || old.mode !== "lww") throw new Error("a record");
-    expect(plain(old.version)).toEqual(plain(of));
+    if (old.kind !== "record" || old.mode !== "lww") throw new Error("expected an lww record");
+    expect(plain(old.version)).toEqual(plain(sample));
     expect(old.recent.byteLength).toBe(0);
-    const { recent } = newLwwRecord(KEY, of);
+    const { recent } = newLwwRecord(KEY, sample);
     const rewritten = withRecent(KEY, old, recent);
-    expect(Buffer.from(rewritten.bytes)).toEqual(Buffer.from(newLwwRecord(KEY, of).bytes));
+    expect(Buffer.from(rewritten.bytes)).toEqual(Buffer.from(newLwwRecord(KEY, sample).bytes));
   });
 
   test("keeps its version when its recent writes are replaced", () => {
@@ -180,8 +182,9 @@ describe("a record", () => {
   });
 
   test("adds at most RECORD_OVERHEAD_BYTES_MAX to its value", () => {
-    forAll([version], (of) => {
-      const overhead = newLwwRecord(KEY, of).bytes.byteLength - (of.content?.value.byteLength ?? 0);
+    forAll([version], (sample) => {
+      const overhead =
+        newLwwRecord(KEY, sample).bytes.byteLength - (sample.content?.value.byteLength ?? 0);
       expect(overhead).toBeLessThanOrEqual(RECORD_OVERHEAD_BYTES_MAX);
     });
     const longest: Version = {
@@ -219,7 +222,7 @@ describe("digests", () => {
 
   test("distinguish an absent key from any record", () => {
     expect(digestOf(undefined)).toBe(NO_RECORD);
-    forAll([version], (of) => expect(digestOf(newLwwRecord(KEY, of))).not.toBe(NO_RECORD));
+    forAll([version], (sample) => expect(digestOf(newLwwRecord(KEY, sample))).not.toBe(NO_RECORD));
   });
 });
 
@@ -228,9 +231,9 @@ describe("corruption detection", () => {
     const small = fc.record({ value: bytes({ maxLength: 8 }), version });
     forAll(
       [recordKeys, small],
-      (key, { value, version: of }) => {
-        const content = of.content && { ...of.content, value };
-        const { bytes: encoded } = newLwwRecord(key, { ...of, content });
+      (key, { value, version: sample }) => {
+        const content = sample.content && { ...sample.content, value };
+        const { bytes: encoded } = newLwwRecord(key, { ...sample, content });
         const missed = bitsOf(encoded).filter(
           (bit) => decodeRecord(key, withBitFlipped(encoded, bit)).kind !== "damaged",
         );
@@ -242,14 +245,14 @@ describe("corruption detection", () => {
 
   test("detects 2,000 random single-bit flips in a 256 KiB value", () => {
     const value = Uint8Array.from({ length: 256 * 1024 }, (_, i) => (i * 31) ^ (i >> 8));
-    const of: Version = {
+    const sample: Version = {
       timestamp: 1 as HlcTimestamp,
       actor: parseActorId("a".repeat(24)),
       writeId: parseWriteId("w"),
       content: { value, contentType: undefined, contentEncoding: undefined },
       expiresAt: undefined,
     };
-    const encoded = Uint8Array.from(newLwwRecord(KEY, of).bytes);
+    const encoded = Uint8Array.from(newLwwRecord(KEY, sample).bytes);
     forAll(
       [fc.nat(encoded.byteLength * 8 - 1)],
       (bit) => {
@@ -269,8 +272,8 @@ describe("corruption detection", () => {
     const burst = fc.tuple(fc.nat(), fc.integer({ min: 1, max: 0xffffffff }));
     forAll(
       [recordKeys, version, burst],
-      (key, of, [place, bits]) => {
-        const damaged = Uint8Array.from(newLwwRecord(key, of).bytes);
+      (key, sample, [place, bits]) => {
+        const damaged = Uint8Array.from(newLwwRecord(key, sample).bytes);
         const at = place % (damaged.byteLength - 3);
         for (const shift of [24, 16, 8, 0]) {
           const i = at + 3 - shift / 8;
@@ -283,9 +286,9 @@ describe("corruption detection", () => {
   });
 
   test("detects a record stored under the wrong key", () => {
-    forAll([recordKeys, recordKeys, version], (key, other, of) => {
+    forAll([recordKeys, recordKeys, version], (key, other, sample) => {
       fc.pre(compareBytes(key, other) !== 0);
-      expect(decodeRecord(other, newLwwRecord(key, of).bytes)).toEqual({
+      expect(decodeRecord(other, newLwwRecord(key, sample).bytes)).toEqual({
         kind: "damaged",
         reason: "checksum",
       });
@@ -295,8 +298,8 @@ describe("corruption detection", () => {
   test("detects a single-bit flip in the key", () => {
     forAll(
       [recordKeys, version],
-      (key, of) => {
-        const { bytes: encoded } = newLwwRecord(key, of);
+      (key, sample) => {
+        const { bytes: encoded } = newLwwRecord(key, sample);
         const missed = bitsOf(key.subarray(0, 64)).filter((bit) => {
           const other = withBitFlipped(key, bit) as RecordKey;
           return decodeRecord(other, encoded).kind !== "damaged";
@@ -308,8 +311,8 @@ describe("corruption detection", () => {
   });
 
   test("detects truncation and extra bytes", () => {
-    forAll([recordKeys, version, bytes({ minLength: 1, maxLength: 8 })], (key, of, tail) => {
-      const { bytes: encoded } = newLwwRecord(key, of);
+    forAll([recordKeys, version, bytes({ minLength: 1, maxLength: 8 })], (key, sample, tail) => {
+      const { bytes: encoded } = newLwwRecord(key, sample);
       const missed = Array.from(encoded.keys()).filter(
         (length) => decodeRecord(key, encoded.subarray(0, length)).kind !== "damaged",
       );
@@ -322,8 +325,8 @@ describe("corruption detection", () => {
   });
 
   test("reports arbitrary bytes as damaged without throwing", () => {
-    forAll([recordKeys, bytes({ maxLength: 60 })], (key, of) =>
-      expect(decodeRecord(key, of).kind).toBe("damaged"),
+    forAll([recordKeys, bytes({ maxLength: 60 })], (key, sample) =>
+      expect(decodeRecord(key, sample).kind).toBe("damaged"),
     );
   });
 

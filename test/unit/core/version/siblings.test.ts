@@ -34,7 +34,7 @@ function actorOf(replica: number): ActorId {
 
 function merge(a: SiblingsRecord | undefined, b: SiblingsRecord): SiblingsRecord {
   const both = mergeRecords(KEY, a, b);
-  if (both.mode !== "siblings") throw new Error("a siblings record");
+  if (both.mode !== "siblings") throw new Error("expected a siblings record");
   return both;
 }
 
@@ -44,21 +44,21 @@ const DELETED = "deleted-";
 /** Every version that expires has done so by then. */
 const ALL_EXPIRED_AT = timestampOfMs(1_000);
 
-function versionOf(of: { actor: ActorId; timestamp: number; name: string }): Version {
-  const value = { value: utf8(of.name), contentType: undefined, contentEncoding: undefined };
-  const content = of.name.startsWith(DELETED) ? undefined : value;
+function versionOf(fields: { actor: ActorId; timestamp: number; name: string }): Version {
+  const value = { value: utf8(fields.name), contentType: undefined, contentEncoding: undefined };
+  const content = fields.name.startsWith(DELETED) ? undefined : value;
   return {
-    actor: of.actor,
-    timestamp: of.timestamp as HlcTimestamp,
-    writeId: parseWriteId(of.name),
+    actor: fields.actor,
+    timestamp: fields.timestamp as HlcTimestamp,
+    writeId: parseWriteId(fields.name),
     content,
-    expiresAt: of.name.startsWith(EXPIRED) ? 1_000 : undefined,
+    expiresAt: fields.name.startsWith(EXPIRED) ? 1_000 : undefined,
   };
 }
 
 function write(
   before: SiblingsRecord | undefined,
-  of: {
+  fields: {
     replica: number;
     timestamp: number;
     name: string;
@@ -66,10 +66,10 @@ function write(
     clock?: HlcTimestamp;
   },
 ): SiblingsRecord {
-  const version = versionOf({ ...of, actor: actorOf(of.replica) });
+  const version = versionOf({ ...fields, actor: actorOf(fields.replica) });
   const identity = writeIdentity({ ...version, ttlSeconds: undefined });
   const recent = recentOf(version.timestamp, identity);
-  const { context = NOTHING_SEEN, clock = NO_TIMESTAMP } = of;
+  const { context = NOTHING_SEEN, clock = NO_TIMESTAMP } = fields;
   return supersede(KEY, before, { version, context, recent, clock });
 }
 
@@ -83,9 +83,9 @@ type Step =
       readonly kind: "write";
       readonly at: number;
       readonly context: number;
-      readonly dead?: typeof EXPIRED | typeof DELETED | "";
+      readonly namePrefix?: typeof EXPIRED | typeof DELETED | "";
       /** The sequencer drops expired versions during this write. */
-      readonly late?: boolean;
+      readonly dropsExpired?: boolean;
     }
   | { readonly kind: "read"; readonly from: readonly number[] }
   | { readonly kind: "send"; readonly from: number; readonly to: number }
@@ -108,8 +108,8 @@ const expiringStep: fc.Arbitrary<Step> = fc.oneof(
     kind: fc.constant("write" as const),
     at: replica,
     context: fc.nat(3),
-    dead: fc.constantFrom(EXPIRED, DELETED, ""),
-    late: fc.boolean(),
+    namePrefix: fc.constantFrom(EXPIRED, DELETED, ""),
+    dropsExpired: fc.boolean(),
   }),
   fc.record({ kind: fc.constant("drop" as const), at: replica }),
 );
@@ -129,7 +129,7 @@ interface Seen {
 }
 
 /** Runs the steps on real records and on the reference model. */
-class World {
+class Simulation {
   readonly records: (SiblingsRecord | undefined)[] = Array.from({ length: REPLICAS });
   readonly events: Events[] = Array.from({ length: REPLICAS }, () => ({ names: new Set() }));
   readonly #past = new Map<string, ReadonlySet<string>>();
@@ -153,12 +153,12 @@ class World {
     return [...names].filter((name) => !covered.has(name)).toSorted();
   }
 
-  #write({ at, context, dead = "", late }: Extract<Step, { kind: "write" }>): void {
+  #write({ at, context, namePrefix = "", dropsExpired }: Extract<Step, { kind: "write" }>): void {
     const seen = this.#seen[this.#seen.length - context] ?? {
       context: NOTHING_SEEN,
       past: new Set<string>(),
     };
-    const name = `${dead}w${(this.#writes += 1)}`;
+    const name = `${namePrefix}w${(this.#writes += 1)}`;
     const actor = actorOf(at);
     const own = this.records[at]?.context.get(actor) ?? 0;
     const timestamp = Math.max(
@@ -168,7 +168,7 @@ class World {
     );
     this.#clocks[at] = timestamp;
     const before = this.records[at];
-    const clock = late === true ? ALL_EXPIRED_AT : NO_TIMESTAMP;
+    const clock = dropsExpired === true ? ALL_EXPIRED_AT : NO_TIMESTAMP;
     const record = write(before, { replica: at, timestamp, name, context: seen.context, clock });
     this.records[at] = record;
     this.#past.set(name, seen.past);
@@ -213,11 +213,11 @@ describe("siblings, compared with a model of full causal histories", () => {
     forAll(
       [history],
       (steps) => {
-        const world = new World().run(steps);
-        for (const [i, events] of world.events.entries()) {
-          const names = namesOf(world.records[i]);
+        const simulation = new Simulation().run(steps);
+        for (const [i, events] of simulation.events.entries()) {
+          const names = namesOf(simulation.records[i]);
           maxSiblings = Math.max(maxSiblings, names.length);
-          expect(names).toEqual(world.live(events));
+          expect(names).toEqual(simulation.live(events));
         }
       },
       2_000,
@@ -230,12 +230,12 @@ describe("siblings, compared with a model of full causal histories", () => {
     forAll(
       [expiringHistory],
       (steps) => {
-        const world = new World().run(steps);
-        const staying = (names: readonly string[]): readonly string[] =>
+        const simulation = new Simulation().run(steps);
+        const permanent = (names: readonly string[]): readonly string[] =>
           names.filter((name) => !name.startsWith(EXPIRED) && !name.startsWith(DELETED));
-        for (const [i, events] of world.events.entries()) {
-          const [names, live] = [namesOf(world.records[i]), world.live(events)];
-          expect(staying(names)).toEqual(staying(live));
+        for (const [i, events] of simulation.events.entries()) {
+          const [names, live] = [namesOf(simulation.records[i]), simulation.live(events)];
+          expect(permanent(names)).toEqual(permanent(live));
           expect(live).toEqual(expect.arrayContaining([...names]));
           dropped += live.length - names.length;
         }
@@ -249,7 +249,7 @@ describe("siblings, compared with a model of full causal histories", () => {
     forAll(
       [expiringHistory],
       (steps) => {
-        const { records } = new World().run(steps);
+        const { records } = new Simulation().run(steps);
         const [a, b, c] = records.filter((record) => record !== undefined);
         if (a === undefined || b === undefined || c === undefined) return;
         const all = [merge(merge(a, b), c), merge(a, merge(b, c)), merge(merge(c, a), merge(b, a))];
@@ -266,7 +266,7 @@ describe("siblings, compared with a model of full causal histories", () => {
 
   test("a record round-trips through its encoding", () => {
     forAll([history], (steps) => {
-      const record = new World().run(steps).records[0];
+      const record = new Simulation().run(steps).records[0];
       if (record === undefined) return;
       const decoded = decodeRecord(KEY, Uint8Array.from(record.bytes));
       if (decoded.kind !== "record" || decoded.mode !== "siblings")
@@ -346,12 +346,12 @@ describe("siblings", () => {
   test("the returned context covers a write only if the writer had seen its actor's earlier versions", () => {
     const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
     const version = versionOf({ actor: actorOf(1), timestamp: 2, name: "next" });
-    const of = { replica: 1, timestamp: 2, name: "next", context: first.context };
-    const record = write(first, of);
+    const fields = { replica: 1, timestamp: 2, name: "next", context: first.context };
+    const record = write(first, fields);
     expect(seenBy(version, { context: first.context, before: first, record })).toEqual(
       record.context,
     );
-    const concurrent = write(first, { ...of, context: NOTHING_SEEN });
+    const concurrent = write(first, { ...fields, context: NOTHING_SEEN });
     expect(seenBy(version, { context: NOTHING_SEEN, before: first, record: concurrent })).toEqual(
       NOTHING_SEEN,
     );

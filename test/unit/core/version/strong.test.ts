@@ -56,17 +56,20 @@ describe("ballots", () => {
 
 describe("a strong register", () => {
   test("round-trips through its encoding, and a flipped bit is detected", () => {
-    forAll([ballot, ballot, fc.option(version, { nil: undefined }), fc.nat()], (a, b, of, at) => {
-      const held = of && newLwwRecord(KEY, of);
-      const state = { promised: a > b ? a : b, accepted: a > b ? b : a, held };
-      const { bytes } = encodeStrong(KEY, state);
-      const record = decodeRecord(KEY, bytes);
-      expect(record).toMatchObject({ mode: "strong", promised: state.promised });
-      expect(record).toMatchObject({ accepted: state.accepted, version: held?.version });
-      const flipped = Uint8Array.from(bytes);
-      flipped[at % bytes.length] = (flipped[at % bytes.length] ?? 0) ^ (1 << (at % 8));
-      expect(decodeRecord(KEY, flipped).kind).toBe("damaged");
-    });
+    forAll(
+      [ballot, ballot, fc.option(version, { nil: undefined }), fc.nat()],
+      (a, b, fields, at) => {
+        const held = fields && newLwwRecord(KEY, fields);
+        const state = { promised: a > b ? a : b, accepted: a > b ? b : a, held };
+        const { bytes } = encodeStrong(KEY, state);
+        const record = decodeRecord(KEY, bytes);
+        expect(record).toMatchObject({ mode: "strong", promised: state.promised });
+        expect(record).toMatchObject({ accepted: state.accepted, version: held?.version });
+        const flipped = Uint8Array.from(bytes);
+        flipped[at % bytes.length] = (flipped[at % bytes.length] ?? 0) ^ (1 << (at % 8));
+        expect(decodeRecord(KEY, flipped).kind).toBe("damaged");
+      },
+    );
   });
 
   test("has the digest of an absent key until a value is written", () => {
@@ -111,11 +114,11 @@ const RUNS = 2_000;
  * Runs both Paxos phases with three proposers and three acceptors, dropping messages at random.
  * Each value lists all values before it, so a lost or repeated update is visible.
  */
-function decidedIn(seed: number): readonly (readonly string[])[] {
+function chosenValues(seed: number): readonly (readonly string[])[] {
   const rng = new SeededRng(seed);
   const acceptors: (StrongRecord | undefined)[] = Array.from({ length: ACCEPTORS });
   const decided: (readonly string[])[] = [];
-  const reached = (): readonly number[] => [0, 1, 2].filter(() => rng.fraction() < 0.7);
+  const reachableAcceptors = (): readonly number[] => [0, 1, 2].filter(() => rng.fraction() < 0.7);
   const proposers = ACTORS.map((actor, i) => ({ actor, i, clock: 0 }));
   type Phase = { ballot: Ballot; value: readonly string[]; writer: string } | undefined;
   const phases: Phase[] = ACTORS.map(() => undefined);
@@ -126,7 +129,7 @@ function decidedIn(seed: number): readonly (readonly string[])[] {
     if (open === undefined) {
       proposer.clock += 1 + rng.below(4);
       const next = ballotOf({ timestamp: proposer.clock as HlcTimestamp, actor: proposer.actor });
-      const granted = reached().flatMap((at) => {
+      const granted = reachableAcceptors().flatMap((at) => {
         const record = promise(KEY, acceptors[at], next);
         if (record !== undefined) acceptors[at] = record;
         return record ?? [];
@@ -145,11 +148,11 @@ function decidedIn(seed: number): readonly (readonly string[])[] {
     };
     const writeId = parseWriteId("w");
     const dotted = { timestamp: proposer.clock as HlcTimestamp, actor: proposer.actor };
-    const of = { ...dotted, writeId, content, expiresAt: undefined };
-    const held = encodeRecord(KEY, of, new Uint8Array(0));
+    const fields = { ...dotted, writeId, content, expiresAt: undefined };
+    const held = encodeRecord(KEY, fields, new Uint8Array(0));
     const promised = ballotAfter(accepted);
     const proposal = encodeStrong(KEY, { promised, accepted, held });
-    const votes = reached().filter((at) => {
+    const votes = reachableAcceptors().filter((at) => {
       const record = accept(acceptors[at], proposal);
       if (record !== undefined) acceptors[at] = record;
       return record !== undefined;
@@ -173,7 +176,7 @@ describe("CASPaxos with three replicas", () => {
   test(`each chosen value extends the previous one (${RUNS} schedules)`, () => {
     let longest = 0;
     for (let seed = 0; seed < RUNS; seed++) {
-      const decided = decidedIn(seed);
+      const decided = chosenValues(seed);
       for (const [at, list] of decided.entries()) {
         const before = decided[at - 1] ?? [];
         expect([seed, list.slice(0, before.length)]).toEqual([seed, before]);

@@ -10,7 +10,7 @@ import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 const [N1, N2] = [parseNodeId("n1"), parseNodeId("n2")];
 const current = clusterConfigOf([N1, N2]);
 
-function promise(round: number): VoteRequest {
+function prepareRequest(round: number): VoteRequest {
   const ballot = { round, run: 1, by: N2 };
   return { ask: "promise", version: current.version + 1, ballot };
 }
@@ -44,13 +44,13 @@ test("a member grants no vote while its data directory may have lost earlier pro
     store: store as unknown as Parameters<typeof Ballots.open>[1]["store"],
   });
   // The node has just started, and its peers may yet report that it was rolled back.
-  expect(await ballots.respond(promise(1))).toMatchObject({ granted: false });
+  expect(await ballots.respond(prepareRequest(1))).toMatchObject({ granted: false });
   resync.hasListened = true;
   // A rollback was detected, and the data directory has not been given a new id yet.
   directory.isAwaitingNewId = true;
-  expect(await ballots.respond(promise(2))).toMatchObject({ granted: false });
+  expect(await ballots.respond(prepareRequest(2))).toMatchObject({ granted: false });
   expect(storedPromises).toEqual([]);
   directory.isAwaitingNewId = false;
-  expect(await ballots.respond(promise(3))).toMatchObject({ granted: true });
+  expect(await ballots.respond(prepareRequest(3))).toMatchObject({ granted: true });
   expect(storedPromises).toHaveLength(1);
 });

@@ -25,7 +25,7 @@ const CATCH_UP_MS = 2_000;
 /** The longest time that a change takes. */
 const CHANGE_MS_MAX = 20_000;
 const CARTS = parseBucketName("carts");
-const CREATE = {
+const CREATE_CARTS = {
   kind: "put",
   name: CARTS,
   properties: { mode: "siblings" },
@@ -36,7 +36,7 @@ function setW(w: number): BucketChange {
   return { kind: "put", name: CARTS, properties: { w }, expect: "present" };
 }
 
-async function open(): Promise<VirtualCluster> {
+async function openCluster(): Promise<VirtualCluster> {
   const cluster = await VirtualCluster.open();
   await cluster.time.advance(1_000);
   return cluster;
@@ -66,24 +66,24 @@ async function converge(cluster: VirtualCluster): Promise<void> {
   await cluster.time.advance(2_000);
 }
 
-function clusterConfigOf(node: VirtualNode): string {
+function configJsonOf(node: VirtualNode): string {
   return JSON.stringify(clusterConfigJson(node.clusterConfig));
 }
 
 describe("a bucket change (3 nodes)", () => {
   test("times out as change-unknown when the disk of the node that runs it hangs", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const n1 = cluster.node(1);
     n1.disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
-    const error = await cluster.errorOf(n1.change(CREATE));
+    const error = await cluster.errorOf(n1.change(CREATE_CARTS));
     expect(error).toMatchObject({ code: "change-unknown", outcome: "unknown" });
   });
 
   test.each([1, 2, 3])(
     "sent to n%i is on every node by the time it is acknowledged",
     async (via) => {
-      const cluster = await open();
-      const clusterConfig = await cluster.run(cluster.node(via).change(CREATE));
+      const cluster = await openCluster();
+      const clusterConfig = await cluster.run(cluster.node(via).change(CREATE_CARTS));
       expect(clusterConfig.buckets.get(CARTS)).toMatchObject({
         mode: "siblings",
         n: 3,
@@ -103,9 +103,9 @@ describe("a bucket change (3 nodes)", () => {
   test("that only the coordinator has stored does not make writes fail with bucket-not-found", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const [first, ...others] = cluster.nodes;
-    if (first === undefined) throw new Error("four nodes");
+    if (first === undefined) throw new Error("expected four nodes");
     for (const { clock, disk } of others) disk.pause = () => sleep(clock, 50);
-    const change = first.change(CREATE);
+    const change = first.change(CREATE_CARTS);
     await cluster.time.runUntil(() => first.clusterConfig.buckets.has(CARTS));
     const puts = Array.from({ length: 16 }, (_, i) =>
       first.put(`k${i}`, "v", { bucket: CARTS }).then(
@@ -119,8 +119,8 @@ describe("a bucket change (3 nodes)", () => {
   });
 
   test("survives a power loss on all nodes", async () => {
-    const cluster = await open();
-    const { version } = await cluster.run(cluster.node(2).change(CREATE));
+    const cluster = await openCluster();
+    const { version } = await cluster.run(cluster.node(2).change(CREATE_CARTS));
     for (const node of cluster.nodes) node.losePower();
     for (const node of cluster.nodes) await cluster.run(node.start());
     expect(cluster.nodes.map(({ clusterConfig }) => clusterConfig.version)).toEqual(
@@ -131,39 +131,39 @@ describe("a bucket change (3 nodes)", () => {
   test.each([1, 2, 3])(
     "succeeds while n%i is down, and that node adopts it after restarting",
     async (down) => {
-      const cluster = await open();
-      const gone = cluster.node(down);
-      gone.kill();
-      const up = cluster.nodes.filter((node) => node !== gone);
+      const cluster = await openCluster();
+      const deadNode = cluster.node(down);
+      deadNode.kill();
+      const up = cluster.nodes.filter((node) => node !== deadNode);
       for (const [i, node] of up.entries()) {
         const name = parseBucketName(`b${i}`);
         const startedAt = cluster.time.now();
-        await cluster.run(node.change({ ...CREATE, name }));
+        await cluster.run(node.change({ ...CREATE_CARTS, name }));
         // The change waits at most until the dead node's configuration lease expires.
         expect(cluster.time.now() - startedAt).toBeLessThan(LEASE_EXPIRY_MS + 1_000);
         for (const { clusterConfig } of up) expect(clusterConfig.buckets.has(name)).toBe(true);
       }
-      await cluster.run(gone.start());
+      await cluster.run(deadNode.start());
       await converge(cluster);
-      expect(clusterConfigOf(gone)).toBe(clusterConfigOf(up[0] ?? gone));
+      expect(configJsonOf(deadNode)).toBe(configJsonOf(up[0] ?? deadNode));
     },
   );
 
   test("completes within 100 ms once a dead member's lease has expired", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     cluster.node(3).kill();
     await cluster.time.advance(LEASE_EXPIRY_MS);
     const startedAt = cluster.time.now();
-    await cluster.run(cluster.node(1).change(CREATE));
+    await cluster.run(cluster.node(1).change(CREATE_CARTS));
     expect(cluster.time.now() - startedAt).toBeLessThan(100);
   });
 
   test("is refused, and changes nothing, without a majority", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const n1 = cluster.node(1);
     cluster.node(2).kill();
     cluster.node(3).kill();
-    const failure = await failureOf(cluster.run(n1.change(CREATE)));
+    const failure = await failureOf(cluster.run(n1.change(CREATE_CARTS)));
     expect(failure).toMatchObject({ code: "members-missing", outcome: "not-applied" });
     expect(failure.message).toContain(
       "1 of the 2 votes that it needs (n2 cannot be reached, n3 cannot",
@@ -172,9 +172,9 @@ describe("a bucket change (3 nodes)", () => {
   });
 
   test("is acknowledged only after a partitioned member stops serving with the old configuration", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    await cluster.run(n1.change(CREATE));
+    await cluster.run(n1.change(CREATE_CARTS));
     cluster.cut([n3], [n1, n2]);
     const changed = n1.change(setW(3));
     await cluster.time.runUntil(() => n2.clusterConfig.buckets.get(CARTS)?.w === 3);
@@ -186,7 +186,7 @@ describe("a bucket change (3 nodes)", () => {
   });
 
   test("cannot reach a partitioned node, so that node rejects writes immediately once its lease expires", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
     await cluster.time.advance(2 * LEASE_EXPIRY_MS);
@@ -196,52 +196,51 @@ describe("a bucket change (3 nodes)", () => {
   });
 
   test("keeps earlier buckets when n1 has lost its disk and its heartbeats are dropped", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const isolationPolicy = isolateAfterChange(cluster, n3);
-    await cluster.run(n2.change(CREATE));
+    const normalDelivery = isolateAfterChange(cluster, n3);
+    await cluster.run(n2.change(CREATE_CARTS));
     n1.kill();
     n1.disk = new MemoryDisk();
-    cluster.deliveryPolicy = (message) =>
-      isHeartbeat(message, n1) ? [] : isolationPolicy(message);
+    cluster.deliveryPolicy = (message) => (isHeartbeat(message, n1) ? [] : normalDelivery(message));
     await cluster.run(n1.start());
     await cluster.time.advance(2_000);
-    const other = { ...CREATE, name: parseBucketName("other") };
+    const other = { ...CREATE_CARTS, name: parseBucketName("other") };
     const { buckets } = await cluster.run(n2.change(other));
     expect([...buckets.keys()]).toEqual(["default", "carts", "other"]);
-    cluster.deliveryPolicy = isolationPolicy;
+    cluster.deliveryPolicy = normalDelivery;
     await converge(cluster);
-    for (const node of [n1, n3]) expect(clusterConfigOf(node)).toBe(clusterConfigOf(n2));
+    for (const node of [n1, n3]) expect(configJsonOf(node)).toBe(configJsonOf(n2));
   });
 
   test("converges when n1 loses its disk while another member is still storing the previous change", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const isolationPolicy = isolateAfterChange(cluster, n2);
+    const normalDelivery = isolateAfterChange(cluster, n2);
     let resumeDisk = (): void => {};
     const diskResumed = new Promise<void>((resolve) => {
       resumeDisk = resolve;
     });
     n3.disk.pause = (work) =>
       work === "batch" && n1.clusterConfig.buckets.has(CARTS) ? diskResumed : Promise.resolve();
-    void n1.change(CREATE).catch(() => {});
+    void n1.change(CREATE_CARTS).catch(() => {});
     await cluster.time.advance(50);
     n1.kill();
     n1.disk = new MemoryDisk();
-    cluster.deliveryPolicy = isolationPolicy;
+    cluster.deliveryPolicy = normalDelivery;
     await cluster.run(n1.start());
     await cluster.time.advance(500);
-    const changed = n1.change({ ...CREATE, name: parseBucketName("other") });
+    const changed = n1.change({ ...CREATE_CARTS, name: parseBucketName("other") });
     await cluster.time.advance(200);
     resumeDisk();
     expect((await cluster.run(changed)).buckets.has(parseBucketName("other"))).toBe(true);
     await converge(cluster);
-    for (const node of [n2, n3]) expect(clusterConfigOf(node)).toBe(clusterConfigOf(n1));
+    for (const node of [n2, n3]) expect(configJsonOf(node)).toBe(configJsonOf(n1));
   });
 
   test("is serialised with a concurrent change, and both apply", async () => {
-    const cluster = await open();
-    const { version } = await cluster.run(cluster.node(1).change(CREATE));
+    const cluster = await openCluster();
+    const { version } = await cluster.run(cluster.node(1).change(CREATE_CARTS));
     await cluster.run(
       Promise.all([
         cluster.node(2).change({ kind: "put", name: CARTS, properties: { w: 3 }, expect: "any" }),
@@ -255,25 +254,25 @@ describe("a bucket change (3 nodes)", () => {
   });
 
   test("that removes a bucket hides its keys on every node, and the name cannot be reused", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    await cluster.run(n1.change(CREATE));
+    await cluster.run(n1.change(CREATE_CARTS));
     await cluster.run(n1.put("k", "v", { bucket: CARTS }));
     await cluster.run(n2.change({ kind: "remove", name: CARTS }));
     for (const node of cluster.nodes) {
       const failure = await failureOf(cluster.run(node.get("k", { bucket: CARTS })));
       expect([node.id, failure]).toMatchObject([node.id, { code: "bucket-not-found" }]);
     }
-    const again = await failureOf(cluster.run(n3.change(CREATE)));
+    const again = await failureOf(cluster.run(n3.change(CREATE_CARTS)));
     expect(again).toMatchObject({ code: "bucket-removed" });
   });
 });
 
 describe("a node without the newest configuration", () => {
   test.each([1, 2, 3])("fetches it before serving requests (n%i lost its disk)", async (wiped) => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const node = cluster.node(wiped);
-    await cluster.run(cluster.node(1).change(CREATE));
+    await cluster.run(cluster.node(1).change(CREATE_CARTS));
     await cluster.run(cluster.node(2).change(setW(3)));
     node.kill();
     node.disk = new MemoryDisk();
@@ -286,9 +285,9 @@ describe("a node without the newest configuration", () => {
   });
 
   test("rejects requests while it cannot reach any member", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const node = cluster.node(3);
-    await cluster.run(cluster.node(1).change(CREATE));
+    await cluster.run(cluster.node(1).change(CREATE_CARTS));
     node.kill();
     node.disk = new MemoryDisk();
     cluster.cut([node], [cluster.node(1), cluster.node(2)]);
@@ -304,7 +303,7 @@ describe("a node without the newest configuration", () => {
   ] as const)(
     "fails a %s after its timeout of %i ms or after 2 s, whichever is shorter",
     async (kind, timeoutMs) => {
-      const cluster = await open();
+      const cluster = await openCluster();
       const node = cluster.node(3);
       node.kill();
       node.disk = new MemoryDisk();
@@ -320,47 +319,47 @@ describe("a node without the newest configuration", () => {
   );
 
   test("catches up when a network partition heals", async () => {
-    const cluster = await open();
+    const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
-    await cluster.run(n2.change(CREATE));
+    await cluster.run(n2.change(CREATE_CARTS));
     expect(n3.clusterConfig.buckets.has(CARTS)).toBe(false);
     cluster.heal([n3], [n1, n2]);
     await converge(cluster);
-    expect(clusterConfigOf(n3)).toBe(clusterConfigOf(n1));
+    expect(configJsonOf(n3)).toBe(configJsonOf(n1));
   });
 });
 
 describe("a stored configuration", () => {
   const first = (peers: string) => firstClusterConfig(parsePeers(peers));
-  const THREE = first("n1=h1:1,n2=h2:2,n3=h3:3");
+  const THREE_MEMBERS = first("n1=h1:1,n2=h2:2,n3=h3:3");
 
-  async function stored(): Promise<MemoryDisk> {
-    const cluster = await open();
-    await cluster.run(cluster.node(1).change(CREATE));
+  async function diskWithCartsBucket(): Promise<MemoryDisk> {
+    const cluster = await openCluster();
+    await cluster.run(cluster.node(1).change(CREATE_CARTS));
     cluster.node(2).kill();
     return cluster.node(2).disk;
   }
 
   test("is loaded with its buckets", async () => {
-    const storage = await (await stored()).open();
-    const found = await findClusterConfig(parseNodeId("n1"), THREE, storage);
+    const storage = await (await diskWithCartsBucket()).open();
+    const found = await findClusterConfig(parseNodeId("n1"), THREE_MEMBERS, storage);
     expect([found.isStored, found.clusterConfig.buckets.has(CARTS)]).toEqual([true, true]);
   });
 
   test("survives repeated salvages, but is no longer trusted to be the newest", async () => {
-    let from = await (await stored()).open();
+    let from = await (await diskWithCartsBucket()).open();
     for (let time = 1; time <= 2; time++) {
       const to = await new MemoryDisk().open();
       await salvageDatabase({ from, to });
-      const found = await findClusterConfig(parseNodeId("n1"), THREE, to);
+      const found = await findClusterConfig(parseNodeId("n1"), THREE_MEMBERS, to);
       expect([found.isStored, found.clusterConfig.buckets.has(CARTS)]).toEqual([false, true]);
       from = to;
     }
   });
 
   test("fails with directory-refused if its buckets need more members than the peer list has", async () => {
-    const storage = await (await stored()).open();
+    const storage = await (await diskWithCartsBucket()).open();
     const failure = await failureOf(
       findClusterConfig(parseNodeId("n1"), first("n2=h2:2"), storage),
     );
@@ -371,12 +370,14 @@ describe("a stored configuration", () => {
   });
 
   test("fails with directory-damaged if it is corrupt", async () => {
-    const disk = await stored();
+    const disk = await diskWithCartsBucket();
     const key = metaKey("document");
     const corrupted = Uint8Array.from(disk.get(key) ?? []);
     corrupted[5] = (corrupted[5] ?? 0) ^ 1;
     disk.rot(key, corrupted);
-    const failure = await failureOf(findClusterConfig(parseNodeId("n1"), THREE, await disk.open()));
+    const failure = await failureOf(
+      findClusterConfig(parseNodeId("n1"), THREE_MEMBERS, await disk.open()),
+    );
     expect(failure).toMatchObject({ code: "directory-damaged" });
   });
 });
@@ -392,23 +393,23 @@ test("under random crashes, wipes and network partitions, each version has one c
   });
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 6 }), async (steps) => {
-      const cluster = await open();
+      const cluster = await openCluster();
       const seen = new Map<number, string>();
       const checkVersions = (): void => {
         for (const node of cluster.nodes) {
-          const text = clusterConfigOf(node);
+          const text = configJsonOf(node);
           const { version } = node.clusterConfig;
           expect(seen.get(version) ?? text).toBe(text);
           seen.set(version, text);
         }
       };
       let acknowledged = 0;
-      for (const { via, victimIndex, w, how, afterMs } of steps) {
+      for (const { via, victimIndex, w, how: fault, afterMs } of steps) {
         const victim = cluster.node(victimIndex + 1);
         const others = cluster.nodes.filter((node) => node !== victim);
         const change: BucketChange = { kind: "put", name: CARTS, properties: { w }, expect: "any" };
         // Only wipe a disk after its contents have reached the other nodes.
-        if (how === "wipe") await converge(cluster);
+        if (fault === "wipe") await converge(cluster);
         let hasEnded = false;
         const ended = cluster
           .node(via + 1)
@@ -425,22 +426,22 @@ test("under random crashes, wipes and network partitions, each version has one c
             hasEnded = true;
           });
         await cluster.time.advance(afterMs);
-        if (how === "cut") cluster.cut([victim], others);
-        if (how === "kill" || how === "wipe") victim.kill();
-        if (how === "wipe") victim.disk = new MemoryDisk();
+        if (fault === "cut") cluster.cut([victim], others);
+        if (fault === "kill" || fault === "wipe") victim.kill();
+        if (fault === "wipe") victim.disk = new MemoryDisk();
         // A request to a node that crashed never completes.
         const latest = cluster.time.now() + CHANGE_MS_MAX;
         await cluster.time.runUntil(() => hasEnded || cluster.time.now() > latest);
         if (hasEnded) await ended;
-        if (how === "cut") cluster.heal([victim], others);
-        if (how === "kill" || how === "wipe") await cluster.run(victim.start());
+        if (fault === "cut") cluster.heal([victim], others);
+        if (fault === "kill" || fault === "wipe") await cluster.run(victim.start());
         checkVersions();
       }
       await converge(cluster);
       checkVersions();
       for (const node of cluster.nodes) {
         expect(node.clusterConfig.version).toBeGreaterThanOrEqual(acknowledged);
-        expect(clusterConfigOf(node)).toBe(clusterConfigOf(cluster.node(1)));
+        expect(configJsonOf(node)).toBe(configJsonOf(cluster.node(1)));
       }
     }),
     { seed: 2, numRuns: 40 },

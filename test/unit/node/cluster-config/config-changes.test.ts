@@ -14,9 +14,9 @@ import { readClusterConfig } from "../../../../src/core/messages/cluster-config.
 import { ConfigChanges } from "../../../../src/node/cluster-config/config-changes.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 
-const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
+const INITIAL_CONFIG = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 
-function create(name: string): ConfigChange {
+function createBucket(name: string): ConfigChange {
   return { kind: "put", name: parseBucketName(name), properties: {}, expect: "any" };
 }
 
@@ -42,16 +42,16 @@ async function applyChange(
       },
     },
     releases: () => [],
-    majority: { change: () => Promise.reject(new Error("no majority decides")) },
+    majority: { change: () => Promise.reject(new Error("unexpected majority vote")) },
     isResponding: () => true,
     client: {
       send: (member, question) => {
         if (question.ask === "adopt") {
-          const sent = readClusterConfig(question.document, FIRST.layout);
+          const sent = readClusterConfig(question.document, INITIAL_CONFIG.layout);
           const own = configs.get(member);
           if (own === undefined || sent.version > own.version) configs.set(member, sent);
         }
-        return Promise.resolve({ kind: "ok", value: configs.get(member) ?? FIRST });
+        return Promise.resolve({ kind: "ok", value: configs.get(member) ?? INITIAL_CONFIG });
       },
     },
   });
@@ -60,19 +60,33 @@ async function applyChange(
 }
 
 test("the next change replaces two conflicting, unacknowledged configurations of the same version", async () => {
-  const [a, b] = [create("a"), create("b")];
-  const conflicting = [FIRST, changedConfig(FIRST, a), changedConfig(FIRST, b)] as const;
+  const [a, b] = [createBucket("a"), createBucket("b")];
+  const conflicting = [
+    INITIAL_CONFIG,
+    changedConfig(INITIAL_CONFIG, a),
+    changedConfig(INITIAL_CONFIG, b),
+  ] as const;
   const [result, versions] = await applyChange(a, conflicting);
   expect([result.version, [...result.buckets.keys()]]).toEqual([3, ["default", "a"]]);
   expect(versions).toEqual([3, 3, 3]);
 });
 
 test("of two configurations with the same version, the one finalised at the later release wins", async () => {
-  const former = changedConfig(FIRST, finaliseChange(new Uint8Array(8), FIRST_FINAL_RELEASE));
-  const final = changedConfig(former, finaliseChange(new Uint8Array(8)));
-  const conflicting = [changedConfig(former, create("a")), final, former] as const;
-  const [result, versions] = await applyChange(create("b"), conflicting);
-  expect([result.finality, [...result.buckets.keys()]]).toEqual([final.finality, ["default", "b"]]);
+  const earlierRelease = changedConfig(
+    INITIAL_CONFIG,
+    finaliseChange(new Uint8Array(8), FIRST_FINAL_RELEASE),
+  );
+  const laterRelease = changedConfig(earlierRelease, finaliseChange(new Uint8Array(8)));
+  const conflicting = [
+    changedConfig(earlierRelease, createBucket("a")),
+    laterRelease,
+    earlierRelease,
+  ] as const;
+  const [result, versions] = await applyChange(createBucket("b"), conflicting);
+  expect([result.finality, [...result.buckets.keys()]]).toEqual([
+    laterRelease.finality,
+    ["default", "b"],
+  ]);
   expect(versions).toEqual([4, 4, 4]);
 });
 
@@ -82,15 +96,15 @@ test("a node that knows none of the current members rejects a change", async () 
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
     configManager: {
       checkMembers: () => {
-        throw new KvError("starting-or-draining", "it has nobody to ask");
+        throw new KvError("starting-or-draining", "no known members");
       },
       current: firstClusterConfig(parsePeers("n1=h1:1")),
-      adopt: () => Promise.reject(new Error("nothing is stored")),
+      adopt: () => Promise.reject(new Error("unexpected adopt")),
     },
     releases: () => [],
-    majority: { change: () => Promise.reject(new Error("no majority decides")) },
+    majority: { change: () => Promise.reject(new Error("unexpected majority vote")) },
     isResponding: () => true,
-    client: { send: () => Promise.reject(new Error("nobody is asked")) },
+    client: { send: () => Promise.reject(new Error("unexpected request")) },
   });
-  await expect(changes.change(create("a"))).rejects.toThrow("it has nobody to ask");
+  await expect(changes.change(createBucket("a"))).rejects.toThrow("no known members");
 });

@@ -12,19 +12,19 @@ import { ConfigClient } from "../../../../src/node/cluster-config/config-client.
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
-const OF_THREE: ClusterConfig = {
+const THREE_MEMBERS: ClusterConfig = {
   ...firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")),
   version: 5,
 };
-const OF_FOUR: ClusterConfig = {
-  ...OF_THREE,
+const FOUR_MEMBERS: ClusterConfig = {
+  ...THREE_MEMBERS,
   version: 6,
   layout: new Layout({ number: 2, members: parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4") }),
 };
 
 /** Sends the request with three members configured; a fourth has joined when the response arrives. */
 function fetchDuringJoin(peerConfig: ClusterConfig): Promise<ReplicaResponse<ClusterConfig>> {
-  let current = OF_THREE;
+  let current = THREE_MEMBERS;
   const writer = new ByteWriter();
   encodeConfigResponse(writer, { kind: "document", document: clusterConfigJson(peerConfig) });
   const client = new ConfigClient({
@@ -32,7 +32,7 @@ function fetchDuringJoin(peerConfig: ClusterConfig): Promise<ReplicaResponse<Clu
     clusterConfig: () => current,
     transport: {
       send: (_, request) => {
-        current = OF_FOUR;
+        current = FOUR_MEMBERS;
         request.onReply({ kind: "payload", payload: writer.written() });
       },
     },
@@ -41,11 +41,11 @@ function fetchDuringJoin(peerConfig: ClusterConfig): Promise<ReplicaResponse<Clu
 }
 
 test("a response with the initial layout keeps its epoch when the members change during the request", async () => {
-  const response = await fetchDuringJoin(OF_THREE);
-  expect(response.kind === "ok" && response.value.layout.epoch).toEqual(OF_THREE.layout.epoch);
+  const response = await fetchDuringJoin(THREE_MEMBERS);
+  expect(response.kind === "ok" && response.value.layout.epoch).toEqual(THREE_MEMBERS.layout.epoch);
 });
 
 test("a response with the node's current layout reuses the existing Layout object", async () => {
-  const response = await fetchDuringJoin(OF_FOUR);
-  expect(response.kind === "ok" && response.value.layout).toBe(OF_FOUR.layout);
+  const response = await fetchDuringJoin(FOUR_MEMBERS);
+  expect(response.kind === "ok" && response.value.layout).toBe(FOUR_MEMBERS.layout);
 });

@@ -29,7 +29,7 @@ function configManagerOf(
     hasPart: (by) => isMember(by, parseNodeId(self)),
     clock: new VirtualTime({ drain }).clock(),
     telemetry: new RecordingTelemetry(),
-    client: { send: () => Promise.reject(new Error("nobody is asked")) },
+    client: { send: () => Promise.reject(new Error("unexpected request")) },
     current: new CurrentConfig(clusterConfig),
     membership: { follow: () => [], nodeInfoOf: () => undefined, isRemoved: false },
     store: { hadConfig: isStored, putClusterConfig: put },
@@ -37,74 +37,76 @@ function configManagerOf(
 }
 
 test("a configuration that is being stored is not overwritten by its predecessor", async () => {
-  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
+  const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const storage = await new MemoryDisk().open();
-  const configManager = configManagerOf("n1", { clusterConfig: first, isStored: false }, (write) =>
-    storage.batch([write], { sync: true }),
+  const configManager = configManagerOf(
+    "n1",
+    { clusterConfig: initial, isStored: false },
+    (write) => storage.batch([write], { sync: true }),
   );
-  const adopted = configManager.adopt({ ...first, version: 2 });
+  const adopted = configManager.adopt({ ...initial, version: 2 });
   await Promise.resolve();
   // The last outstanding heartbeat response: n2 has not seen any change yet.
   configManager.onHeartbeatResponse(parseNodeId("n2"), 0);
   await adopted;
   await drain();
   expect(configManager.current.version).toBe(2);
-  expect((await findClusterConfig(parseNodeId("n1"), first, storage)).clusterConfig.version).toBe(
+  expect((await findClusterConfig(parseNodeId("n1"), initial, storage)).clusterConfig.version).toBe(
     2,
   );
 });
 
 test("a node ignores a non-member's later layout epoch once a member confirms its configuration version", async () => {
-  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const configManager = configManagerOf("n2", {
-    clusterConfig: { ...first, version: 5 },
+    clusterConfig: { ...initial, version: 5 },
     isStored: true,
   });
   configManager.onLaterEpoch();
   expect(configManager.isBehind).toBe(true);
-  const served = configManager.caughtUp("not-applied", 1_000);
+  const caughtUp = configManager.caughtUp("not-applied", 1_000);
   configManager.onHeartbeatResponse(parseNodeId("n3"), 5);
-  await served;
+  await caughtUp;
   configManager.onLaterEpoch();
   expect(configManager.isBehind).toBe(false);
 });
 
 test("a node stops waiting for a newer version when the only peer that had it returns wiped", async () => {
-  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+  const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const configManager = configManagerOf("n2", {
-    clusterConfig: { ...first, version: 5 },
+    clusterConfig: { ...initial, version: 5 },
     isStored: true,
   });
   const [n1, n3] = [parseNodeId("n1"), parseNodeId("n3")];
   configManager.onHeartbeatResponse(n1, 6);
   configManager.onHeartbeatResponse(n3, 5);
   expect(configManager.isBehind).toBe(true);
-  const served = configManager.caughtUp("not-applied", 1_000);
+  const caughtUp = configManager.caughtUp("not-applied", 1_000);
   configManager.onHeartbeatResponse(n1, 0);
-  await served;
+  await caughtUp;
   expect(configManager.isBehind).toBe(false);
 });
 
 test("a node that knows none of the current members cannot form its own cluster by adopting a change", async () => {
-  const first = firstClusterConfig(parsePeers("n1=h:1"));
-  const configManager = configManagerOf("n1", { clusterConfig: first, isStored: true });
+  const initial = firstClusterConfig(parsePeers("n1=h:1"));
+  const configManager = configManagerOf("n1", { clusterConfig: initial, isStored: true });
   configManager.checkMembers();
   configManager.onLaterEpoch();
   expect(() => configManager.checkMembers()).toThrow("lists none of the current members");
   // A change that was already in flight.
-  await configManager.adopt({ ...first, version: 2 });
+  await configManager.adopt({ ...initial, version: 2 });
   expect(configManager.hasClusterConfig).toBe(false);
 });
 
 test("a finalised configuration rejects a successor that is unfinalised, from another cluster or from an earlier release", async () => {
   const finality = { release: FORMAT_RELEASE, identity: "0123456789abcdef" };
-  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
-  const clusterConfig = { ...first, version: 2, finality };
+  const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
+  const clusterConfig = { ...initial, version: 2, finality };
   const configManager = configManagerOf("n1", { clusterConfig, isStored: true });
-  const other = { ...finality, identity: "fedcba9876543210" };
-  const former = { ...finality, release: FIRST_FINAL_RELEASE };
-  for (const foreign of [undefined, other, former]) {
-    const adopted = configManager.adopt({ ...first, version: 9, finality: foreign });
+  const otherCluster = { ...finality, identity: "fedcba9876543210" };
+  const older = { ...finality, release: FIRST_FINAL_RELEASE };
+  for (const foreign of [undefined, otherCluster, older]) {
+    const adopted = configManager.adopt({ ...initial, version: 9, finality: foreign });
     await expect(adopted).rejects.toThrow("a different cluster");
   }
   expect(configManager.current).toBe(clusterConfig);
@@ -113,18 +115,20 @@ test("a finalised configuration rejects a successor that is unfinalised, from an
 });
 
 test("a multi-part salvage prefers the finalised configuration to an unfinalised one with a higher version", async () => {
-  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
+  const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const finality = { release: "0.2.0", identity: "0123456789abcdef" };
-  const [former, final, to] = await Promise.all([0, 1, 2].map(() => new MemoryDisk().open()));
-  if (former === undefined || final === undefined || to === undefined)
-    throw new Error("three disks");
-  const adopting = async (storage: typeof to, clusterConfig: typeof first): Promise<void> => {
+  const [older, finalised, to] = await Promise.all([0, 1, 2].map(() => new MemoryDisk().open()));
+  if (older === undefined || finalised === undefined || to === undefined)
+    throw new Error("expected three disks");
+  const storeConfig = async (storage: typeof to, clusterConfig: typeof initial): Promise<void> => {
     const put = (write: StorageWrite) => storage.batch([write], { sync: true });
-    await configManagerOf("n1", { clusterConfig: first, isStored: true }, put).adopt(clusterConfig);
+    await configManagerOf("n1", { clusterConfig: initial, isStored: true }, put).adopt(
+      clusterConfig,
+    );
   };
-  await adopting(former, { ...first, version: 9 });
-  await adopting(final, { ...first, version: 2, finality });
-  for (const from of [former, final, former]) await salvageDatabase({ from, to, isPart: true });
-  const { clusterConfig } = await findClusterConfig(parseNodeId("n1"), first, to);
+  await storeConfig(older, { ...initial, version: 9 });
+  await storeConfig(finalised, { ...initial, version: 2, finality });
+  for (const from of [older, finalised, older]) await salvageDatabase({ from, to, isPart: true });
+  const { clusterConfig } = await findClusterConfig(parseNodeId("n1"), initial, to);
   expect(clusterConfig).toMatchObject({ version: 2, finality });
 });

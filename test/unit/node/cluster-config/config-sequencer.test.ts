@@ -13,9 +13,9 @@ import { ConfigChanges } from "../../../../src/node/cluster-config/config-change
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 
 /** The configuration of n1, which lost its disk and restarted with the original peer list. */
-const FIRST = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
+const INITIAL_CONFIG = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 
-const create = (name: string): ConfigChange => ({
+const createBucket = (name: string): ConfigChange => ({
   kind: "put",
   name: parseBucketName(name),
   properties: {},
@@ -23,13 +23,13 @@ const create = (name: string): ConfigChange => ({
 });
 
 /** The configuration after this node has joined. */
-function joined(id: string): ClusterConfig {
+function configAfterJoin(id: string): ClusterConfig {
   const address = { host: id, port: 1 };
   const add: ConfigChange = {
     kind: "add-member",
     member: { id: parseNodeId(id), zone: undefined, address },
   };
-  let clusterConfig = changedConfig(FIRST, add);
+  let clusterConfig = changedConfig(INITIAL_CONFIG, add);
   while (clusterConfig.layout.transfer !== undefined) {
     const epoch = clusterConfig.layout.epoch.number;
     clusterConfig = changedConfig(clusterConfig, { kind: "advance", epoch });
@@ -48,7 +48,7 @@ function changesOnN1(
     configManager: {
       checkMembers: () => undefined,
       get current() {
-        return configs.get("n1") ?? FIRST;
+        return configs.get("n1") ?? INITIAL_CONFIG;
       },
       adopt: (clusterConfig) => {
         configs.set("n1", clusterConfig);
@@ -58,54 +58,54 @@ function changesOnN1(
     releases: () => [
       { id: parseNodeId("n1"), release: "0.1.0", since: undefined, identity: undefined },
     ],
-    majority: { change: () => Promise.reject(new Error("no majority decides")) },
+    majority: { change: () => Promise.reject(new Error("unexpected majority vote")) },
     isResponding: () => true,
     client: {
       send: (member, question) => {
         if (question.ask === "adopt") beforeAdopting(member);
-        const own = configs.get(member) ?? FIRST;
+        const own = configs.get(member) ?? INITIAL_CONFIG;
         if (question.ask === "adopt") {
           const sent = readClusterConfig(question.document, own.layout);
           if (sent.version > own.version) configs.set(member, sent);
         }
-        return Promise.resolve({ kind: "ok", value: configs.get(member) ?? FIRST });
+        return Promise.resolve({ kind: "ok", value: configs.get(member) ?? INITIAL_CONFIG });
       },
     },
   });
 }
 
 test("a change builds on a configuration that only a recently joined member has", async () => {
-  const steady = joined("n4");
-  const unfinished = changedConfig(steady, { kind: "remove-member", id: parseNodeId("n3") });
+  const afterJoin = configAfterJoin("n4");
+  const unfinished = changedConfig(afterJoin, { kind: "remove-member", id: parseNodeId("n3") });
   const configs = new Map([
-    ["n1", FIRST],
-    ["n2", steady],
-    ["n3", steady],
+    ["n1", INITIAL_CONFIG],
+    ["n2", afterJoin],
+    ["n3", afterJoin],
     ["n4", unfinished],
   ]);
-  const result = await changesOnN1(configs).change(create("a"));
+  const result = await changesOnN1(configs).change(createBucket("a"));
   expect(result.version).toBe(unfinished.version + 1);
   expect(new Set([...configs.values()].map(({ layout }) => layout.epoch.hash)).size).toBe(1);
 });
 
 test("a node that is no longer the sequencer detects this and rejects the change", async () => {
-  const steady = joined("n0");
+  const afterJoin = configAfterJoin("n0");
   const configs = new Map([
-    ["n0", steady],
-    ["n1", FIRST],
-    ["n2", steady],
-    ["n3", steady],
+    ["n0", afterJoin],
+    ["n1", INITIAL_CONFIG],
+    ["n2", afterJoin],
+    ["n3", afterJoin],
   ]);
-  await expect(changesOnN1(configs).change(create("a"))).rejects.toMatchObject({
+  await expect(changesOnN1(configs).change(createBucket("a"))).rejects.toMatchObject({
     code: "members-missing",
   });
-  expect(configs.get("n2")).toBe(steady);
+  expect(configs.get("n2")).toBe(afterJoin);
 });
 
 test("a change builds on a configuration that only the joining node has received", async () => {
   const address = { host: "n4", port: 1 };
   const id = parseNodeId("n4");
-  const planned = changedConfig(FIRST, {
+  const planned = changedConfig(INITIAL_CONFIG, {
     kind: "add-member",
     member: { id, zone: undefined, address },
   });
@@ -123,10 +123,10 @@ test("a change builds on a configuration that only the joining node has received
 });
 
 test("a change fails as change-unknown if a member concurrently adopts another configuration of the same version", async () => {
-  const rival = changedConfig(FIRST, create("b"));
+  const conflicting = changedConfig(INITIAL_CONFIG, createBucket("b"));
   const configs = new Map<string, ClusterConfig>();
   const changes = changesOnN1(configs, (member) => {
-    if (member === "n2") configs.set("n2", rival);
+    if (member === "n2") configs.set("n2", conflicting);
   });
-  await expect(changes.change(create("a"))).rejects.toMatchObject({ code: "change-unknown" });
+  await expect(changes.change(createBucket("a"))).rejects.toMatchObject({ code: "change-unknown" });
 });

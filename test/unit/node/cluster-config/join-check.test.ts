@@ -11,12 +11,12 @@ import { JoinCheck } from "../../../../src/node/cluster-config/join-check.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
-const A = parseZone("a");
+const ZONE_A = parseZone("a");
 
 /** The configuration as if node `own` had been started in zone a. */
 function inZoneA(clusterConfig: ClusterConfig, own: string): ClusterConfig {
   const members = clusterConfig.layout.members.map((member) =>
-    member.id === own ? { ...member, zone: A } : member,
+    member.id === own ? { ...member, zone: ZONE_A } : member,
   );
   return { ...clusterConfig, layout: new Layout({ number: 1, members }) };
 }
@@ -33,7 +33,7 @@ test("adding a node in a zone other than its own is rejected, and the error name
     message: "n4 was started in zone a, but the change puts it in no zone",
   });
   expect(n1.clusterConfig.layout.transfer).toBeUndefined();
-  const member = { id: n4.id, zone: A, address: { host: "n4", port: 1 } };
+  const member = { id: n4.id, zone: ZONE_A, address: { host: "n4", port: 1 } };
   await cluster.run(n1.change({ kind: "add-member", member }));
   await cluster.time.runUntil(() => n1.clusterConfig.layout.isFullMember(n4.id));
 });

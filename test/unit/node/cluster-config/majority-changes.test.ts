@@ -10,26 +10,26 @@ import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const [N1, N2, N3] = ["n1", "n2", "n3"].map(parseNodeId) as [NodeId, NodeId, NodeId];
-const directoryOf = (id: NodeId): string => id.slice(1).repeat(16);
-const voters = new Map([N1, N2, N3].map((id) => [id, directoryOf(id)]));
+const directoryIdOf = (id: NodeId): string => id.slice(1).repeat(16);
+const voters = new Map([N1, N2, N3].map((id) => [id, directoryIdOf(id)]));
 const current = { ...clusterConfigOf([N1, N2, N3]), voters };
 
 /** The vote of a member that grants every request and has just renewed its peers' leases. */
 function voteOf(id: NodeId, { ask }: VoteRequest): ConfigVote {
   const version = current.version + (ask === "take" ? 1 : 0);
   const quietMs = { [N1]: 0, [N2]: 0, [N3]: 0 };
-  return { directory: directoryOf(id), claims: false, version, granted: true, quietMs };
+  return { directory: directoryIdOf(id), claims: false, version, granted: true, quietMs };
 }
 
 test("a member that cannot store its own change waits for its lease to expire before acknowledging it", async () => {
   const time = new VirtualTime({ drain });
-  const full = new StorageError("no-space", "the disk is full");
+  const diskFull = new StorageError("no-space", "the disk is full");
   const changes = new MajorityChanges({
     self: N1,
-    ballots: { respond: () => Promise.reject(full) },
+    ballots: { respond: () => Promise.reject(diskFull) },
     client: { vote: async (id, request) => ({ kind: "ok", value: voteOf(id, request) }) },
     clock: time.clock(),
-    configManager: { current, adopt: () => Promise.reject(full) },
+    configManager: { current, adopt: () => Promise.reject(diskFull) },
     // Every member has the configuration that this member still uses.
     membership: {
       responseOf: () => undefined,

@@ -13,7 +13,8 @@ async function newCluster(
   syncMs: number,
 ): Promise<readonly [VirtualNode, VirtualNode, VirtualNode]> {
   const [n1, n2, n3] = cluster.nodes;
-  if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("three nodes");
+  if (n1 === undefined || n2 === undefined || n3 === undefined)
+    throw new Error("expected three nodes");
   for (const { disk, clock } of cluster.nodes) {
     disk.pause = (work) => (work === "sync" ? sleep(clock, syncMs) : Promise.resolve());
   }
@@ -46,7 +47,7 @@ test("a bucket created during bootstrap survives a full restart and the loss of 
 test("a wiped node fetches the newest configuration when all nodes restart together", async () => {
   const cluster = await VirtualCluster.open();
   const [n1] = cluster.nodes;
-  if (n1 === undefined) throw new Error("three nodes");
+  if (n1 === undefined) throw new Error("expected three nodes");
   await cluster.run(n1.change({ kind: "put", name: CARTS, properties: {}, expect: "any" }));
   await cluster.run(n1.put("k", "v", { bucket: CARTS }));
   for (const node of cluster.nodes) node.kill();
@@ -85,7 +86,7 @@ describe("a new cluster (N=3 R=W=2)", () => {
   test("accepts a bucket with a change feed immediately after starting", async () => {
     const cluster = VirtualCluster.stopped();
     const [n1] = cluster.nodes;
-    if (n1 === undefined) throw new Error("three nodes");
+    if (n1 === undefined) throw new Error("expected three nodes");
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
     const withChangeFeed = {
       kind: "put",

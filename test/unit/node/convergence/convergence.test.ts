@@ -11,7 +11,7 @@ import { keysOfPartitionZero } from "../support.ts";
 /** Without hints and background rounds, only a requested repair changes a replica. */
 const options = { antiEntropyKeysPerSecond: 0 };
 
-async function repaired(
+async function runRepair(
   cluster: VirtualCluster,
   via = cluster.node(1),
 ): Promise<readonly MemberConvergence[]> {
@@ -32,7 +32,7 @@ function states(members: readonly MemberConvergence[]): string {
   return members.map(({ state }) => state).join(" ");
 }
 
-async function missWrite(cluster: VirtualCluster): Promise<void> {
+async function writeWhileN3IsDown(cluster: VirtualCluster): Promise<void> {
   await cluster.run(cluster.node(3).stop());
   await cluster.run(cluster.node(1).put("k", "v"));
   await cluster.run(cluster.node(3).start());
@@ -45,26 +45,26 @@ test.each(["lww", "siblings", "strong"] as const)(
   "a repair copies a missed write and verifies all members (%s)",
   async (mode) => {
     const cluster = await VirtualCluster.open({ options, bucket: { mode } });
-    await missWrite(cluster);
+    await writeWhileN3IsDown(cluster);
     const node = cluster.node(3);
     const { members } = await cluster.run(node.convergence("show"));
     expect(members[2]).toMatchObject({ state: "unverified", verifiedAgoMs: null, repair: null });
-    const begunMs = node.clock.wallMs();
-    expect(states(await repaired(cluster))).toBe("verified verified verified");
+    const startedAtMs = node.clock.wallMs();
+    expect(states(await runRepair(cluster))).toBe("verified verified verified");
     expect(cluster.divergentKeys(["k"])).toEqual([]);
     node.showState();
     expect(node.telemetry.gauge("replicaBehind")).toBe(0);
-    expect(node.telemetry.gauge("replicaVerified")).toBeGreaterThanOrEqual(begunMs / 1_000);
+    expect(node.telemetry.gauge("replicaVerified")).toBeGreaterThanOrEqual(startedAtMs / 1_000);
   },
 );
 
 test("a member whose disk is too full to store a missed write is reported as behind", async () => {
   const cluster = await VirtualCluster.open({ options });
-  await missWrite(cluster);
+  await writeWhileN3IsDown(cluster);
   const node = cluster.node(3);
   node.disk.capacityBytes -= node.disk.freeBytes;
   await cluster.time.advance(10_000);
-  const members = await repaired(cluster);
+  const members = await runRepair(cluster);
   expect(states(members)).toBe("verified verified behind");
   expect(members[2]?.reason).toContain("too little disk space");
   node.showState();
@@ -73,10 +73,10 @@ test("a member whose disk is too full to store a missed write is reported as beh
 
 test("with a dead member nobody is verified, although an earlier repair succeeded", async () => {
   const cluster = await VirtualCluster.open({ options });
-  await repaired(cluster);
+  await runRepair(cluster);
   cluster.node(3).kill();
   await cluster.time.advance(5_000);
-  const members = await repaired(cluster);
+  const members = await runRepair(cluster);
   expect(states(members)).toBe("unverified unverified unknown");
   expect(members[0]?.reason).toContain("n3 (unreachable)");
   expect(members[0]?.verifiedAgoMs).toBeGreaterThanOrEqual(5_000);
@@ -85,8 +85,8 @@ test("with a dead member nobody is verified, although an earlier repair succeede
 test("a member that does not support on-demand repair is reported as unknown", async () => {
   const cluster = await VirtualCluster.open({ options });
   cluster.node(3).handshakeOverrides = { features: [] };
-  await missWrite(cluster);
-  const members = await repaired(cluster);
+  await writeWhileN3IsDown(cluster);
+  const members = await runRepair(cluster);
   expect(states(members)).toBe("unverified unverified unknown");
   expect(members[2]?.reason).toContain("does not report or start repairs");
 });
@@ -94,7 +94,7 @@ test("a member that does not support on-demand repair is reported as unknown", a
 test.each([1, 3])("a coordinator-only node relays a repair to %i members", async (nodes) => {
   const cluster = await VirtualCluster.open({ nodes, options });
   await cluster.untilFinalised();
-  const members = await repaired(cluster, await cluster.coordinator());
+  const members = await runRepair(cluster, await cluster.coordinator());
   expect(members).toMatchObject(
     Array.from({ length: nodes }, () => ({ state: "verified", repair: { running: false } })),
   );
@@ -119,23 +119,23 @@ async function withoutTreeBuilder(
 test("a stale Merkle tree does not prevent verifying members that do not replicate its partition", async () => {
   const { cluster, invalidate } = await withoutTreeBuilder(5);
   invalidate();
-  const verified = (await repaired(cluster)).filter(({ state }) => state === "verified");
+  const verified = (await runRepair(cluster)).filter(({ state }) => state === "verified");
   expect(verified.length).toBeGreaterThanOrEqual(2);
 });
 
 test("a member that has discarded a tree is no longer verified, nor are its replicas after a repair", async () => {
   const { cluster, invalidate } = await withoutTreeBuilder(3);
-  await repaired(cluster);
+  await runRepair(cluster);
   invalidate();
   const { members } = await cluster.run(cluster.node(1).convergence("show"));
   expect(members.map(({ reason }) => reason)).toContain("it is building its Merkle trees");
-  expect(states(await repaired(cluster))).toBe("unverified unverified unverified");
+  expect(states(await runRepair(cluster))).toBe("unverified unverified unverified");
 });
 
 test("a requested repair keeps running while the member builds its trees", async () => {
   const { cluster, invalidate } = await withoutTreeBuilder(3);
   invalidate();
-  await repaired(cluster);
+  await runRepair(cluster);
   await cluster.time.advance(30_000);
   const { members } = await cluster.run(cluster.node(1).convergence("show"));
   expect(members.filter(({ repair }) => repair?.running === true)).toHaveLength(1);
@@ -148,7 +148,7 @@ test("after a long rebuild, the member and its peers are verified within seconds
   });
   await cluster.run(cluster.node(1).put(keysOfPartitionZero(1).join(), "v"));
   invalidate();
-  expect(states(await repaired(cluster))).toBe("unverified unverified unverified");
+  expect(states(await runRepair(cluster))).toBe("unverified unverified unverified");
   await cluster.time.advance(80_000);
   build();
   await cluster.time.advance(3_000);

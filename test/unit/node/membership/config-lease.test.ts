@@ -22,11 +22,12 @@ test("a voter that is partitioned after accepting a change stops serving (N=2 R=
     if (isAccepted && (from === n1.id || to === n1.id)) return [];
     const decoded = leg === "request" && to === n1.id ? decodeRequest(payload).request : undefined;
     const question = decoded?.kind === "document" ? decoded.question : undefined;
-    const isTaken =
+    const isCommit =
       question?.ask === "take" && JSON.stringify(question.document).includes(`"voters":{"n1"`);
-    const isVote = isTaken && /"voters":\{[^}]*"n3"/.test(JSON.stringify(question.document));
-    isAccepted ||= isVote;
-    return isVote ? [] : [LATENCY_MS];
+    const addsN3AsVoter =
+      isCommit && /"voters":\{[^}]*"n3"/.test(JSON.stringify(question.document));
+    isAccepted ||= addsN3AsVoter;
+    return addsN3AsVoter ? [] : [LATENCY_MS];
   };
   await cluster.run(
     n2.change({

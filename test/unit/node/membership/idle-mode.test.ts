@@ -25,36 +25,36 @@ async function heartbeatsDuring(
   cluster: VirtualCluster,
   ms: number,
 ): Promise<readonly SentHeartbeat[]> {
-  const beats: SentHeartbeat[] = [];
+  const heartbeats: SentHeartbeat[] = [];
   const { deliveryPolicy } = cluster;
   cluster.deliveryPolicy = (message) => {
     const { from, leg, payload, to } = message;
-    const isBeat = leg === "request" && decodeRequest(payload).request.kind === "heartbeat";
-    if (isBeat) beats.push({ from, to });
+    const isHeartbeat = leg === "request" && decodeRequest(payload).request.kind === "heartbeat";
+    if (isHeartbeat) heartbeats.push({ from, to });
     return deliveryPolicy(message);
   };
   await cluster.time.advance(ms);
   cluster.deliveryPolicy = deliveryPolicy;
-  return beats;
+  return heartbeats;
 }
 
 /** The mean interval between heartbeats from one node to another. */
 async function meanIntervalMs(cluster: VirtualCluster, withinMs: number): Promise<number> {
   const { length } = cluster.nodes;
-  const beats = await heartbeatsDuring(cluster, withinMs);
-  return (withinMs * length * (length - 1)) / beats.length;
+  const heartbeats = await heartbeatsDuring(cluster, withinMs);
+  return (withinMs * length * (length - 1)) / heartbeats.length;
 }
 
 describe("members in idle mode", () => {
   test.each([
-    { nodes: 3, least: 650, most: 850 },
-    { nodes: 6, least: 1_600, most: 2_100 },
+    { nodes: 3, minMs: 650, maxMs: 850 },
+    { nodes: 6, minMs: 1_600, maxMs: 2_100 },
   ])(
-    "send heartbeats every $least to $most ms in a cluster of $nodes",
-    async ({ nodes, least, most }) => {
+    "send heartbeats every $minMs to $maxMs ms in a cluster of $nodes",
+    async ({ nodes, minMs, maxMs }) => {
       const ms = await meanIntervalMs(await idleCluster(nodes), 20_000);
-      expect(ms).toBeGreaterThan(least);
-      expect(ms).toBeLessThan(most);
+      expect(ms).toBeGreaterThan(minMs);
+      expect(ms).toBeLessThan(maxMs);
     },
   );
 
@@ -80,14 +80,14 @@ describe("members in idle mode", () => {
 
   test("leave idle mode while a clock is an hour ahead, and re-enter it once the clock is corrected", async () => {
     const cluster = await idleCluster(3);
-    const wrong = cluster.node(2);
-    wrong.wallOffsetMs = 3_600_000;
+    const skewed = cluster.node(2);
+    skewed.wallOffsetMs = 3_600_000;
     await cluster.time.advance(3 * IDLE_AFTER_MS);
-    expect((await cluster.errorOf(wrong.get("k"))).code).toBe("clock-unsafe");
-    const beats = await heartbeatsDuring(cluster, 2_000);
-    expect(beats.filter(({ from }) => from === wrong.id).length).toBeGreaterThanOrEqual(16);
-    wrong.wallOffsetMs = 0;
-    await cluster.run(wrong.put("k", "v"));
+    expect((await cluster.errorOf(skewed.get("k"))).code).toBe("clock-unsafe");
+    const heartbeats = await heartbeatsDuring(cluster, 2_000);
+    expect(heartbeats.filter(({ from }) => from === skewed.id).length).toBeGreaterThanOrEqual(16);
+    skewed.wallOffsetMs = 0;
+    await cluster.run(skewed.put("k", "v"));
     await cluster.time.advance(3 * IDLE_AFTER_MS);
     expect(await meanIntervalMs(cluster, 10_000)).toBeGreaterThan(650);
   });
@@ -117,8 +117,8 @@ describe("members in idle mode", () => {
     for (const isFull of [true, false, true, false, true, false]) {
       node.disk.capacityBytes = isFull ? capacityBytes - freeBytes : capacityBytes;
       await cluster.time.runUntil(() => node.readOnly === isFull, { withinMs: 2_000 });
-      const beats = await heartbeatsDuring(cluster, HEARTBEAT_MS);
-      const targets = beats.filter(({ from }) => from === node.id).map(({ to }) => to);
+      const heartbeats = await heartbeatsDuring(cluster, HEARTBEAT_MS);
+      const targets = heartbeats.filter(({ from }) => from === node.id).map(({ to }) => to);
       expect(new Set(targets).size).toBe(2);
       await cluster.time.advance(2 * IDLE_AFTER_MS);
     }
@@ -130,8 +130,8 @@ describe("members in idle mode", () => {
     await cluster.run(busy.stop());
     await cluster.run(busy.start({ restAfterMs: 86_400_000 }));
     await cluster.time.advance(5 * IDLE_AFTER_MS);
-    const beats = await heartbeatsDuring(cluster, 10_000);
-    const fromFirst = beats.filter(({ from }) => from === cluster.node(1).id);
+    const heartbeats = await heartbeatsDuring(cluster, 10_000);
+    const fromFirst = heartbeats.filter(({ from }) => from === cluster.node(1).id);
     const countTo = (id: NodeId): number => fromFirst.filter(({ to }) => to === id).length;
     expect(countTo(busy.id)).toBeGreaterThan(10_000 / HEARTBEAT_MS_MAX);
     expect(countTo(cluster.node(2).id)).toBeLessThan(10);
@@ -156,17 +156,17 @@ describe("members in idle mode", () => {
 test("an active member of a 7-node cluster sends heartbeats to all peers in one burst per interval, and keeps its lease", async () => {
   const cluster = await VirtualCluster.open({ nodes: 7 });
   await cluster.time.advance(1_000);
-  const instants: number[] = [];
+  const sendTimes: number[] = [];
   cluster.deliveryPolicy = ({ from, leg }) => {
-    if (from === "n1" && leg === "request") instants.push(cluster.time.now());
+    if (from === "n1" && leg === "request") sendTimes.push(cluster.time.now());
     return [LATENCY_MS];
   };
-  const beats = await heartbeatsDuring(cluster, 10_000);
-  expect(beats.filter(({ from }) => from === "n1").length).toBeGreaterThan(
+  const heartbeats = await heartbeatsDuring(cluster, 10_000);
+  expect(heartbeats.filter(({ from }) => from === "n1").length).toBeGreaterThan(
     (6 * 10_000) / HEARTBEAT_MS_MAX,
   );
-  const rounds = instants.filter((at, nth) => at - (instants[nth - 1] ?? 0) > 2);
-  expect(rounds.length).toBeLessThan(instants.length / 5);
+  const rounds = sendTimes.filter((at, nth) => at - (sendTimes[nth - 1] ?? 0) > 2);
+  expect(rounds.length).toBeLessThan(sendTimes.length / 5);
   const startedAt = cluster.time.now();
   await cluster.run(cluster.node(1).get("k"));
   expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);

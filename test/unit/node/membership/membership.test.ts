@@ -22,9 +22,9 @@ import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const [N1, N2, N3] = [parseNodeId("n1"), parseNodeId("n2"), parseNodeId("n3")];
-const EVERY_MS = 200;
+const HEARTBEAT_MS = 200;
 const DIRECTORY = { directoryId: "0123456789abcdef", startEpoch: 1, position: 0 };
-const REMEMBERED = { directoryId: "fedcba9876543210", startEpoch: 4, position: 77 };
+const LAST_KNOWN_DIRECTORY = { directoryId: "fedcba9876543210", startEpoch: 4, position: 77 };
 const WATERMARKS = {
   fence: timestampOfMs(3),
   compared: timestampOfMs(2),
@@ -79,7 +79,7 @@ function setUp() {
   const options = {
     id: N1,
     role: "member" as const,
-    heartbeatEveryMs: EVERY_MS,
+    heartbeatEveryMs: HEARTBEAT_MS,
     restAfterMs: 86_400_000,
     peerSuspectAfterMinMs: 300,
     peerSuspectAfterMaxMs: 600,
@@ -109,7 +109,7 @@ function setUp() {
       transferring: false,
       watermark: WATERMARKS,
     }),
-    remembered: (peer) => (peer === N2 ? REMEMBERED : undefined),
+    remembered: (peer) => (peer === N2 ? LAST_KNOWN_DIRECTORY : undefined),
     onRecorded: () => undefined,
     onHeartbeatResponse: (peer, response) => {
       responses.push([peer, response, membership.isAtLeast(peer, "met")]);
@@ -162,8 +162,8 @@ describe("heartbeats", () => {
     const times = sent.map(({ at }) => at);
     expect(times[0]).toBe(1_000);
     const intervals = times.slice(1).map((at, i) => at - (times[i] ?? 0));
-    expect(Math.min(...intervals)).toBeGreaterThanOrEqual(0.75 * EVERY_MS);
-    expect(Math.max(...intervals)).toBeLessThanOrEqual(1.25 * EVERY_MS);
+    expect(Math.min(...intervals)).toBeGreaterThanOrEqual(0.75 * HEARTBEAT_MS);
+    expect(Math.max(...intervals)).toBeLessThanOrEqual(1.25 * HEARTBEAT_MS);
     expect(new Set(intervals).size).toBeGreaterThan(5);
   });
 
@@ -174,7 +174,10 @@ describe("heartbeats", () => {
     connect(N3);
     const fields = sent.map(({ payload }) => decodeRequest(payload).request);
     expect(fields).toEqual([
-      { kind: "heartbeat", heartbeat: { from: N1, directory: DIRECTORY, remembered: REMEMBERED } },
+      {
+        kind: "heartbeat",
+        heartbeat: { from: N1, directory: DIRECTORY, remembered: LAST_KNOWN_DIRECTORY },
+      },
       { kind: "heartbeat", heartbeat: { from: N1, directory: DIRECTORY, remembered: undefined } },
     ]);
   });
@@ -182,7 +185,7 @@ describe("heartbeats", () => {
   test("are passed to the handler and answered with this node's data directory, clock and state", async () => {
     const { received, heartbeats, time } = setUp();
     await time.advance(4_711);
-    const heartbeat = { from: N3, directory: REMEMBERED, remembered: DIRECTORY };
+    const heartbeat = { from: N3, directory: LAST_KNOWN_DIRECTORY, remembered: DIRECTORY };
     expect(heartbeats.respond(heartbeat)).toEqual({
       directory: DIRECTORY,
       configVersion: 7,
@@ -249,7 +252,7 @@ describe("a peer's liveness", () => {
       kind: "unreachable",
       reason: "connected, but it has not yet sent a heartbeat to this node's address, n1:1",
     });
-    heartbeats.respond({ from: N2, directory: DIRECTORY, remembered: REMEMBERED });
+    heartbeats.respond({ from: N2, directory: DIRECTORY, remembered: LAST_KNOWN_DIRECTORY });
     expect(membership.isAtLeast(N2, "met")).toBe(true);
     disconnect(N2);
     connect(N2, { sendsHeartbeat: false });
@@ -323,15 +326,15 @@ describe("a reconnected peer", () => {
 
 describe("replica selection", () => {
   function withTwoPeers() {
-    const world = setUp();
-    world.start();
+    const fixture = setUp();
+    fixture.start();
     for (const peer of [N2, N3]) {
-      world.connect(peer);
-      world.respond(peer);
+      fixture.connect(peer);
+      fixture.respond(peer);
     }
-    const isFirst = (peer: NodeId, other: NodeId, purpose: Purpose = "read"): boolean =>
-      world.membership.cost(peer, purpose) < world.membership.cost(other, purpose);
-    return { ...world, isFirst };
+    const ranksBefore = (peer: NodeId, other: NodeId, purpose: Purpose = "read"): boolean =>
+      fixture.membership.cost(peer, purpose) < fixture.membership.cost(other, purpose);
+    return { ...fixture, ranksBefore };
   }
 
   test("gives equally healthy peers the same cost", () => {
@@ -340,42 +343,42 @@ describe("replica selection", () => {
   });
 
   test("ranks a resyncing peer last, and a read-only peer last only as a sequencer", async () => {
-    const { respond, isFirst, membership, time } = withTwoPeers();
+    const { respond, ranksBefore, membership, time } = withTwoPeers();
     await time.advance(260);
     respond(N3, { resynchronising: true });
     respond(N2);
-    expect(isFirst(N2, N3)).toBe(true);
-    expect(isFirst(N2, N3, "forward")).toBe(true);
+    expect(ranksBefore(N2, N3)).toBe(true);
+    expect(ranksBefore(N2, N3, "forward")).toBe(true);
     await time.advance(260);
     respond(N3, { readOnly: true });
     respond(N2);
-    expect(isFirst(N2, N3, "forward")).toBe(true);
+    expect(ranksBefore(N2, N3, "forward")).toBe(true);
     expect(membership.cost(N2, "read")).toBe(membership.cost(N3, "read"));
   });
 
   test("ranks a suspect peer after a responsive one", async () => {
-    const { responseDelays, isFirst, time } = withTwoPeers();
+    const { responseDelays, ranksBefore, time } = withTwoPeers();
     responseDelays.set(N2, 1);
     await time.advance(1_000);
-    expect(isFirst(N2, N3)).toBe(true);
+    expect(ranksBefore(N2, N3)).toBe(true);
   });
 
   test("ranks a peer last while it is disconnected or has not yet responded", () => {
-    const { connect, isFirst, disconnect } = withTwoPeers();
+    const { connect, ranksBefore, disconnect } = withTwoPeers();
     disconnect(N3);
-    expect(isFirst(N2, N3)).toBe(true);
+    expect(ranksBefore(N2, N3)).toBe(true);
     connect(N3);
-    expect(isFirst(N2, N3)).toBe(true);
+    expect(ranksBefore(N2, N3)).toBe(true);
   });
 
   test("ranks a peer last if its heartbeats are both four times and 20 ms slower than the fastest", async () => {
-    const { responseDelays, isFirst, membership, time } = withTwoPeers();
+    const { responseDelays, ranksBefore, membership, time } = withTwoPeers();
     responseDelays.set(N2, 1).set(N3, 15);
     await time.advance(5_000);
     expect(membership.cost(N2, "read")).toBe(membership.cost(N3, "read"));
     responseDelays.set(N3, 60);
     await time.advance(5_000);
-    expect(isFirst(N2, N3)).toBe(true);
+    expect(ranksBefore(N2, N3)).toBe(true);
     expect(membership.isAtLeast(N3, "prompt")).toBe(true);
   });
 });

@@ -12,10 +12,10 @@ function isolatedNodes(cluster: VirtualCluster): readonly number[] {
 describe("isolation", () => {
   test.each(["cut", "silence"] as const)(
     "is reported by the one partitioned node of three until the network heals (%s)",
-    async (how) => {
+    async (fault) => {
       const cluster = await VirtualCluster.open();
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-      if (how === "cut") cluster.cut([n3], [n1, n2]);
+      if (fault === "cut") cluster.cut([n3], [n1, n2]);
       else cluster.silence([n3]);
       await cluster.time.advance(1_500);
       expect(isolatedNodes(cluster)).toEqual([]);

@@ -7,7 +7,7 @@ import type { SentRequest } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const CLIENTS = 8;
-const THINK_MS = 20;
+const THINK_TIME_MS = 20;
 /** Far more than the 5 ms or so that an operation takes without faults. */
 const SLOW_MS = 60;
 const FAULT_AT_MS = 1_000;
@@ -15,9 +15,9 @@ const FAULT_MS = 4_000;
 /** From the end of the fault to the end of the run. */
 const RECOVERY_MS = 7_000;
 /** A peer that responded late, rather than not at all, is avoided for up to this long. */
-const BACK_WITHIN_MS = 6_000;
+const AVOIDED_MS_MAX = 6_000;
 
-interface Completed {
+interface CompletedOperation {
   readonly at: number;
   readonly tookMs: number;
   readonly error: string | undefined;
@@ -26,7 +26,7 @@ interface Completed {
 interface Run {
   readonly cluster: VirtualCluster;
   /** Times count from the beginning of the fault. */
-  readonly completed: readonly Completed[];
+  readonly completed: readonly CompletedOperation[];
   /** The requests sent to n3. */
   readonly requests: readonly SentRequest[];
 }
@@ -38,13 +38,13 @@ async function underLoad(fault: Fault, options: Partial<Config> = {}): Promise<R
   const cluster = await VirtualCluster.open({ options });
   const { time } = cluster;
   const faultAt = time.now() + FAULT_AT_MS;
-  const completed: Completed[] = [];
+  const completed: CompletedOperation[] = [];
   const clock = time.clock();
   const client = async (number: number): Promise<void> => {
     const choices = cluster.rng.fork("client").fork(number);
     const node = cluster.node(1 + (number % 2));
     while (time.now() < faultAt + FAULT_MS + RECOVERY_MS) {
-      await sleep(clock, choices.below(2 * THINK_MS));
+      await sleep(clock, choices.below(2 * THINK_TIME_MS));
       const key = `key-${choices.below(50)}`;
       const at = time.now();
       const operation = choices.below(2) === 0 ? node.get(key) : node.put(key, `at ${at}`);
@@ -82,18 +82,18 @@ function expectNoErrors({ completed }: Run): void {
   expect(completed.filter(({ error }) => error !== undefined)).toEqual([]);
 }
 
-/** Expects at most `most` slow operations, all of which finish before `untilMs`. */
+/** Expects at most `countMax` slow operations, all of which finish before `untilMs`. */
 function expectSlow(
   { completed }: Run,
-  bounds: { readonly most: number; readonly untilMs: number },
+  limits: { readonly countMax: number; readonly untilMs: number },
 ): void {
   const slow = completed.filter(({ tookMs }) => tookMs > SLOW_MS);
-  expect(slow.length).toBeLessThanOrEqual(bounds.most);
-  expect(Math.max(0, ...slow.map(({ at, tookMs }) => at + tookMs))).toBeLessThan(bounds.untilMs);
+  expect(slow.length).toBeLessThanOrEqual(limits.countMax);
+  expect(Math.max(0, ...slow.map(({ at, tookMs }) => at + tookMs))).toBeLessThan(limits.untilMs);
 }
 
 /** The times at which n3 was selected as a replica. Writes are excluded: they go to all replicas. */
-function chosenAt({ requests }: Run): readonly number[] {
+function selectionTimes({ requests }: Run): readonly number[] {
   return requests.flatMap(({ kind, at }) => (kind === "write" ? [] : [at]));
 }
 
@@ -101,11 +101,13 @@ function chosenAt({ requests }: Run): readonly number[] {
 function expectAvoided(run: Run): void {
   const isInWindow = (at: number): boolean => at > 2_000 && at < FAULT_MS;
   const operations = run.completed.filter(({ at }) => isInWindow(at));
-  expect(chosenAt(run).filter(isInWindow).length).toBeLessThan(operations.length / 100);
+  expect(selectionTimes(run).filter(isInWindow).length).toBeLessThan(operations.length / 100);
 }
 
 function expectSelectedAgain(run: Run): void {
-  expect(chosenAt(run).filter((at) => at > FAULT_MS + BACK_WITHIN_MS).length).toBeGreaterThan(50);
+  expect(selectionTimes(run).filter((at) => at > FAULT_MS + AVOIDED_MS_MAX).length).toBeGreaterThan(
+    50,
+  );
 }
 
 describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R=W=2)", () => {
@@ -115,7 +117,7 @@ describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R
       return () => faulty.clock.resume();
     });
     expectNoErrors(run);
-    expectSlow(run, { most: CLIENTS, untilMs: 500 });
+    expectSlow(run, { countMax: CLIENTS, untilMs: 500 });
     expectAvoided(run);
     expectSelectedAgain(run);
     const suspicions = run.cluster.nodes.map(({ telemetry }) =>
@@ -139,7 +141,7 @@ describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R
   ] as const)("dropping n3's %s slows at most one operation per client", async (_what, isLost) => {
     const run = await underLoad(dropping((_cluster, { id }, { from, to }) => isLost(id, from, to)));
     expectNoErrors(run);
-    expectSlow(run, { most: CLIENTS, untilMs: 500 });
+    expectSlow(run, { countMax: CLIENTS, untilMs: 500 });
     expectAvoided(run);
     expectSelectedAgain(run);
   });
@@ -154,7 +156,7 @@ describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R
         };
       });
       expectNoErrors(run);
-      expectSlow(run, { most: 2 * CLIENTS, untilMs: 2_000 });
+      expectSlow(run, { countMax: 2 * CLIENTS, untilMs: 2_000 });
       expectAvoided(run);
       expectSelectedAgain(run);
     },
@@ -172,8 +174,8 @@ describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R
     };
     const run = await underLoad(flapping, { requestTimeoutMs: 1_000 });
     expectNoErrors(run);
-    const silences = Math.ceil(FAULT_MS / 800) + 1;
-    expectSlow(run, { most: silences * CLIENTS, untilMs: FAULT_MS + 500 });
+    const outages = Math.ceil(FAULT_MS / 800) + 1;
+    expectSlow(run, { countMax: outages * CLIENTS, untilMs: FAULT_MS + 500 });
   });
 
   test("a hung disk on n3, which still answers heartbeats, slows at most two operations per client", async () => {
@@ -185,7 +187,7 @@ describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R
       { recordCacheBytes: 0 },
     );
     expectNoErrors(run);
-    expectSlow(run, { most: 2 * CLIENTS, untilMs: FAULT_MS });
+    expectSlow(run, { countMax: 2 * CLIENTS, untilMs: FAULT_MS });
   });
 
   test("a silent but connected n3 gets no more requests once peerSuspectInFlightMax are in flight", async () => {

@@ -15,14 +15,14 @@ import {
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
-const LIMIT_MS = 500;
-const HEARTBEATS_MS = 1_000;
+const OFFSET_MS_MAX = 500;
+const MEASURE_OFFSETS_MS = 1_000;
 
 /** Opens a cluster with the clock guard enabled, and waits until the offsets are measured. */
 async function openWithClockGuard(opts: VirtualClusterOptions): Promise<VirtualCluster> {
-  const options = { clockOffsetMaxMs: LIMIT_MS, ...opts.options };
+  const options = { clockOffsetMaxMs: OFFSET_MS_MAX, ...opts.options };
   const cluster = await VirtualCluster.open({ ...opts, options });
-  await cluster.time.advance(HEARTBEATS_MS);
+  await cluster.time.advance(MEASURE_OFFSETS_MS);
   cluster.requests.length = 0;
   return cluster;
 }
@@ -42,13 +42,13 @@ test.each(["lww", "siblings", "strong"] as const)(
     n1.clock.wallOffsetMs = 86_400_000;
     expect(["clock-unsafe", "written"]).toContain(await cluster.run(writing));
     n1.clock.wallOffsetMs = 0;
-    for (const life of ["same", "next"]) {
-      const { version } = await cluster.run(n1.put(key, life));
-      expect(msOfTimestamp(version.timestamp) - n1.clock.wallMs()).toBeLessThan(LIMIT_MS);
+    for (const value of ["before the restart", "after the restart"]) {
+      const { version } = await cluster.run(n1.put(key, value));
+      expect(msOfTimestamp(version.timestamp) - n1.clock.wallMs()).toBeLessThan(OFFSET_MS_MAX);
       await cluster.run(n1.stop());
       await cluster.run(n1.start());
       await cluster.untilConnected();
-      await cluster.time.advance(HEARTBEATS_MS);
+      await cluster.time.advance(MEASURE_OFFSETS_MS);
     }
   },
 );
@@ -60,18 +60,18 @@ test.each([1, 2, 3])(
     const cluster = await openWithClockGuard({ bucket, options: { recordCacheBytes: 0 } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const key = cluster.keyOf(...cluster.nodes);
-    await cluster.run(n1.put(key, "held", { ttlSeconds: 3_600, w: 3 }));
+    await cluster.run(n1.put(key, "unexpired", { ttlSeconds: 3_600, w: 3 }));
     let reads = 0;
     n1.disk.pause = async (work) => {
       if (work === "getMany" && ++reads === at) n1.clock.wallOffsetMs = 86_400_000;
     };
-    await cluster.run(n1.put(key, "beside").catch(() => {}));
+    await cluster.run(n1.put(key, "concurrent").catch(() => {}));
     expect(reads).toBeGreaterThanOrEqual(at);
     n1.clock.wallOffsetMs = 0;
-    await cluster.time.advance(HEARTBEATS_MS);
+    await cluster.time.advance(MEASURE_OFFSETS_MS);
     const { siblings, version } = await cluster.run(n2.get(key));
     const values = [...siblings, version].map((it) => it && valueOf({ version: it }));
-    expect(values).toContain("held");
+    expect(values).toContain("unexpired");
   },
 );
 
@@ -81,8 +81,8 @@ describe("clock skew (N=3 R=W=2)", () => {
     async (skewMs) => {
       const cluster = await openWithClockGuard({ wallOffsetsMs: [skewMs, 0, 0] });
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-      for (const begin of [() => n1.get("k"), () => n1.put("k", "v"), () => n1.delete("k")]) {
-        const error = await failureOf(begin());
+      for (const operation of [() => n1.get("k"), () => n1.put("k", "v"), () => n1.delete("k")]) {
+        const error = await failureOf(operation());
         expect(error).toMatchObject({ code: "clock-unsafe", status: 503, outcome: "not-applied" });
         expect(error.retry).toBe("after");
         expect(error.data.retryAfterMs).toBeGreaterThan(0);
@@ -114,7 +114,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     for (const { clock } of [n2, n3]) clock.wallOffsetMs = 60_000;
     const isSkewed = (peer: VirtualNode): boolean =>
-      (n1.member(peer).clockOffset?.offsetMs ?? 0) > 2 * LIMIT_MS;
+      (n1.member(peer).clockOffset?.offsetMs ?? 0) > 2 * OFFSET_MS_MAX;
     await cluster.time.runUntil(() => isSkewed(n2) && isSkewed(n3));
     expect((await cluster.errorOf(n1.get("k"))).code).toBe("clock-unsafe");
   });
@@ -150,7 +150,7 @@ describe("clock skew (N=3 R=W=2)", () => {
 
   test("a skewed node keeps coordinating if it cannot reach any peer to measure against", async () => {
     const cluster = await VirtualCluster.open({
-      options: { clockOffsetMaxMs: LIMIT_MS },
+      options: { clockOffsetMaxMs: OFFSET_MS_MAX },
       wallOffsetsMs: [60_000, 0, 0],
     });
     const node = cluster.node(1);
@@ -190,13 +190,13 @@ describe("clock skew (N=3 R=W=2)", () => {
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
     for (const node of [n2, n3]) await cluster.run(node.start());
     await cluster.untilConnected();
-    await cluster.time.advance(HEARTBEATS_MS);
+    await cluster.time.advance(MEASURE_OFFSETS_MS);
     expect((await cluster.errorOf(n1.get("k"))).code).toBe("clock-unsafe");
   });
 
   test("in a two-node cluster both nodes keep serving, as neither is outvoted", async () => {
     const cluster = await openWithClockGuard({ nodes: 2, wallOffsetsMs: [60_000, 0] });
-    await cluster.run(cluster.node(1).put("k", "of the one that is ahead"));
+    await cluster.run(cluster.node(1).put("k", "from the fast clock"));
     await cluster.run(cluster.node(2).put("k", "later"));
     expect(valueOf(await cluster.run(cluster.node(1).get("k")))).toBe("later");
     expect(cluster.nodes.map(({ clockProblem }) => clockProblem)).toEqual([undefined, undefined]);

@@ -300,8 +300,8 @@ describe("a valid request", () => {
       accept: undefined,
     };
     expect(detail).toBe(expected[request.kind]);
-    const carries = request.kind === "write" || request.kind === "repair";
-    const sent = carries ? Buffer.from(WRITE.record.bytes) : undefined;
+    const hasRecord = request.kind === "write" || request.kind === "repair";
+    const sent = hasRecord ? Buffer.from(WRITE.record.bytes) : undefined;
     expect(bytes === undefined ? undefined : Buffer.from(bytes as Uint8Array)).toEqual(sent);
   });
 
@@ -334,7 +334,7 @@ describe("a valid request", () => {
       value: { record: { timestamp: WRITE.record.timestamp }, clock: READ.clock },
     });
     expect(decodeWriteResponse(write ?? utf8(""))).toEqual({ kind: "ok", value: "applied" });
-    for (const act of later) act();
+    for (const respond of later) respond();
     expect(decodeTimestampQueryResponse(responses[2] ?? utf8(""))).toEqual({
       kind: "ok",
       value: TIMESTAMP_RESPONSE,
@@ -366,7 +366,7 @@ describe("a valid request", () => {
 test.each([
   ["newer-record", "damaged-record"],
   ["newer-message", "damaged-message"],
-] as const)("the reason %s is sent as %s to a peer on release 0.1.0", (reason, former) => {
+] as const)("the reason %s is sent as %s to a peer on release 0.1.0", (reason, legacyReason) => {
   const { handle, responses } = setUp({
     read: (_key, _deadline, onResponse) => onResponse({ kind: "refused", reason }),
   });
@@ -374,7 +374,7 @@ test.each([
   handle(encoded({ kind: "read", key: KEY }));
   expect(responses.map((response) => decodeWriteResponse(response))).toEqual([
     { kind: "refused", reason },
-    { kind: "refused", reason: former },
+    { kind: "refused", reason: legacyReason },
   ]);
 });
 

@@ -4,9 +4,9 @@ import type { PeerReport } from "../../../../src/ports/node-view.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
-/** Makes each node report "<id> itself". */
+/** Makes each node report "<id>'s report". */
 function enableReports(...nodes: readonly VirtualNode[]): void {
-  for (const { id, reports } of nodes) reports.open(() => utf8(`${id} itself`));
+  for (const { id, reports } of nodes) reports.open(() => utf8(`${id}'s report`));
 }
 
 /** For each peer of the node, the text of its report or the reason why there is none. */
@@ -27,9 +27,9 @@ test("a node collects each peer's status report, or the reason why it is missing
   const [n1, n2, n3, n4] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)];
   enableReports(n1, n2, n3, n4);
   expect(await collectReports(cluster, n1)).toEqual({
-    n2: "n2 itself",
-    n3: "n3 itself",
-    n4: "n4 itself",
+    n2: "n2's report",
+    n3: "n3's report",
+    n4: "n4's report",
     n5: "not-ready: it is resynchronising",
   });
   n2.kill();
@@ -39,7 +39,7 @@ test("a node collects each peer's status report, or the reason why it is missing
   expect(await collectReports(cluster, n1)).toMatchObject({
     n2: expect.stringMatching(/^unreachable: /),
     n3: "unreachable: silent for 1000 ms with requests unanswered",
-    n4: "n4 itself",
+    n4: "n4's report",
   });
   expect(cluster.time.now() - startedAt).toBeLessThan(1_250);
 });
@@ -76,16 +76,16 @@ test("coordinator-only nodes send status reports only on demand", async () => {
   enableReports(...cluster.nodes, c1, c2);
   await cluster.time.advance(1_000);
   expect(cluster.requests.filter(({ kind }) => kind === "peer-report")).toEqual([]);
-  const members = { n2: "n2 itself", n3: "n3 itself" };
+  const members = { n2: "n2's report", n3: "n3's report" };
   expect(await collectReports(cluster, cluster.node(1))).toEqual({
     ...members,
-    c1: "c1 itself",
-    c2: "c2 itself",
+    c1: "c1's report",
+    c2: "c2's report",
   });
-  expect(await collectReports(cluster, c1)).toEqual({ ...members, n1: "n1 itself" });
+  expect(await collectReports(cluster, c1)).toEqual({ ...members, n1: "n1's report" });
   cluster.silence([c2]);
   expect(await collectReports(cluster, cluster.node(1))).toMatchObject({
-    c1: "c1 itself",
+    c1: "c1's report",
     c2: "unreachable: it did not respond in time",
   });
 });

@@ -8,12 +8,12 @@ import type { VirtualClusterOptions } from "../../../support/virtual/virtual-clu
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
-const EVERY_MS = 60_000;
+const PASS_INTERVAL_MS = 60_000;
 /** Longer than an anti-entropy pass over a few keys, and much shorter than the interval between passes. */
 const PASS_MS = 5_000;
 
 function open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
-  const options = { antiEntropyKeysPerSecond: 2_000, antiEntropyEveryMs: EVERY_MS };
+  const options = { antiEntropyKeysPerSecond: 2_000, antiEntropyEveryMs: PASS_INTERVAL_MS };
   return VirtualCluster.open({ ...opts, options: { ...options, ...opts.options } });
 }
 
@@ -51,7 +51,7 @@ describe("anti-entropy, without client reads,", () => {
   });
 
   test("repairs a restarted replica that is slow to respond at first", async () => {
-    const cluster = await open({ options: { antiEntropyEveryMs: 10 * EVERY_MS } });
+    const cluster = await open({ options: { antiEntropyEveryMs: 10 * PASS_INTERVAL_MS } });
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     n3.kill();
     const keys = makeKeys(20);
@@ -62,7 +62,7 @@ describe("anti-entropy, without client reads,", () => {
       [message.from, message.to].includes(n3.id) ? [1_500] : deliveryPolicy(message);
     await cluster.time.advance(6_000);
     cluster.deliveryPolicy = deliveryPolicy;
-    await cluster.time.advance(EVERY_MS);
+    await cluster.time.advance(PASS_INTERVAL_MS);
     expect(cluster.divergentKeys(keys)).toEqual([]);
   });
 
@@ -87,7 +87,7 @@ describe("anti-entropy, without client reads,", () => {
     cluster.deliveryPolicy = deliveryPolicy;
     await cluster.time.advance(10);
     expect(cluster.stored("k")).toEqual(["v", "v", undefined]);
-    await cluster.time.advance(EVERY_MS + PASS_MS);
+    await cluster.time.advance(PASS_INTERVAL_MS + PASS_MS);
     expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
   });
 
@@ -104,7 +104,7 @@ describe("anti-entropy, without client reads,", () => {
     await cluster.run(Promise.all(keys.map((key) => n1.put(key, "v"))));
     await cluster.time.advance(100);
     expect(cluster.divergentKeys(keys).length).toBeGreaterThan(2);
-    await cluster.time.advance(EVERY_MS + PASS_MS);
+    await cluster.time.advance(PASS_INTERVAL_MS + PASS_MS);
     expect(cluster.divergentKeys(keys)).toEqual([]);
   });
 
@@ -142,7 +142,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
     for (const key of keys) await cluster.run(cluster.node(1).put(key, key));
     await cluster.time.advance(PASS_MS);
     corrupt(cluster.node(2));
-    await cluster.time.advance(2 * EVERY_MS);
+    await cluster.time.advance(2 * PASS_INTERVAL_MS);
     expect(cluster.divergentKeys(keys)).toEqual([]);
     expect(cluster.node(2).telemetry.count("recordRepairs", "repaired")).toBe(1);
     expect(cluster.node(2).telemetry.gauge("quarantinedRecords")).toBe(0);
@@ -170,7 +170,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
     for (const [i, node] of cluster.nodes.entries()) {
       node.disk.breakBlock(addressOf(compared[i] ?? ""));
     }
-    await cluster.time.advance(2 * EVERY_MS);
+    await cluster.time.advance(2 * PASS_INTERVAL_MS);
     for (const { telemetry } of cluster.nodes) {
       expect(telemetry.count("recordRepairs", "repaired")).toBe(1);
     }
@@ -187,7 +187,7 @@ describe("the cost of anti-entropy", () => {
     await cluster.time.advance(PASS_MS);
     const before = compared();
     cluster.requests.length = 0;
-    await cluster.time.advance(EVERY_MS);
+    await cluster.time.advance(PASS_INTERVAL_MS);
     expect(new Set(cluster.requests.map(({ kind }) => kind))).toEqual(new Set(["list", "tree"]));
     // Each node compares its third of the partitions with both other replicas.
     expect(cluster.requests.filter(({ kind }) => kind === "list")).toHaveLength(6);
@@ -204,7 +204,7 @@ describe("the cost of anti-entropy", () => {
     }
     n2.disk.pause = () => sleep(n2.clock, 5);
     cluster.requests.length = 0;
-    await cluster.time.advance(EVERY_MS + PASS_MS);
+    await cluster.time.advance(PASS_INTERVAL_MS + PASS_MS);
     const pages = cluster.requests.filter(
       ({ kind, from, to }) => kind === "list" && from === n1.id && to === n2.id,
     );
@@ -220,7 +220,7 @@ describe("the cost of anti-entropy", () => {
     cluster.cut([n3], [n1, n2]);
     await cluster.run(n1.put("k", "v"));
     cluster.heal([n3], [n1, n2]);
-    await cluster.time.advance(2 * EVERY_MS);
+    await cluster.time.advance(2 * PASS_INTERVAL_MS);
     expect(cluster.stored("k")).toEqual(["v", "v", undefined]);
     expect(n1.telemetry.count("antiEntropyWalks")).toBe(0);
   });
@@ -235,7 +235,7 @@ describe("the cost of anti-entropy", () => {
     await cluster.time.runUntil(() => cluster.requests.some(({ from }) => from === n1.id));
     await cluster.run(n1.stop());
     const passes = n1.telemetry.count("antiEntropyWalks");
-    await cluster.time.advance(2 * EVERY_MS);
+    await cluster.time.advance(2 * PASS_INTERVAL_MS);
     // The running pass ends early, and no new one starts.
     expect(n1.telemetry.count("antiEntropyWalks") - passes).toBeLessThanOrEqual(1);
     expect(n1.telemetry.lines.filter(({ level }) => level === "error")).toEqual([]);

@@ -16,7 +16,7 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const REPAIR_DELAY_MS = OPTIONS.requestTimeoutMaxMs.default ?? 0;
 const NO_CACHE = { recordCacheBytes: 0 };
 
-const quarantined = (node: VirtualNode): number | undefined =>
+const quarantinedCount = (node: VirtualNode): number | undefined =>
   node.telemetry.gauge("quarantinedRecords");
 
 describe("corrupt records (N=3 R=2 W=2)", () => {
@@ -33,7 +33,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     }
     await cluster.time.advance(REPAIR_DELAY_MS + 1_000);
     expect(cluster.divergentKeys(keys)).toEqual([]);
-    expect(quarantined(cluster.node(2))).toBe(0);
+    expect(quarantinedCount(cluster.node(2))).toBe(0);
     expect(cluster.node(2).telemetry.count("recordRepairs", "repaired")).toBe(30);
   });
 
@@ -63,10 +63,10 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     // One other replica is not enough: it may be the one that missed the write.
     expect(await cluster.errorOf(n2.get("k"))).toMatchObject({ code: "read-unavailable" });
     await cluster.time.advance(10_000);
-    expect(quarantined(n2)).toBe(1);
+    expect(quarantinedCount(n2)).toBe(1);
     cluster.heal([n1], [n2, n3]);
     await cluster.untilConnected();
-    await cluster.time.runUntil(() => quarantined(n2) === 0, { withinMs: 60_000 });
+    await cluster.time.runUntil(() => quarantinedCount(n2) === 0, { withinMs: 60_000 });
     expect(n2.record("k")?.version.writeId).toBe(n1.record("k")?.version.writeId);
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("new");
   });
@@ -79,12 +79,12 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     n2.corruptRecord("k");
     cluster.cut([n3], [n2]);
     expect((await cluster.run(n1.put("k", "new", { w: 3 }))).quorum.acked).toBe(3);
-    expect(quarantined(n2)).toBe(1);
+    expect(quarantinedCount(n2)).toBe(1);
     n2.losePower();
     await cluster.run(n2.start());
     await cluster.time.advance(PEER_REPORTS_MS_MAX);
     expect(await cluster.errorOf(n2.get("k"))).toMatchObject({ code: "read-unavailable" });
-    expect(quarantined(n2)).toBe(1);
+    expect(quarantinedCount(n2)).toBe(1);
     cluster.heal([n3], [n2]);
     await cluster.untilConnected();
     await cluster.time.runUntil(() => cluster.divergentKeys(["k"]).length === 0, {
@@ -108,7 +108,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
       undefined,
       undefined,
     ]);
-    expect(quarantined(n2)).toBe(0);
+    expect(quarantinedCount(n2)).toBe(0);
   });
 
   test("repair attempts back off while the other replicas are unreachable", async () => {
@@ -120,7 +120,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     for (const key of keys) n2.corruptRecord(key);
     for (const key of keys) await cluster.errorOf(n1.get(key, { r: 3 }));
     await cluster.time.advance(REPAIR_DELAY_MS + 5_000);
-    expect(quarantined(n2)).toBe(0);
+    expect(quarantinedCount(n2)).toBe(0);
     cluster.cut([n2], [n1, n3]);
     for (const key of keys) n2.corruptRecord(key);
     for (const key of keys) await cluster.errorOf(n2.get(key));
@@ -136,14 +136,14 @@ describe("corrupt records in a siblings bucket", () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" }, options: NO_CACHE });
     const n1 = cluster.node(1);
     const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
-    for (const key of [...keys, "busy"]) await cluster.run(n1.put(key, key));
+    for (const key of [...keys, "hot-key"]) await cluster.run(n1.put(key, key));
     await cluster.time.advance(100);
     for (const key of keys) n1.corruptRecord(key);
     await cluster.run(Promise.all(keys.map((key) => n1.get(key))));
-    expect(quarantined(n1)).toBe(200);
+    expect(quarantinedCount(n1)).toBe(200);
     await cluster.time.advance(REPAIR_DELAY_MS - 100);
-    while (quarantined(n1) !== 0) await cluster.run(n1.put("busy", "v"));
-    expect(n1.siblings("busy")?.entries).toHaveLength(2);
+    while (quarantinedCount(n1) !== 0) await cluster.run(n1.put("hot-key", "v"));
+    expect(n1.siblings("hot-key")?.entries).toHaveLength(2);
   });
 });
 
@@ -161,12 +161,12 @@ test("repairing 20 records that become corrupt one by one keeps another key's ve
     n1.corruptRecord(key);
     await cluster.run(n1.get(key));
     await cluster.time.advance(4_000);
-    await cluster.run(n1.put("busy", "v"));
+    await cluster.run(n1.put("hot-key", "v"));
   }
-  expect(quarantined(n1)).toBeGreaterThan(10);
-  expect(n1.siblings("busy")?.entries.length).toBeLessThan(10);
+  expect(quarantinedCount(n1)).toBeGreaterThan(10);
+  expect(n1.siblings("hot-key")?.entries.length).toBeLessThan(10);
   await cluster.time.advance(3_700_000);
-  expect(quarantined(n1)).toBe(0);
+  expect(quarantinedCount(n1)).toBe(0);
 });
 
 test("a corrupt record of a removed bucket is dropped, and does not block a wiped node's resync", async () => {
@@ -176,15 +176,15 @@ test("a corrupt record of a removed bucket is dropped, and does not block a wipe
   await cluster.run(n1.change({ kind: "put", name, properties: {}, expect: "absent" }));
   await cluster.run(n1.put("k", "v", { bucket: name, w: 3 }));
   await cluster.run(n1.change({ kind: "remove", name }));
-  const address = recordKey(name, parseKey(utf8("k")));
-  n2.disk.rot(address, Uint8Array.of(1, 2, 3));
+  const storageKey = recordKey(name, parseKey(utf8("k")));
+  n2.disk.rot(storageKey, Uint8Array.of(1, 2, 3));
   n1.kill();
   n1.disk = new MemoryDisk();
   await cluster.run(n1.start());
   await cluster.time.advance(4 * REPAIR_DELAY_MS);
   expect(n1.resync).toBeUndefined();
-  expect(n2.disk.get(address)).toBeUndefined();
-  expect(quarantined(n2)).toBe(0);
+  expect(n2.disk.get(storageKey)).toBeUndefined();
+  expect(quarantinedCount(n2)).toBe(0);
 });
 
 describe("a corrupt record under other quorum settings", () => {
@@ -202,7 +202,7 @@ describe("a corrupt record under other quorum settings", () => {
       expect(await cluster.errorOf(n1.get("k"))).toMatchObject({ code: "read-unavailable" });
       await cluster.time.advance(300_000);
       expect(await cluster.errorOf(n1.get("k"))).toMatchObject({ code: "read-unavailable" });
-      expect(quarantined(n1)).toBe(1);
+      expect(quarantinedCount(n1)).toBe(1);
     },
   );
 
@@ -214,6 +214,6 @@ describe("a corrupt record under other quorum settings", () => {
     n2.corruptRecord("k");
     expect(valueOf(await cluster.run(n2.get("k")))).toBe("v");
     await cluster.time.advance(REPAIR_DELAY_MS + 1_000);
-    expect(quarantined(n2)).toBe(0);
+    expect(quarantinedCount(n2)).toBe(0);
   });
 });

@@ -17,14 +17,14 @@ import type { VirtualClusterOptions } from "../../../support/virtual/virtual-clu
 
 /** Slow enough that an anti-entropy pass does not reach the MISSED keys during a test. */
 const options = { antiEntropyKeysPerSecond: 20, antiEntropyEveryMs: 3_600_000 };
-const OTHERS = Array.from({ length: 2_000 }, (_, i) => `a-${i}`);
+const FILLER_KEYS = Array.from({ length: 2_000 }, (_, i) => `a-${i}`);
 const MISSED = Array.from({ length: 40 }, (_, i) => `z-${i}`);
 /** Covers 1 s until hints are checked, and 2 s to repair the MISSED keys at that rate. */
-const HANDED_OFF_MS = 6_000;
+const HANDOFF_MS = 6_000;
 
 async function open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
   const cluster = await VirtualCluster.open({ ...opts, options: { ...options, ...opts.options } });
-  await cluster.run(Promise.all(OTHERS.map((key) => cluster.node(1).put(key, "v"))));
+  await cluster.run(Promise.all(FILLER_KEYS.map((key) => cluster.node(1).put(key, "v"))));
   // Let responses arrive first: those lost to a network partition would also create hints.
   await cluster.time.advance(100);
   return cluster;
@@ -38,12 +38,12 @@ describe("hinted handoff", () => {
     for (const [i, key] of MISSED.entries()) await cluster.run((i % 2 ? n1 : n2).put(key, "cut"));
     expect(cluster.divergentKeys(MISSED)).toEqual(MISSED);
     cluster.heal([n3], [n1, n2]);
-    await cluster.time.advance(HANDED_OFF_MS);
+    await cluster.time.advance(HANDOFF_MS);
     expect(cluster.divergentKeys(MISSED)).toEqual([]);
     n3.kill();
     for (const key of MISSED) await cluster.run(n1.delete(key));
     await cluster.run(n3.start());
-    await cluster.time.advance(HANDED_OFF_MS);
+    await cluster.time.advance(HANDOFF_MS);
     expect(cluster.divergentKeys(MISSED)).toEqual([]);
   });
 });
@@ -80,9 +80,9 @@ describe("hints for a peer", () => {
   }
 
   test("are capped at 100,000, and dropped after 30 s of failed repairs", async () => {
-    let tried = 0;
+    let attempts = 0;
     const refuse = () => {
-      tried += 1;
+      attempts += 1;
       return Promise.reject(new KvError("read-unavailable", "no"));
     };
     const { cluster, hints, hintCount } = await setUp(refuse);
@@ -91,38 +91,41 @@ describe("hints for a peer", () => {
     await cluster.time.advance(60_000);
     expect(hintCount()).toBe(0);
     // One batch of 64 hints is attempted per second.
-    expect(tried).toBe(30 * 64);
+    expect(attempts).toBe(30 * 64);
   });
 
   test("are dropped after an overflow if the peer starts a tree exchange", async () => {
-    let tried = 0;
-    const { cluster, hints, hintCount, peer } = await setUp(async () => ++tried);
+    let attempts = 0;
+    const { cluster, hints, hintCount, peer } = await setUp(async () => ++attempts);
     peer.canPull = true;
     for (let i = 0; i < 100_000; i++) hints.add(PEER, keyNamed(`${i}`));
     await cluster.time.advance(2 * FIRST_CHECK_MS);
-    expect([hintCount(), tried]).toEqual([0, 0]);
+    expect([hintCount(), attempts]).toEqual([0, 0]);
   });
 
   test.for([
     ["no client waits", false],
     ["clients wait", true],
-  ] as const)("are delivered at ten times the anti-entropy rate while %s", async ([, is]) => {
-    const remaining: number[] = [];
-    const { cluster, hints, hintCount } = await setUp(
-      () => Promise.resolve(100),
-      () => is,
-    );
-    for (let i = 0; i < 50_000; i++) hints.add(PEER, keyNamed(`${i}`));
-    await cluster.time.advance(FIRST_CHECK_MS);
-    for (let i = 0; i < 5; i++) {
-      remaining.push(hintCount() ?? Number.NaN);
-      await cluster.time.advance(1_200);
-    }
-    // The gauge shows the progress.
-    expect(remaining).toEqual([...new Set(remaining)].toSorted((a, b) => b - a));
-    expect(remaining.at(-1)).toBeGreaterThan(0);
-    expect(hintCount()).toBe(0);
-  });
+  ] as const)(
+    "are delivered at ten times the anti-entropy rate while %s",
+    async ([, hasClients]) => {
+      const remaining: number[] = [];
+      const { cluster, hints, hintCount } = await setUp(
+        () => Promise.resolve(100),
+        () => hasClients,
+      );
+      for (let i = 0; i < 50_000; i++) hints.add(PEER, keyNamed(`${i}`));
+      await cluster.time.advance(FIRST_CHECK_MS);
+      for (let i = 0; i < 5; i++) {
+        remaining.push(hintCount() ?? Number.NaN);
+        await cluster.time.advance(1_200);
+      }
+      // The gauge shows the progress.
+      expect(remaining).toEqual([...new Set(remaining)].toSorted((a, b) => b - a));
+      expect(remaining.at(-1)).toBeGreaterThan(0);
+      expect(hintCount()).toBe(0);
+    },
+  );
 
   test("are delivered at half the rate when repairs are slow and clients are waiting", async () => {
     const repairsWhile = async (isServing: boolean): Promise<number> => {

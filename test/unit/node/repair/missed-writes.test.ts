@@ -15,7 +15,7 @@ import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 /** A reporter whose first report, of one key, is in flight. */
-async function reporting() {
+async function withReportInFlight() {
   const time = new VirtualTime({ drain });
   const clusterConfig = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
   const sent: OutgoingRequest[] = [];
@@ -25,16 +25,16 @@ async function reporting() {
     membership: { isAtLeast: () => true },
     transport: { send: (_peer, request) => void sent.push(request) },
   });
-  const miss = (key: string): void =>
+  const addMissedWrite = (key: string): void =>
     reporter.add(parseNodeId("n3"), recordKey(DEFAULT_BUCKET, parseKey(utf8(key))));
-  miss("key");
+  addMissedWrite("key");
   await time.runUntil(() => sent.length === 1);
-  return { time, sent, reporter, miss };
+  return { time, sent, reporter, addMissedWrite };
 }
 
 test("a write missed while a report is in flight is included in the next report", async () => {
-  const { time, sent, miss } = await reporting();
-  miss("other");
+  const { time, sent, addMissedWrite } = await withReportInFlight();
+  addMissedWrite("other");
   const applied = new ByteWriter();
   encodeWriteResponse(applied, { kind: "ok", value: "applied" });
   sent[0]?.onReply({ kind: "payload", payload: applied.written() });
@@ -46,7 +46,7 @@ test("a write missed while a report is in flight is included in the next report"
 });
 
 test("a node that stops while it reports missed writes leaves no timer behind", async () => {
-  const { time, sent, reporter } = await reporting();
+  const { time, sent, reporter } = await withReportInFlight();
   const closed = reporter.close();
   sent[0]?.onReply({ kind: "not-sent" });
   await time.runUntil(() => sent.length === 2);

@@ -22,7 +22,7 @@ test.for([
     repair: async () => {
       running += 1;
       seen.push(running);
-      for (let turns = 0; turns < 20; turns++) await Promise.resolve();
+      for (let ticks = 0; ticks < 20; ticks++) await Promise.resolve();
       running -= 1;
       return bytes;
     },
@@ -47,9 +47,9 @@ test("repair concurrency drops under overload, and recovers when the overload en
         running += 1;
         seen.concurrency = Math.max(seen.concurrency, running);
         const isRefused = running > capacity;
-        for (let turns = 0; turns < 20; turns++) await Promise.resolve();
+        for (let ticks = 0; ticks < 20; ticks++) await Promise.resolve();
         running -= 1;
-        if (isRefused) throw new KvError("overloaded", "no room");
+        if (isRefused) throw new KvError("overloaded", "queue full");
         return 100;
       },
       onFailure: () => (seen.failed += 1),

@@ -8,16 +8,19 @@ import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf, keysOfPartitionZero, writeOf } from "../support.ts";
 
-const EVERY_MS = 10_000;
+const EXCHANGE_INTERVAL_MS = 10_000;
 const KEYS = keysOfPartitionZero(400);
 const [KEY = ""] = KEYS;
-const ENABLED = { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: EVERY_MS };
+const ANTI_ENTROPY_ON = {
+  antiEntropyKeysPerSecond: 1_000,
+  antiEntropyEveryMs: EXCHANGE_INTERVAL_MS,
+};
 
 /** Only n3 repairs, and only with its trees: n1 and n2 keep no hints, and no node scrubs. */
-async function returnOfN3(cluster: VirtualCluster): Promise<void> {
+async function restartN3AndExchangeTrees(cluster: VirtualCluster): Promise<void> {
   const scrub = vi.spyOn(AntiEntropy.prototype, "start").mockReturnValue();
   cluster.requests.length = 0;
-  await cluster.run(cluster.node(3).start(ENABLED)).finally(() => scrub.mockRestore());
+  await cluster.run(cluster.node(3).start(ANTI_ENTROPY_ON)).finally(() => scrub.mockRestore());
   await cluster.time.advance(3_000);
 }
 
@@ -40,7 +43,7 @@ async function withN3Down(
   return cluster;
 }
 
-function sent({ requests }: VirtualCluster, kind: string): number {
+function requestCount({ requests }: VirtualCluster, kind: string): number {
   return requests.filter((request) => request.kind === kind).length;
 }
 
@@ -51,7 +54,7 @@ test.for(["lww", "siblings", "strong"] as const)(
     const cluster = await withN3Down(["changed", "same"], { bucket });
     await putAll(cluster, ["changed", "created"], "new");
     await putAll(cluster, ["large"], "v".repeat(20_000));
-    await returnOfN3(cluster);
+    await restartN3AndExchangeTrees(cluster);
     expect(cluster.divergentKeys(["changed", "created", "large", "same"])).toEqual([]);
     expect(cluster.node(3).telemetry.count("treeExchanges", "verified")).toBe(2);
   },
@@ -62,7 +65,7 @@ test("finding one missed delete among 400 keys of a partition reads fewer than 2
   const n1 = cluster.node(1);
   await cluster.run(n1.delete(KEY));
   const before = n1.disk.read.values;
-  await returnOfN3(cluster);
+  await restartN3AndExchangeTrees(cluster);
   expect(cluster.divergentKeys(KEYS)).toEqual([]);
   expect(n1.disk.read.values - before).toBeLessThan(20);
 });
@@ -70,9 +73,9 @@ test("finding one missed delete among 400 keys of a partition reads fewer than 2
 test("400 missed writes are pulled with two requests", async () => {
   const cluster = await withN3Down([]);
   await putAll(cluster, KEYS, "new");
-  await returnOfN3(cluster);
+  await restartN3AndExchangeTrees(cluster);
   expect(cluster.divergentKeys(KEYS)).toEqual([]);
-  expect([sent(cluster, "read-many"), sent(cluster, "read")]).toEqual([2, 0]);
+  expect([requestCount(cluster, "read-many"), requestCount(cluster, "read")]).toEqual([2, 0]);
 });
 
 test("equal replicas of buckets with N=1, 2 and 3 need one request per peer", async () => {
@@ -86,8 +89,8 @@ test("equal replicas of buckets with N=1, 2 and 3 need one request per peer", as
       await cluster.run(cluster.node(1).put(`${i}`, "v", { bucket, w: n }));
   }
   cluster.node(3).kill();
-  await returnOfN3(cluster);
-  expect(sent(cluster, "tree")).toBe(2);
+  await restartN3AndExchangeTrees(cluster);
+  expect(requestCount(cluster, "tree")).toBe(2);
 });
 
 test("a segment in which only the peer is stale is not read again by the next exchange", async () => {
@@ -98,18 +101,18 @@ test("a segment in which only the peer is stale is not read again by the next ex
   await cluster.run(n3.put(KEY, "new"));
   n3.kill();
   cluster.heal([n1], [n2, n3]);
-  await returnOfN3(cluster);
+  await restartN3AndExchangeTrees(cluster);
   const before = n1.disk.read.values;
-  await cluster.time.advance(EVERY_MS);
+  await cluster.time.advance(EXCHANGE_INTERVAL_MS);
   expect(n3.telemetry.count("treeExchanges", "verified")).toBe(4);
-  expect([n1.disk.read.values - before, sent(cluster, "read-many")]).toEqual([0, 0]);
+  expect([n1.disk.read.values - before, requestCount(cluster, "read-many")]).toEqual([0, 0]);
 });
 
 test("a peer rebuilds its Merkle tree if a segment's records do not match its hash", async () => {
   const cluster = await withN3Down(KEYS);
   await putAll(cluster, [KEY], "new");
   cluster.node(1).disk.overwrite(addressOf(KEY), writeOf(KEY, "older").record.bytes);
-  await returnOfN3(cluster);
+  await restartN3AndExchangeTrees(cluster);
   expect(cluster.node(1).telemetry.count("treeMismatches")).toBe(1);
   expect(cluster.stored(KEY)[2]).toBe("new");
 });
@@ -117,7 +120,7 @@ test("a peer rebuilds its Merkle tree if a segment's records do not match its ha
 test("a peer that does not support tree exchange is sent no tree request", async () => {
   const cluster = await withN3Down([KEY]);
   for (const number of [1, 2]) cluster.node(number).handshakeOverrides = { features: [] };
-  await returnOfN3(cluster);
-  expect(sent(cluster, "tree")).toBe(0);
+  await restartN3AndExchangeTrees(cluster);
+  expect(requestCount(cluster, "tree")).toBe(0);
   expect(cluster.node(3).telemetry.count("treeExchanges", "unsupported")).toBe(2);
 });

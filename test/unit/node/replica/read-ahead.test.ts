@@ -51,16 +51,17 @@ test("a look-up returns either every entry of the range or a miss, never a parti
   }
 });
 
-test.for([{ ticket: 1 }, { isWriting: true }, { now: 5_001 }])(
-  "later ranges are served from the read-ahead buffer until it is invalidated by %o",
-  async (change) => {
-    const { state, readAhead } = open();
-    await readAhead.fill(0, rangeOf(0, 9), END);
-    expect(readAhead.lookUp(0, rangeOf(8, 17))?.entries).toHaveLength(4);
-    Object.assign(state, change);
-    expect(readAhead.lookUp(0, rangeOf(8, 17))).toBeUndefined();
-  },
-);
+test.for([
+  ["a write commits", { ticket: 1 }],
+  ["a write starts", { isWriting: true }],
+  ["5 s have passed", { now: 5_001 }],
+] as const)("later ranges are served from the read-ahead buffer until %s", async ([, change]) => {
+  const { state, readAhead } = open();
+  await readAhead.fill(0, rangeOf(0, 9), END);
+  expect(readAhead.lookUp(0, rangeOf(8, 17))?.entries).toHaveLength(4);
+  Object.assign(state, change);
+  expect(readAhead.lookUp(0, rangeOf(8, 17))).toBeUndefined();
+});
 
 test("a scan that hits corruption is neither returned nor buffered", async () => {
   const { state, readAhead } = open();

@@ -2,139 +2,139 @@
 
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import { addressOf, refused, ReplicaBench, textOf, unknown, writeOf } from "../support.ts";
+import { addressOf, refused, ReplicaHarness, textOf, unknown, writeOf } from "../support.ts";
 
-/** A bench whose disk holds these values. */
-async function benchWith(
+/** A harness whose disk holds these values. */
+async function harnessWith(
   values: Readonly<Record<string, string>>,
-  opts: Parameters<typeof ReplicaBench.open>[0] = {},
-): Promise<ReplicaBench> {
-  const bench = await ReplicaBench.open(opts);
+  opts: Parameters<typeof ReplicaHarness.open>[0] = {},
+): Promise<ReplicaHarness> {
+  const harness = await ReplicaHarness.open(opts);
   for (const [key, value] of Object.entries(values)) {
-    const { key: address, record } = writeOf(key, value, 7);
-    bench.disk.overwrite(address, record.bytes);
+    const { key: storageKey, record } = writeOf(key, value, 7);
+    harness.disk.overwrite(storageKey, record.bytes);
   }
-  bench.calls();
-  return bench;
+  harness.takeDiskCalls();
+  return harness;
 }
 
-function valuesOf(responses: ReturnType<ReplicaBench["read"]>): readonly unknown[] {
+function valuesOf(responses: ReturnType<ReplicaHarness["read"]>): readonly unknown[] {
   return responses.map((response) => (response.kind === "ok" ? textOf(response.value) : response));
 }
 
 describe("reads", () => {
   test("50 reads and timestamp queries in one tick share one getMany", async () => {
-    const bench = await benchWith({ a: "1", b: "2" });
-    const reads = Array.from({ length: 25 }, (_, i) => bench.read(i % 2 === 0 ? "a" : "b"));
-    const queries = Array.from({ length: 25 }, () => bench.queryTimestamp("a"));
+    const harness = await harnessWith({ a: "1", b: "2" });
+    const reads = Array.from({ length: 25 }, (_, i) => harness.read(i % 2 === 0 ? "a" : "b"));
+    const queries = Array.from({ length: 25 }, () => harness.queryTimestamp("a"));
     expect([...reads, ...queries].flat()).toEqual([]);
-    await bench.settle();
+    await harness.settle();
     expect(reads.map(valuesOf)).toEqual(reads.map((_, i) => [i % 2 === 0 ? "1" : "2"]));
     expect(queries).toEqual(queries.map(() => [{ kind: "ok", value: timestampOfMs(7) }]));
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 0, sync: 0 });
-    expect(bench.time.now()).toBe(0);
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 0, sync: 0 });
+    expect(harness.time.now()).toBe(0);
   });
 
   test("a missing key reads as undefined, with timestamp 0", async () => {
-    const bench = await benchWith({});
-    const [read, query] = [bench.read("none"), bench.queryTimestamp("none")];
-    await bench.settle();
+    const harness = await harnessWith({});
+    const [read, query] = [harness.read("none"), harness.queryTimestamp("none")];
+    await harness.settle();
     expect(read).toEqual([{ kind: "ok", value: undefined }]);
     expect(query).toEqual([{ kind: "ok", value: 0 }]);
   });
 
   test("a slow getMany does not block later reads", async () => {
-    const bench = await benchWith({ a: "1" });
+    const harness = await harnessWith({ a: "1" });
     let release: () => void = () => {};
     let calls = 0;
-    bench.disk.pause = (work) => {
+    harness.disk.pause = (work) => {
       if (work === "getMany") calls += 1;
       return calls > 1 ? Promise.resolve() : new Promise((resolve) => void (release = resolve));
     };
-    const slow = bench.read("a");
-    await bench.settle();
-    const quick = bench.read("a");
-    await bench.settle();
+    const slow = harness.read("a");
+    await harness.settle();
+    const quick = harness.read("a");
+    await harness.settle();
     expect([valuesOf(slow), valuesOf(quick)]).toEqual([[], ["1"]]);
     release();
-    await bench.settle();
+    await harness.settle();
     expect(valuesOf(slow)).toEqual(["1"]);
   });
 
   test("a read past its deadline is rejected, even if the record is cached", async () => {
-    const bench = await benchWith({ a: "1" }, { recordCacheBytes: 1_000_000 });
-    const warm = bench.read("a");
-    await bench.settle();
+    const harness = await harnessWith({ a: "1" }, { recordCacheBytes: 1_000_000 });
+    const warm = harness.read("a");
+    await harness.settle();
     expect(valuesOf(warm)).toEqual(["1"]);
-    await bench.time.advance(100);
-    const late = [bench.read("a", -1), bench.queryTimestamp("a", -1), bench.read("b", -1)];
-    await bench.settle();
+    await harness.time.advance(100);
+    const late = [harness.read("a", -1), harness.queryTimestamp("a", -1), harness.read("b", -1)];
+    await harness.settle();
     expect(late).toEqual([refused("expired"), refused("expired"), refused("expired")]);
-    const justInTime = bench.read("a", 0);
-    await bench.settle();
+    const justInTime = harness.read("a", 0);
+    await harness.settle();
     expect(valuesOf(justInTime)).toEqual(["1"]);
   });
 
   test("with readQueueMax=4, a fifth pending read is rejected and counted", async () => {
-    const bench = await benchWith({ a: "1" }, { readQueueMax: 4 });
-    const release = bench.hold("getMany");
-    const admitted = [bench.read("a"), bench.read("a")];
-    await bench.settle();
-    admitted.push(bench.read("a"), bench.read("a"));
-    const excess = [bench.read("a"), bench.queryTimestamp("a")];
+    const harness = await harnessWith({ a: "1" }, { readQueueMax: 4 });
+    const release = harness.blockDisk("getMany");
+    const admitted = [harness.read("a"), harness.read("a")];
+    await harness.settle();
+    admitted.push(harness.read("a"), harness.read("a"));
+    const excess = [harness.read("a"), harness.queryTimestamp("a")];
     expect(excess).toEqual([refused("overloaded"), refused("overloaded")]);
-    expect(bench.telemetry.count("refused", "readQueueMax")).toBe(2);
+    expect(harness.telemetry.count("refused", "readQueueMax")).toBe(2);
     release();
-    await bench.settle();
+    await harness.settle();
     expect(admitted.map(valuesOf)).toEqual([["1"], ["1"], ["1"], ["1"]]);
-    const again = bench.read("a");
-    await bench.settle();
+    const again = harness.read("a");
+    await harness.settle();
     expect(valuesOf(again)).toEqual(["1"]);
   });
 
   test("a corrupt record fails reads and timestamp queries, is counted once, and does not affect other keys", async () => {
-    const bench = await benchWith({ a: "1", b: "2" });
-    bench.corruptRecord("a");
-    const responses = [bench.read("a"), bench.queryTimestamp("a")];
-    const good = bench.read("b");
-    await bench.settle();
+    const harness = await harnessWith({ a: "1", b: "2" });
+    harness.corruptRecord("a");
+    const responses = [harness.read("a"), harness.queryTimestamp("a")];
+    const good = harness.read("b");
+    await harness.settle();
     expect(responses).toEqual([refused("damaged-record"), refused("damaged-record")]);
     expect(valuesOf(good)).toEqual(["2"]);
-    expect(bench.telemetry.count("damagedRecords", "checksum")).toBe(1);
+    expect(harness.telemetry.count("damagedRecords", "checksum")).toBe(1);
   });
 
   test("an unreadable block fails only its own key in a batch of 50", async () => {
     const keys = Array.from({ length: 50 }, (_, i) => `key-${i}`);
-    const bench = await benchWith(Object.fromEntries(keys.map((key) => [key, key])));
-    bench.disk.breakBlock(addressOf("key-17"));
-    const reads = keys.map((key) => bench.read(key));
-    await bench.settle();
+    const harness = await harnessWith(Object.fromEntries(keys.map((key) => [key, key])));
+    harness.disk.breakBlock(addressOf("key-17"));
+    const reads = keys.map((key) => harness.read(key));
+    await harness.settle();
     const responses = reads.map(valuesOf);
     expect(responses[17]).toEqual(refused("damaged-record"));
     const others = keys.filter((key) => key !== "key-17");
     expect(responses.filter((_, i) => i !== 17)).toEqual(others.map((key) => [key]));
-    expect(bench.telemetry.count("damagedRecords", "block")).toBe(1);
-    expect(bench.calls().getMany).toBeLessThanOrEqual(13);
+    expect(harness.telemetry.count("damagedRecords", "block")).toBe(1);
+    expect(harness.takeDiskCalls().getMany).toBeLessThanOrEqual(13);
   });
 
   test("reads that fail with storage-error free their queue slots for later reads", async () => {
-    const bench = await benchWith({ a: "1" }, { readQueueMax: 2 });
-    bench.disk.fail("getMany", { times: 3 });
-    const failed = [bench.read("a"), bench.queryTimestamp("none")];
-    await bench.settle();
+    const harness = await harnessWith({ a: "1" }, { readQueueMax: 2 });
+    harness.disk.fail("getMany", { times: 3 });
+    const failed = [harness.read("a"), harness.queryTimestamp("none")];
+    await harness.settle();
     expect(failed).toEqual([unknown("storage-error"), unknown("storage-error")]);
-    expect(bench.calls().getMany).toBe(3);
-    const after = [bench.read("a"), bench.read("a")];
-    await bench.settle();
+    expect(harness.takeDiskCalls().getMany).toBe(3);
+    const after = [harness.read("a"), harness.read("a")];
+    await harness.settle();
     expect(after.map(valuesOf)).toEqual([["1"], ["1"]]);
-    expect(bench.telemetry.lines.filter(({ level }) => level === "error")).toHaveLength(1);
+    expect(harness.telemetry.lines.filter(({ level }) => level === "error")).toHaveLength(1);
   });
 
   test("after a transient getMany error, the keys are retried individually and succeed", async () => {
-    const bench = await benchWith({ a: "1", b: "2" });
-    bench.disk.fail("getMany");
-    const reads = [bench.read("a"), bench.read("b")];
-    await bench.settle();
+    const harness = await harnessWith({ a: "1", b: "2" });
+    harness.disk.fail("getMany");
+    const reads = [harness.read("a"), harness.read("b")];
+    await harness.settle();
     expect(reads.map(valuesOf)).toEqual([["1"], ["2"]]);
   });
 });
@@ -143,63 +143,63 @@ describe("the record cache", () => {
   const opts = { recordCacheBytes: 1_000_000 };
 
   test("serves repeated reads of present and absent keys without another getMany", async () => {
-    const bench = await benchWith({ a: "1" }, opts);
+    const harness = await harnessWith({ a: "1" }, opts);
     for (let i = 0; i < 3; i++) {
-      const [read, none] = [bench.read("a"), bench.read("none")];
-      await bench.settle();
+      const [read, none] = [harness.read("a"), harness.read("none")];
+      await harness.settle();
       expect(valuesOf(read)).toEqual(["1"]);
       expect(valuesOf(none)).toEqual([undefined]);
     }
-    expect(bench.calls().getMany).toBe(1);
+    expect(harness.takeDiskCalls().getMany).toBe(1);
   });
 
   test("is not overwritten by a slow read that began before a commit", async () => {
-    const bench = await benchWith({ a: "1" }, opts);
-    const release = bench.hold("handOver");
-    const before = bench.read("a");
-    await bench.settle();
-    bench.disk.pause = () => Promise.resolve();
-    bench.write(writeOf("a", "2", 8));
-    await bench.settle();
+    const harness = await harnessWith({ a: "1" }, opts);
+    const release = harness.blockDisk("handOver");
+    const before = harness.read("a");
+    await harness.settle();
+    harness.disk.pause = () => Promise.resolve();
+    harness.write(writeOf("a", "2", 8));
+    await harness.settle();
     release();
-    await bench.settle();
+    await harness.settle();
     expect(valuesOf(before)).toEqual(["1"]);
-    const after = bench.read("a");
-    await bench.settle();
+    const after = harness.read("a");
+    await harness.settle();
     expect(valuesOf(after)).toEqual(["2"]);
   });
 
   test("does not expose a write before it is synced", async () => {
-    const bench = await benchWith({ a: "1" }, opts);
-    const release = bench.hold("sync");
-    bench.write(writeOf("a", "2", 8));
-    await bench.settle();
-    const during = bench.read("a");
-    await bench.settle();
+    const harness = await harnessWith({ a: "1" }, opts);
+    const release = harness.blockDisk("sync");
+    harness.write(writeOf("a", "2", 8));
+    await harness.settle();
+    const during = harness.read("a");
+    await harness.settle();
     expect(valuesOf(during)).toEqual(["1"]);
     release();
-    await bench.settle();
-    const after = bench.read("a");
-    await bench.settle();
+    await harness.settle();
+    const after = harness.read("a");
+    await harness.settle();
     expect(valuesOf(after)).toEqual(["2"]);
   });
 
   test("does not expose a write whose commit failed", async () => {
-    const bench = await benchWith({ a: "1" }, opts);
-    bench.disk.fail("batch", { applied: true });
-    bench.write(writeOf("a", "2", 8));
-    await bench.settle();
-    const read = bench.read("a");
-    await bench.settle();
+    const harness = await harnessWith({ a: "1" }, opts);
+    harness.disk.fail("batch", { applied: true });
+    harness.write(writeOf("a", "2", 8));
+    await harness.settle();
+    const read = harness.read("a");
+    await harness.settle();
     expect(valuesOf(read)).toEqual(["1"]);
   });
 });
 
 test("1,000 simultaneous reads of large values are served in batches of 128", async () => {
-  const bench = await benchWith({ large: "v".repeat(100_000) });
-  bench.calls();
-  const responses = Array.from({ length: 1_000 }, () => bench.read("large"));
-  await bench.settle();
+  const harness = await harnessWith({ large: "v".repeat(100_000) });
+  harness.takeDiskCalls();
+  const responses = Array.from({ length: 1_000 }, () => harness.read("large"));
+  await harness.settle();
   expect(responses.every(([response]) => response?.kind === "ok")).toBe(true);
-  expect(bench.calls().getMany).toBe(8);
+  expect(harness.takeDiskCalls().getMany).toBe(8);
 });

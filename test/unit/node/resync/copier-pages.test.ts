@@ -30,23 +30,29 @@ type Entries = ScanPage["entries"];
 const PARTITIONS = [0, 1, 2, 3, 4, 5, 6, 7];
 const PAGE_ENTRIES = 4;
 const FETCH_MS = 10;
-const NAMES = Array.from({ length: 10_000 }, (_, i) => `key-${i}`)
+const KEYS = Array.from({ length: 10_000 }, (_, i) => `key-${i}`)
   .filter((name) => PARTITIONS.includes(partitionOfRecordKey(addressOf(name))))
   .toSorted((a, b) => compareBytes(addressOf(a), addressOf(b)));
-const ALL: Entries = NAMES.map((name) => writeOf(name, "v".repeat(4_096)));
-const BYTES = pageBytes({ entries: ALL, ended: true });
+const ALL_ENTRIES: Entries = KEYS.map((name) => writeOf(name, "v".repeat(4_096)));
+const TOTAL_BYTES = pageBytes({ entries: ALL_ENTRIES, ended: true });
 
 interface CopyOptions {
   readonly n2?: Entries;
   readonly n3?: Entries;
   /** The source that gets no hints, like one of release 0.6.0. */
-  readonly older?: string | undefined;
-  readonly busy?: string;
+  readonly legacySource?: string | undefined;
+  readonly busyNode?: string;
   readonly limit?: number;
 }
 
 /** Starts a resync of n1 from real scan servers with small pages. */
-async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyOptions = {}) {
+async function startCopy({
+  n2 = ALL_ENTRIES,
+  n3 = ALL_ENTRIES,
+  legacySource,
+  busyNode,
+  limit = 1e9,
+}: CopyOptions = {}) {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   const telemetry = new RecordingTelemetry();
@@ -58,7 +64,7 @@ async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyO
     );
     const scan: Storage["scan"] = (range, bounds) =>
       disk.scan(range, { ...bounds, entriesMax: PAGE_ENTRIES });
-    const clientLoad = { checkBusy: () => busy === id };
+    const clientLoad = { checkBusy: () => busyNode === id };
     return new ScanServer({
       clientLoad,
       clock,
@@ -71,7 +77,7 @@ async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyO
   const servers = { n2: await serve("n2", n2), n3: await serve("n3", n3) };
   const state = {
     config: firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")),
-    left: PARTITIONS,
+    remaining: PARTITIONS,
     merged: [] as Entries[number][],
     fetches: 0,
   };
@@ -87,7 +93,7 @@ async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyO
     return Promise.resolve([]);
   };
   const modules: Partial<CopierModules> = {
-    clientLoad: { checkBusy: () => busy === "n1" },
+    clientLoad: { checkBusy: () => busyNode === "n1" },
     clock,
     commits: { copy } as CopierModules["commits"],
     clusterConfig: () => state.config,
@@ -98,7 +104,7 @@ async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyO
     scan: async (peer, scan, deadline) => {
       state.fetches += 1;
       await exclusively(`a fetch from ${peer}`);
-      const request = peer === older ? { ...scan, hint: undefined } : scan;
+      const request = peer === legacySource ? { ...scan, hint: undefined } : scan;
       const writer = new ByteWriter();
       encodeScanResponse(
         writer,
@@ -108,13 +114,13 @@ async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyO
     },
     telemetry,
     missingPartitions: {
-      checkToCopy: () => state.left,
+      checkToCopy: () => state.remaining,
       generation: 1,
       isFullyInSync: false,
       areInbound: false,
       copied: async (partition) => {
         await exclusively("the completion of a partition");
-        state.left = state.left.filter((other) => other !== partition);
+        state.remaining = state.remaining.filter((other) => other !== partition);
       },
     },
   };
@@ -123,12 +129,12 @@ async function startCopy({ n2 = ALL, n3 = ALL, older, busy, limit = 1e9 }: CopyO
   copier.wake();
   const finish = async () => {
     const startedAt = clock.now();
-    await time.runUntil(() => state.left.length === 0);
+    await time.runUntil(() => state.remaining.length === 0);
     const tookMs = clock.now() - startedAt;
     await time.settled(copier.close());
     return { ...state, tookMs, sentRecords: telemetry.count("resyncRecords") };
   };
-  return { finish, progress: () => copier.progress(state.left.length), state, time };
+  return { finish, progress: () => copier.progress(state.remaining.length), state, time };
 }
 
 async function runCopy(copyOptions?: CopyOptions) {
@@ -138,34 +144,34 @@ async function runCopy(copyOptions?: CopyOptions) {
 describe("copying from several sources", () => {
   test("transfers and merges each record once if the sources are identical", async () => {
     const { merged, sentRecords } = await runCopy();
-    expect([merged.length, sentRecords]).toEqual([ALL.length, ALL.length]);
+    expect([merged.length, sentRecords]).toEqual([ALL_ENTRIES.length, ALL_ENTRIES.length]);
   });
 
   test.each(["n2", "n3"])("keeps later pages aligned when %s lacks a key", async (source) => {
-    const { sentRecords } = await runCopy({ [source]: ALL.slice(1) });
-    expect(sentRecords).toBeLessThanOrEqual(ALL.length + 2 * PAGE_ENTRIES);
+    const { sentRecords } = await runCopy({ [source]: ALL_ENTRIES.slice(1) });
+    expect(sentRecords).toBeLessThanOrEqual(ALL_ENTRIES.length + 2 * PAGE_ENTRIES);
   });
 
   test("merges only the differing record of a page that differs", async () => {
     const { merged } = await runCopy({
-      n3: ALL.with(0, writeOf(NAMES[0] ?? "", "w".repeat(4_096))),
+      n3: ALL_ENTRIES.with(0, writeOf(KEYS[0] ?? "", "w".repeat(4_096))),
     });
-    expect(merged).toHaveLength(ALL.length + 1);
+    expect(merged).toHaveLength(ALL_ENTRIES.length + 1);
   });
 
   test.each([undefined, "n2", "n3"])(
     "merges every record of randomly differing sources (source without hints: %s)",
-    async (older) => {
+    async (legacySource) => {
       const rng = new SeededRng(1);
       const ids = (entries: Entries) =>
         [...new Set(entries.map(({ record }) => latin1Text(record.bytes)))].toSorted();
-      for (const share of [0.02, 0.2, 0.9]) {
+      for (const differingFraction of [0.02, 0.2, 0.9]) {
         const random = (): Entries =>
-          NAMES.filter(() => rng.fraction() >= share).map((name) =>
-            writeOf(name, rng.fraction() < share ? "w" : "v"),
+          KEYS.filter(() => rng.fraction() >= differingFraction).map((name) =>
+            writeOf(name, rng.fraction() < differingFraction ? "w" : "v"),
           );
         const [n2, n3] = [random(), random()];
-        expect(ids((await runCopy({ n2, n3, older })).merged)).toEqual(ids([...n2, ...n3]));
+        expect(ids((await runCopy({ n2, n3, legacySource })).merged)).toEqual(ids([...n2, ...n3]));
       }
     },
   );
@@ -179,8 +185,8 @@ describe("resync throttling", () => {
 
   test.each(["n1", "n2"])(
     "while %s serves clients, the copy pauses most of the time",
-    async (busy) => {
-      const { fetches, tookMs } = await runCopy({ busy });
+    async (busyNode) => {
+      const { fetches, tookMs } = await runCopy({ busyNode });
       expect(tookMs).toBeGreaterThan(2.5 * fetches * FETCH_MS);
     },
   );
@@ -197,7 +203,7 @@ describe("resync throttling", () => {
   });
 
   test("the rate limit applies across partitions, and progress estimates are within 20%", async () => {
-    const limit = BYTES / 30;
+    const limit = TOTAL_BYTES / 30;
     const { finish, progress, time } = await startCopy({ limit });
     await time.advance(1_000);
     expect(progress()).toMatchObject({ bytesTotal: null, leftMs: null });
@@ -207,7 +213,7 @@ describe("resync throttling", () => {
     const ratios = [
       bytesDone / (22 * limit),
       bytesPerSecond / limit,
-      (bytesTotal ?? 0) / BYTES,
+      (bytesTotal ?? 0) / TOTAL_BYTES,
       (22_000 + (leftMs ?? 0)) / 30_000,
       (22_000 + tookMs) / 30_000,
     ];

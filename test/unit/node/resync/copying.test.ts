@@ -9,7 +9,7 @@ import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const OPTIONS = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };
 
-async function wipeFirst(cluster: VirtualCluster): Promise<void> {
+async function wipeN1AndStartResync(cluster: VirtualCluster): Promise<void> {
   const node = cluster.node(1);
   await cluster.time.advance(1_000);
   node.kill();
@@ -30,7 +30,7 @@ test("a source that does not support scan-digests receives only plain scans", as
       scans.add(`${message.to} ${request.scan.hint === undefined ? "plain" : "hinted"}`);
     return [1];
   };
-  await wipeFirst(cluster);
+  await wipeN1AndStartResync(cluster);
   await cluster.time.runUntil(() => cluster.node(1).isInSync);
   expect([...scans].toSorted()).toEqual(["n2 hinted", "n3 plain"]);
 });
@@ -38,15 +38,15 @@ test("a source that does not support scan-digests receives only plain scans", as
 test("a resync obeys changes to the transfer rate limit, and slows down while its sources serve reads", async () => {
   const cluster = await VirtualCluster.open({ options: OPTIONS });
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
-  const limit = (bytesPerSecond: number | null) =>
+  const setTransferLimit = (bytesPerSecond: number | null) =>
     cluster.run(n2.change({ kind: "transfer-limit", bytesPerSecond }));
   for (let i = 0; i < 100; i++) await cluster.run(n2.put(`key-${i}`, "v".repeat(1_000)));
-  await limit(4_096);
-  await wipeFirst(cluster);
+  await setTransferLimit(4_096);
+  await wipeN1AndStartResync(cluster);
   await cluster.time.advance(5_000);
   expect(n1.resync?.progress).toMatchObject({ limitBytesPerSecond: 4_096, yielding: false });
   for (let i = 0; i < 800; i++) await cluster.run(n2.get("key-0"));
   expect(n1.resync?.progress?.yielding).toBe(true);
-  await limit(null);
+  await setTransferLimit(null);
   await cluster.time.runUntil(() => n1.isInSync, { withinMs: 5_000 });
 });

@@ -32,8 +32,8 @@ test("partitions that become missing while the directory id is being replaced ar
   const first = firstClusterConfig(
     parsePeers(["n1", "n2", "n3", "n4", "n5"].map((id, i) => `${id}=h:${i + 1}`).join(",")),
   );
-  const wide = { ...defaultBucketProperties(5), n: 5 };
-  const changed = { ...first, buckets: new Map([[parseBucketName("wide"), wide]]) };
+  const fiveReplicas = { ...defaultBucketProperties(5), n: 5 };
+  const changed = { ...first, buckets: new Map([[parseBucketName("wide"), fiveReplicas]]) };
   const storage = await new MemoryDisk().open();
   const owner = { clusterId: parseClusterId("c1"), nodeId: N1 };
   const rng = new SeededRng(1);
@@ -117,7 +117,7 @@ test("a new data directory is persisted as in sync even if the configuration cha
   expect(parseResyncEntry(bytes ?? new Uint8Array(0))).toMatchObject({ missing: [] });
 });
 
-const DIRECTORY = "d".repeat(16);
+const EARLIER_DIRECTORY_ID = "d".repeat(16);
 
 /** Opens a new data directory for a node whose cluster changes its configuration by majority vote. */
 async function openResyncState(id: NodeId, first: ClusterConfig) {
@@ -183,7 +183,7 @@ describe("a node that joins while a member is down", () => {
   test("resyncs if even one peer remembers an earlier data directory", async () => {
     const planned = changedConfig(configWithVoters("n1", "n2", "n3"), additionOf({ id: N4 }));
     const { directory, heartbeatFrom, resyncState } = await openResyncState(N4, planned);
-    await heartbeatFrom("n1", { ...directory.state, directoryId: DIRECTORY });
+    await heartbeatFrom("n1", { ...directory.state, directoryId: EARLIER_DIRECTORY_ID });
     await heartbeatFrom("n2");
     await heartbeatFrom("n3");
     expect([resyncState.cause, resyncState.checkToCopy().length]).toEqual(["lost", 256]);
@@ -193,10 +193,10 @@ describe("a node that joins while a member is down", () => {
     const planned = changedConfig(configWithVoters("n1", "n2", "n3"), additionOf({ id: N4 }));
     const { directory, heartbeatFrom, resyncState } = await openResyncState(N4, {
       ...planned,
-      gone: new Set([DIRECTORY]),
+      gone: new Set([EARLIER_DIRECTORY_ID]),
     });
-    await heartbeatFrom("n1", { ...directory.state, directoryId: DIRECTORY });
-    await heartbeatFrom("n2", { ...directory.state, directoryId: DIRECTORY });
+    await heartbeatFrom("n1", { ...directory.state, directoryId: EARLIER_DIRECTORY_ID });
+    await heartbeatFrom("n2", { ...directory.state, directoryId: EARLIER_DIRECTORY_ID });
     expect(resyncState.isFullyInSync).toBe(true);
   });
 
@@ -230,7 +230,7 @@ test("a configuration change restarts a resync only if it affects partition owne
     N1,
     clusterConfig,
   );
-  await heartbeatFrom("n2", { ...directory.state, directoryId: DIRECTORY });
+  await heartbeatFrom("n2", { ...directory.state, directoryId: EARLIER_DIRECTORY_ID });
   for (let partition = 0; partition < 200; partition++) {
     await resyncState.copied(partition, resyncState.generation);
   }
@@ -242,9 +242,14 @@ test("a configuration change restarts a resync only if it affects partition owne
     return resyncState.missing.size;
   };
   const name = DEFAULT_BUCKET;
-  const vote = { kind: "introduce", id: N4, directory: DIRECTORY, address: undefined } as const;
+  const addVoter = {
+    kind: "introduce",
+    id: N4,
+    directory: EARLIER_DIRECTORY_ID,
+    address: undefined,
+  } as const;
   // 200 of the 256 partitions have been copied, so 56 are missing.
-  expect(await change(vote)).toBe(56);
+  expect(await change(addVoter)).toBe(56);
   expect(
     await change({ kind: "put", name, properties: { ttlSeconds: 60 }, expect: "present" }),
   ).toBe(56);

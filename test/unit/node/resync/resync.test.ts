@@ -14,8 +14,12 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const KEYS = Array.from({ length: 60 }, (_, i) => `key-${i}`);
 
 /** Writes the value to every key, with the bucket's W (2 by default). */
-async function writeAll(cluster: VirtualCluster, by: VirtualNode, value: string): Promise<void> {
-  for (const key of KEYS) await cluster.run(by.put(key, value));
+async function writeAll(
+  cluster: VirtualCluster,
+  coordinator: VirtualNode,
+  value: string,
+): Promise<void> {
+  for (const key of KEYS) await cluster.run(coordinator.put(key, value));
 }
 
 function recordsOf({ disk }: VirtualNode): readonly string[] {
@@ -47,14 +51,14 @@ async function salvage(damaged: MemoryDisk, fresh: MemoryDisk): Promise<void> {
 /** Writes the value to every key on two nodes while the third is partitioned. */
 async function writeToTwo(
   cluster: VirtualCluster,
-  [by, other]: readonly [VirtualNode, VirtualNode],
+  [coordinator, other]: readonly [VirtualNode, VirtualNode],
   value: string,
 ): Promise<void> {
-  const third = cluster.nodes.find((node) => node !== by && node !== other);
-  if (third === undefined) throw new Error("there are three nodes");
-  cluster.cut([third], [by, other]);
-  await writeAll(cluster, by, value);
-  cluster.heal([third], [by, other]);
+  const third = cluster.nodes.find((node) => node !== coordinator && node !== other);
+  if (third === undefined) throw new Error("expected three nodes");
+  cluster.cut([third], [coordinator, other]);
+  await writeAll(cluster, coordinator, value);
+  cluster.heal([third], [coordinator, other]);
   await cluster.untilConnected();
 }
 
@@ -64,7 +68,7 @@ test("a rolled-back peer's stale report does not make an in-sync node resync (N=
   const allInSync = () => cluster.time.runUntil(() => cluster.nodes.every((node) => node.isInSync));
   await writeAll(cluster, n1, "a");
   await cluster.time.advance(10_000);
-  const older = n3.disk.copy();
+  const snapshot = n3.disk.copy();
   // n2 ends up on its third data directory, and knows of the first only from its peers.
   for (const _ of [2, 3]) {
     await restartOn(cluster, n2, new MemoryDisk());
@@ -77,7 +81,7 @@ test("a rolled-back peer's stale report does not make an in-sync node resync (N=
   // Restart n2: the process that did the resync would stay in sync whatever a peer reported.
   await restartOn(cluster, n2, n2.disk);
   await cluster.untilConnected();
-  await restartOn(cluster, n3, older);
+  await restartOn(cluster, n3, snapshot);
   await cluster.untilConnected();
   expect([n2.isInSync, n3.isInSync]).toEqual([true, false]);
   await allInSync();
@@ -330,11 +334,11 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.run(n1.put("k", "old"));
     await cluster.time.advance(10_000);
     n3.kill();
-    const older = n1.disk.copy();
+    const snapshot = n1.disk.copy();
     await cluster.run(n1.put("k", "new"));
     await cluster.time.advance(10_000);
     n2.kill();
-    await restartOn(cluster, n1, older);
+    await restartOn(cluster, n1, snapshot);
     await cluster.run(n3.start());
     await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));
     await cluster.time.advance(3_000);
@@ -357,14 +361,14 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n1.stop());
-    const older = n1.disk.copy();
+    const snapshot = n1.disk.copy();
     n3.kill();
     await cluster.run(n1.start());
     await cluster.time.advance(10_000);
     await cluster.run(n1.put(key, "lost with the disk, kept by n2"));
     await cluster.time.advance(10_000);
     n2.kill();
-    await restartOn(cluster, n1, older);
+    await restartOn(cluster, n1, snapshot);
     await cluster.run(n3.start());
     await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));
     await cluster.time.advance(5_000);
@@ -384,10 +388,10 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "old"));
     await cluster.time.advance(1_000);
-    const older = n1.disk.copy();
+    const snapshot = n1.disk.copy();
     await cluster.run(n1.put("k", "new"));
     await cluster.time.advance(1_000);
-    await restartOn(cluster, n1, older);
+    await restartOn(cluster, n1, snapshot);
     n1.disk.fail("batch", { kind: "no-space", key: metaKey("identity") });
     await cluster.time.runUntil(() => n1.readOnly);
     await cluster.time.runUntil(() => !n1.readOnly);
@@ -471,9 +475,9 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     let round = 0;
     while (!n1.isInSync || round === 0) {
       round += 1;
-      const by = round % 2 === 0 ? n2 : n3;
+      const coordinator = round % 2 === 0 ? n2 : n3;
       const key = KEYS[(round * 7) % KEYS.length] ?? "";
-      await cluster.run(by.put(key, `round ${round}`));
+      await cluster.run(coordinator.put(key, `round ${round}`));
       acknowledged.set(key, `round ${round}`);
       expect(valueOf(await cluster.run(n3.get(key)))).toBe(`round ${round}`);
       await cluster.time.advance(20);
@@ -522,7 +526,7 @@ describe("a peer's last known directory state", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await writeAll(cluster, n1, "v");
-    const older = n1.disk.copy();
+    const snapshot = n1.disk.copy();
     await writeAll(cluster, n1, "w");
     await cluster.time.advance(10_000);
     const batches = cluster.nodes.map(({ disk }) => disk.calls.batch);
@@ -532,7 +536,7 @@ describe("a peer's last known directory state", () => {
       node.kill();
       await cluster.run(node.start());
     }
-    await restartOn(cluster, n1, older);
+    await restartOn(cluster, n1, snapshot);
     await cluster.untilConnected();
     expect(n1.resync).toMatchObject({ cause: "lost", partitions: 256 });
   });

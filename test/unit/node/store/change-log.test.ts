@@ -12,18 +12,21 @@ import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 
 const KEY = recordKey(DEFAULT_BUCKET, parseKey(Uint8Array.of(97)));
 /** More entries than one state write reserves sequence numbers for. */
-const MANY = Array.from({ length: 10_001 }, () => KEY);
+const MORE_THAN_ONE_BLOCK = Array.from({ length: 10_001 }, () => KEY);
 const CONFIG = {
   buckets: new Map([[DEFAULT_BUCKET, { changesSince: 1 }]]),
 } as unknown as ClusterConfig;
 
-test.each(["failed on a full disk", "was followed by an older state"])(
+test.each(["failed on a full disk", "was overwritten by an older log state"])(
   "a restart reuses no sequence number if the batch that reserved it %s",
   async (fault) => {
     const storage = await new MemoryDisk().open();
     const modules = { clock: { wallMs: () => Date.UTC(2026, 0) }, storage };
     const log = await ChangeLog.open(modules);
-    const commit = async (keys: typeof MANY, state?: StorageWrite): Promise<void> => {
+    const commit = async (
+      keys: typeof MORE_THAN_ONE_BLOCK,
+      state?: StorageWrite,
+    ): Promise<void> => {
       const writes = state === undefined ? [] : [state];
       await storage.batch([...writes, ...log.announce([], keys, [{ writes }]).writes], {
         sync: true,
@@ -32,11 +35,11 @@ test.each(["failed on a full disk", "was followed by an older state"])(
     };
     await commit([], log.onConfig(CONFIG));
     if (fault === "failed on a full disk") {
-      log.announce([], MANY, []);
+      log.announce([], MORE_THAN_ONE_BLOCK, []);
       await commit([KEY]);
     } else {
       const older = log.update(DEFAULT_BUCKET, {});
-      await commit(MANY);
+      await commit(MORE_THAN_ONE_BLOCK);
       await commit([], older);
     }
     expect((await ChangeLog.open(modules)).end).toBeGreaterThanOrEqual(log.end);

@@ -12,7 +12,7 @@ import {
 import { decodeRecord } from "../../../../src/core/version/record.ts";
 import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 import { decodeMeta, metaKey } from "../../../../src/node/store/meta.ts";
-import { addressOf, APPLIED, refused, ReplicaBench, unknown, writeOf } from "../support.ts";
+import { addressOf, APPLIED, refused, ReplicaHarness, unknown, writeOf } from "../support.ts";
 import type { Write } from "../support.ts";
 
 /** Size thresholds for key-value separation. */
@@ -33,19 +33,19 @@ function copiedPage(value: string) {
 
 describe("group commit", () => {
   test("100 writes in one tick share one getMany, one batch and one fsync", async () => {
-    const bench = await ReplicaBench.open();
-    const responses = keys(100).map((key) => bench.write(writeOf(key, key)));
+    const harness = await ReplicaHarness.open();
+    const responses = keys(100).map((key) => harness.write(writeOf(key, key)));
     expect(responses.flat()).toEqual([]);
-    await bench.settle();
+    await harness.settle();
     expect(responses).toEqual(keys(100).map(() => APPLIED));
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
-    expect(bench.telemetry.observations("commitBatch")).toEqual([100]);
-    for (const key of keys(100)) expect(bench.stored(key)).toBe(key);
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
+    expect(harness.telemetry.observations("commitBatch")).toEqual([100]);
+    for (const key of keys(100)) expect(harness.stored(key)).toBe(key);
   });
 
   test("a partition is marked as being written while its batch is in flight", async () => {
-    const bench = await ReplicaBench.open();
-    const { cache, commits, storage } = bench.store;
+    const harness = await ReplicaHarness.open();
+    const { cache, commits, storage } = harness.store;
     const partitions = [partitionOfRecordKey(addressOf("a")), 7];
     const marks = () => partitions.map((partition) => cache.isBeingWritten(partition));
     const seen: boolean[][] = [];
@@ -54,9 +54,9 @@ describe("group commit", () => {
       await batch(...args);
       seen.push(marks());
     });
-    bench.write(writeOf("a", "v"));
-    await bench.settle();
-    await bench.time.settled(commits.copy(copiedPage("v")));
+    harness.write(writeOf("a", "v"));
+    await harness.settle();
+    await harness.time.settled(commits.copy(copiedPage("v")));
     expect([...seen, marks()]).toEqual([
       [true, false],
       [false, true],
@@ -65,63 +65,65 @@ describe("group commit", () => {
   });
 
   test("1,000 simultaneous writes read the existing records 128 keys at a time", async () => {
-    const bench = await ReplicaBench.open();
-    const responses = keys(1_000).map((key) => bench.write(writeOf(key, undefined)));
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    const responses = keys(1_000).map((key) => harness.write(writeOf(key, undefined)));
+    await harness.settle();
     expect(responses).toEqual(keys(1_000).map(() => APPLIED));
-    expect(bench.calls()).toEqual({ getMany: 8, batch: 1, sync: 1 });
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 8, batch: 1, sync: 1 });
   });
 
   test("copying a page into an empty range takes one read and one batch", async () => {
-    const bench = await ReplicaBench.open();
+    const harness = await ReplicaHarness.open();
     const { entries, after } = copiedPage("v");
-    expect(await bench.time.settled(bench.store.commits.copy({ entries, after }))).toEqual([]);
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
-    for (const { name } of entries) expect(bench.stored(name)).toBe("v");
+    expect(await harness.time.settled(harness.store.commits.copy({ entries, after }))).toEqual([]);
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
+    for (const { name } of entries) expect(harness.stored(name)).toBe("v");
   });
 
   test("a copy skips and returns the entries whose keys exist, or all entries if they are unsorted", async () => {
-    const bench = await ReplicaBench.open();
+    const harness = await ReplicaHarness.open();
     const { entries, after } = copiedPage("copied");
     const [first] = entries;
-    if (first === undefined) throw new Error("there are some");
+    if (first === undefined) throw new Error("the page is empty");
     const backwards = { entries: entries.toReversed(), after };
-    expect(await bench.time.settled(bench.store.commits.copy(backwards))).toEqual(
+    expect(await harness.time.settled(harness.store.commits.copy(backwards))).toEqual(
       backwards.entries,
     );
-    bench.write(writeOf(first.name, "written"));
-    await bench.settle();
-    expect(await bench.time.settled(bench.store.commits.copy({ entries, after }))).toEqual([first]);
-    expect(entries.map(({ name }) => bench.stored(name))).toEqual(
+    harness.write(writeOf(first.name, "written"));
+    await harness.settle();
+    expect(await harness.time.settled(harness.store.commits.copy({ entries, after }))).toEqual([
+      first,
+    ]);
+    expect(entries.map(({ name }) => harness.stored(name))).toEqual(
       entries.map(({ name }) => (name === first.name ? "written" : "copied")),
     );
   });
 
   test("a single write commits without a batching delay", async () => {
-    const bench = await ReplicaBench.open();
-    const responses = bench.write(writeOf("k", "v"));
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    const responses = harness.write(writeOf("k", "v"));
+    await harness.settle();
     expect(responses).toEqual(APPLIED);
-    expect(bench.time.now()).toBe(0);
+    expect(harness.time.now()).toBe(0);
   });
 
   test("writes that arrive while a batch is in flight form the next batch", async () => {
-    const bench = await ReplicaBench.open();
-    const release = bench.hold("sync");
-    const first = bench.write(writeOf("first", "1"));
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    const release = harness.blockDisk("sync");
+    const first = harness.write(writeOf("first", "1"));
+    await harness.settle();
     const later: unknown[][] = [];
     for (const key of keys(30)) {
-      later.push(bench.write(writeOf(key, key)));
-      await bench.settle();
+      later.push(harness.write(writeOf(key, key)));
+      await harness.settle();
     }
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
     expect([first, ...later].flat()).toEqual([]);
     release();
-    await bench.settle();
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
+    await harness.settle();
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
     expect([first, ...later]).toEqual(Array.from({ length: 31 }, () => APPLIED));
-    expect(bench.telemetry.observations("commitBatch")).toEqual([1, 30]);
+    expect(harness.telemetry.observations("commitBatch")).toEqual([1, 30]);
   });
 
   test("a commit of 500 ms or more logs a timing breakdown; one of 499 ms logs nothing", async () => {
@@ -129,26 +131,26 @@ describe("group commit", () => {
       [499, 0],
       [500, 1],
     ] as const) {
-      const bench = await ReplicaBench.open();
-      const release = bench.hold("sync");
-      bench.write(writeOf("k", "v"));
-      await bench.time.advance(ms);
+      const harness = await ReplicaHarness.open();
+      const release = harness.blockDisk("sync");
+      harness.write(writeOf("k", "v"));
+      await harness.time.advance(ms);
       release();
-      await bench.settle();
-      expect(bench.telemetry.lines).toHaveLength(logLines);
+      await harness.settle();
+      expect(harness.telemetry.lines).toHaveLength(logLines);
     }
-    const bench = await ReplicaBench.open();
-    const releaseRead = bench.hold("getMany");
-    bench.write(writeOf("first", "1"));
-    await bench.time.advance(100);
+    const harness = await ReplicaHarness.open();
+    const releaseRead = harness.blockDisk("getMany");
+    harness.write(writeOf("first", "1"));
+    await harness.time.advance(100);
     releaseRead();
-    const releaseSync = bench.hold("sync");
-    await bench.time.advance(50);
-    for (const key of ["second", "third"]) bench.write(writeOf(key, "2"));
-    await bench.time.advance(600);
+    const releaseSync = harness.blockDisk("sync");
+    await harness.time.advance(50);
+    for (const key of ["second", "third"]) harness.write(writeOf(key, "2"));
+    await harness.time.advance(600);
     releaseSync();
-    await bench.settle();
-    expect(bench.telemetry.lines).toEqual([
+    await harness.settle();
+    expect(harness.telemetry.lines).toEqual([
       {
         level: "info",
         message: "a commit was slow",
@@ -160,116 +162,116 @@ describe("group commit", () => {
         fields: { queueMs: 600, readMs: 0, fsyncMs: 0, writes: 2, suppressed: 0 },
       },
     ]);
-    expect(bench.telemetry.observations("commitWait")).toEqual([0, 0.6]);
+    expect(harness.telemetry.observations("commitWait")).toEqual([0, 0.6]);
   });
 
   test("slow-commit log lines beyond a burst of 5 are suppressed and counted", async () => {
-    const bench = await ReplicaBench.open({ commitBatchBytesMax: 1 });
-    const release = bench.hold("sync");
-    for (const key of keys(9)) bench.write(writeOf(key, "v"));
-    await bench.time.advance(500);
+    const harness = await ReplicaHarness.open({ commitBatchBytesMax: 1 });
+    const release = harness.blockDisk("sync");
+    for (const key of keys(9)) harness.write(writeOf(key, "v"));
+    await harness.time.advance(500);
     release();
-    await bench.settle();
-    expect(bench.telemetry.lines).toHaveLength(5);
-    expect(bench.telemetry.count("refused", "commitLinesMax")).toBe(4);
+    await harness.settle();
+    expect(harness.telemetry.lines).toHaveLength(5);
+    expect(harness.telemetry.count("refused", "commitLinesMax")).toBe(4);
   });
 
   test("no write is acknowledged before its batch is synced", async () => {
     for (const work of ["batch", "sync"] as const) {
-      const bench = await ReplicaBench.open();
-      const release = bench.hold(work);
-      const responses = bench.write(writeOf("k", "v"));
-      await bench.time.advance(10_000);
+      const harness = await ReplicaHarness.open();
+      const release = harness.blockDisk(work);
+      const responses = harness.write(writeOf("k", "v"));
+      await harness.time.advance(10_000);
       expect(responses).toEqual([]);
       release();
-      await bench.settle();
+      await harness.settle();
       expect(responses).toEqual(APPLIED);
     }
   });
 
-  test("one sync write makes the whole batch synced; async ones alone cost no fsync", async () => {
-    const bench = await ReplicaBench.open();
-    bench.write(writeOf("a", "1"), { durability: "async" });
-    bench.write(writeOf("b", "1"), { durability: "async" });
-    await bench.settle();
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 0 });
-    bench.write(writeOf("c", "1"), { durability: "async" });
-    bench.write(writeOf("d", "1"), { durability: "sync" });
-    await bench.settle();
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
-    const { telemetry } = bench;
+  test("a batch is fsynced only if it contains a sync write", async () => {
+    const harness = await ReplicaHarness.open();
+    harness.write(writeOf("a", "1"), { durability: "async" });
+    harness.write(writeOf("b", "1"), { durability: "async" });
+    await harness.settle();
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 0 });
+    harness.write(writeOf("c", "1"), { durability: "async" });
+    harness.write(writeOf("d", "1"), { durability: "sync" });
+    await harness.settle();
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
+    const { telemetry } = harness;
     expect(telemetry.observations("commitDuration", "async")).toHaveLength(1);
     expect(telemetry.observations("commitDuration", "sync")).toHaveLength(1);
   });
 
   test("a batch takes at most commitBatchBytesMax of records, and at least one", async () => {
     const size = writeOf("k", "x".repeat(1_000)).record.bytes.byteLength;
-    const bench = await ReplicaBench.open({ commitBatchBytesMax: 3 * size });
-    const responses = keys(7).map((key) => bench.write(writeOf(key, "x".repeat(1_000))));
-    const large = bench.write(writeOf("large", "x".repeat(10_000)));
-    await bench.settle();
-    expect(bench.telemetry.observations("commitBatch")).toEqual([3, 3, 1, 1]);
+    const harness = await ReplicaHarness.open({ commitBatchBytesMax: 3 * size });
+    const responses = keys(7).map((key) => harness.write(writeOf(key, "x".repeat(1_000))));
+    const large = harness.write(writeOf("large", "x".repeat(10_000)));
+    await harness.settle();
+    expect(harness.telemetry.observations("commitBatch")).toEqual([3, 3, 1, 1]);
     expect([...responses, large]).toEqual(Array.from({ length: 8 }, () => APPLIED));
   });
 
   test("a node metadata entry joins a batch of async writes and makes it synced", async () => {
-    const bench = await ReplicaBench.open();
-    const responses = bench.write(writeOf("k", "v"), { durability: "async" });
-    const put = bench.put({ key: utf8("mine"), value: utf8("entry") });
-    await bench.time.settled(put);
+    const harness = await ReplicaHarness.open();
+    const responses = harness.write(writeOf("k", "v"), { durability: "async" });
+    const put = harness.put({ key: utf8("meta"), value: utf8("entry") });
+    await harness.time.settled(put);
     expect(responses).toEqual(APPLIED);
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
-    bench.disk.losePower();
-    await bench.disk.open();
-    expect(hex(bench.disk.get(utf8("mine")) ?? utf8(""))).toBe(hex(utf8("entry")));
-    expect(bench.stored("k")).toBe("v");
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
+    harness.disk.losePower();
+    await harness.disk.open();
+    expect(hex(harness.disk.get(utf8("meta")) ?? utf8(""))).toBe(hex(utf8("entry")));
+    expect(harness.stored("k")).toBe("v");
   });
 
   test("a batch with only node metadata is left out of the batch size metric", async () => {
-    const bench = await ReplicaBench.open();
-    const put = bench.put({ key: utf8("mine"), value: utf8("entry") });
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    const put = harness.put({ key: utf8("meta"), value: utf8("entry") });
+    await harness.settle();
     await put;
-    expect(bench.calls()).toMatchObject({ batch: 1, sync: 1 });
-    expect(bench.telemetry.observations("commitBatch")).toEqual([]);
+    expect(harness.takeDiskCalls()).toMatchObject({ batch: 1, sync: 1 });
+    expect(harness.telemetry.observations("commitBatch")).toEqual([]);
   });
 });
 
 describe("merge", () => {
   test("of several writes of one key in a batch the newest is stored; all are acknowledged", async () => {
-    const bench = await ReplicaBench.open();
-    const responses = [3, 1, 5, 2, 4].map((at) => bench.write(writeOf("k", `value ${at}`, at)));
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    const responses = [3, 1, 5, 2, 4].map((at) => harness.write(writeOf("k", `value ${at}`, at)));
+    await harness.settle();
     expect(responses).toEqual([APPLIED, APPLIED, APPLIED, APPLIED, APPLIED]);
-    expect(bench.stored("k")).toBe("value 5");
-    expect(bench.calls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
+    expect(harness.stored("k")).toBe("value 5");
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
   });
 
   test("an older write is acknowledged and recorded once, but does not replace a newer value", async () => {
-    const bench = await ReplicaBench.open();
-    bench.write(writeOf("k", "newer", 2));
-    await bench.settle();
-    bench.calls();
+    const harness = await ReplicaHarness.open();
+    harness.write(writeOf("k", "newer", 2));
+    await harness.settle();
+    harness.takeDiskCalls();
     const older = writeOf("k", "older", 1);
     for (const batch of [1, 0]) {
-      const responses = bench.write(older);
-      await bench.settle();
+      const responses = harness.write(older);
+      await harness.settle();
       expect(responses).toEqual(APPLIED);
-      expect(bench.stored("k")).toBe("newer");
-      expect(bench.calls()).toEqual({ getMany: 1, batch, sync: batch });
+      expect(harness.stored("k")).toBe("newer");
+      expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch, sync: batch });
     }
   });
 
   test("a duplicate write is acknowledged without a disk write", async () => {
-    const bench = await ReplicaBench.open();
+    const harness = await ReplicaHarness.open();
     const write = writeOf("k", "v");
-    bench.write(write);
-    await bench.settle();
-    bench.calls();
-    const responses = bench.write(write);
-    await bench.settle();
+    harness.write(write);
+    await harness.settle();
+    harness.takeDiskCalls();
+    const responses = harness.write(write);
+    await harness.settle();
     expect(responses).toEqual(APPLIED);
-    expect(bench.calls().batch).toBe(0);
+    expect(harness.takeDiskCalls().batch).toBe(0);
   });
 
   test("a tombstone beats a value with the same timestamp, in either order", async () => {
@@ -278,12 +280,12 @@ describe("merge", () => {
       [value, tombstone],
       [tombstone, value],
     ]) {
-      const bench = await ReplicaBench.open();
+      const harness = await ReplicaHarness.open();
       for (const write of order) {
-        bench.write(write);
-        await bench.settle();
+        harness.write(write);
+        await harness.settle();
       }
-      const stored = bench.disk.get(addressOf("k")) ?? Uint8Array.of();
+      const stored = harness.disk.get(addressOf("k")) ?? Uint8Array.of();
       const record = decodeRecord(addressOf("k"), stored);
       expect(record).toMatchObject({ version: { content: undefined, writeId: "b" } });
     }
@@ -307,18 +309,20 @@ describe("merge", () => {
             order: readonly Write[],
             apartBytesMin: number,
           ): Promise<readonly string[]> => {
-            const bench = await ReplicaBench.open({ recordCacheBytes, apartBytesMin });
+            const harness = await ReplicaHarness.open({ recordCacheBytes, apartBytesMin });
             const responses: unknown[][] = [];
             for (const each of order) {
               responses.push(
-                bench.write(each, { durability: choices.next().value ? "sync" : "async" }),
+                harness.write(each, { durability: choices.next().value ? "sync" : "async" }),
               );
-              if (choices.next().value === 0) await bench.settle();
+              if (choices.next().value === 0) await harness.settle();
             }
-            await bench.settle();
+            await harness.settle();
             expect(responses).toEqual(order.map(() => APPLIED));
-            const keys = bench.disk.entries().flatMap(([key]) => parseRecordKey(key) ?? []);
-            return keys.map((key) => `${hex(key)}=${hex(fullRecordBytes(bench.disk, key) ?? key)}`);
+            const keys = harness.disk.entries().flatMap(([key]) => parseRecordKey(key) ?? []);
+            return keys.map(
+              (key) => `${hex(key)}=${hex(fullRecordBytes(harness.disk, key) ?? key)}`,
+            );
           };
           const inOrder = await store(writes, ALL_INLINE);
           expect(await store(writes.toReversed(), ALL_INLINE)).toEqual(inOrder);
@@ -332,32 +336,32 @@ describe("merge", () => {
 
 describe("deadlines and queue limits", () => {
   test("a write whose deadline passes in the queue is rejected and not stored", async () => {
-    const bench = await ReplicaBench.open();
-    const release = bench.hold("batch");
-    bench.write(writeOf("first", "1"));
-    await bench.settle();
-    const late = bench.write(writeOf("late", "v"), { withinMs: 100 });
-    const onTime = bench.write(writeOf("on time", "v"), { withinMs: 101 });
-    await bench.time.advance(101);
+    const harness = await ReplicaHarness.open();
+    const release = harness.blockDisk("batch");
+    harness.write(writeOf("first", "1"));
+    await harness.settle();
+    const late = harness.write(writeOf("late", "v"), { withinMs: 100 });
+    const onTime = harness.write(writeOf("on time", "v"), { withinMs: 101 });
+    await harness.time.advance(101);
     release();
-    await bench.settle();
+    await harness.settle();
     expect(late).toEqual(refused("expired"));
     expect(onTime).toEqual(APPLIED);
-    expect(bench.stored("late")).toBeUndefined();
-    expect(bench.stored("on time")).toBe("v");
+    expect(harness.stored("late")).toBeUndefined();
+    expect(harness.stored("on time")).toBe("v");
   });
 
   test("small writes overtake large ones, but each commit includes a large one", async () => {
-    const bench = await ReplicaBench.open({ commitBatchBytesMax: 200_000 });
-    const tenMs = (): Promise<void> => new Promise((done) => bench.time.after(10, done));
-    bench.disk.pause = (work) => (work === "batch" ? tenMs() : Promise.resolve());
-    const first = bench.write(writeOf("at the disk", "v"));
-    await bench.settle();
-    const large = keys(3).map((key) => bench.write(writeOf(key, "v".repeat(150_000))));
-    const small = bench.write(writeOf("small", "v"));
+    const harness = await ReplicaHarness.open({ commitBatchBytesMax: 200_000 });
+    const tenMs = (): Promise<void> => new Promise((done) => harness.time.after(10, done));
+    harness.disk.pause = (work) => (work === "batch" ? tenMs() : Promise.resolve());
+    const first = harness.write(writeOf("in flight", "v"));
+    await harness.settle();
+    const large = keys(3).map((key) => harness.write(writeOf(key, "v".repeat(150_000))));
+    const small = harness.write(writeOf("small", "v"));
     const stored: string[] = [];
     for (let commit = 1; commit <= 4; commit++) {
-      await bench.time.advance(10);
+      await harness.time.advance(10);
       stored.push([first, small, ...large].map(({ length }) => length).join(""));
     }
     // One string per commit, with a 1 for each acknowledged write: first, small, then the 3 large.
@@ -365,40 +369,40 @@ describe("deadlines and queue limits", () => {
   });
 
   test("with commitQueueMax=3, a fourth queued write is rejected and counted; in-flight writes take no slot", async () => {
-    const bench = await ReplicaBench.open({ commitQueueMax: 3 });
-    const release = bench.hold("batch");
-    const inFlight = bench.write(writeOf("at the disk", "v"));
-    await bench.settle();
-    const waiting = keys(3).map((key) => bench.write(writeOf(key, key)));
-    const excess = [bench.write(writeOf("x", "v")), bench.write(writeOf("y", "v"))];
+    const harness = await ReplicaHarness.open({ commitQueueMax: 3 });
+    const release = harness.blockDisk("batch");
+    const inFlight = harness.write(writeOf("in flight", "v"));
+    await harness.settle();
+    const waiting = keys(3).map((key) => harness.write(writeOf(key, key)));
+    const excess = [harness.write(writeOf("x", "v")), harness.write(writeOf("y", "v"))];
     expect(excess).toEqual([refused("overloaded"), refused("overloaded")]);
-    expect(bench.telemetry.count("refused", "commitQueueMax")).toBe(2);
+    expect(harness.telemetry.count("refused", "commitQueueMax")).toBe(2);
     release();
-    await bench.settle();
+    await harness.settle();
     expect([inFlight, ...waiting]).toEqual([APPLIED, APPLIED, APPLIED, APPLIED]);
-    const again = bench.write(writeOf("x", "v"));
-    await bench.settle();
+    const again = harness.write(writeOf("x", "v"));
+    await harness.settle();
     expect(again).toEqual(APPLIED);
   });
 
   test("commitQueueBytesMax limits the queued bytes, but an empty queue admits an oversized write", async () => {
     const size = writeOf("a", "v").record.bytes.length;
-    const bench = await ReplicaBench.open({ commitQueueBytesMax: 3 * size });
+    const harness = await ReplicaHarness.open({ commitQueueBytesMax: 3 * size });
     const large = "v".repeat(4 * size);
     // Two rounds: a write frees its bytes when it leaves the queue, whether stored or expired.
     for (const withinMs of [100, 1_000]) {
-      const release = bench.hold("batch");
-      const inFlight = bench.write(writeOf("d", large));
-      await bench.settle();
-      const waiting = keys(3).map((key) => bench.write(writeOf(key, "v"), { withinMs }));
-      expect(bench.write(writeOf("x", "v"))).toEqual(refused("overloaded"));
-      await bench.time.advance(101);
+      const release = harness.blockDisk("batch");
+      const inFlight = harness.write(writeOf("d", large));
+      await harness.settle();
+      const waiting = keys(3).map((key) => harness.write(writeOf(key, "v"), { withinMs }));
+      expect(harness.write(writeOf("x", "v"))).toEqual(refused("overloaded"));
+      await harness.time.advance(101);
       release();
-      await bench.settle();
+      await harness.settle();
       const outcome = withinMs === 100 ? refused("expired") : APPLIED;
       expect([inFlight, ...waiting]).toEqual([APPLIED, outcome, outcome, outcome]);
     }
-    expect(bench.telemetry.count("refused", "commitQueueBytesMax")).toBe(2);
+    expect(harness.telemetry.count("refused", "commitQueueBytesMax")).toBe(2);
   });
 });
 
@@ -406,71 +410,71 @@ describe("storage failures", () => {
   test.each(["io", "corruption"] as const)(
     "a failed batch (%s) is reported once; its writes end as unknown and all later ones are rejected",
     async (kind) => {
-      const bench = await ReplicaBench.open();
-      const release = bench.hold("batch");
-      bench.disk.fail("batch", { kind });
-      const inFlight = [bench.write(writeOf("a", "1")), bench.write(writeOf("b", "1"))];
-      await bench.settle();
-      const put = bench.put({ key: utf8("mine"), value: utf8("entry") }).catch(String);
-      const waiting = bench.write(writeOf("c", "1"));
+      const harness = await ReplicaHarness.open();
+      const release = harness.blockDisk("batch");
+      harness.disk.fail("batch", { kind });
+      const inFlight = [harness.write(writeOf("a", "1")), harness.write(writeOf("b", "1"))];
+      await harness.settle();
+      const put = harness.put({ key: utf8("meta"), value: utf8("entry") }).catch(String);
+      const waiting = harness.write(writeOf("c", "1"));
       release();
-      await bench.settle();
-      const later = bench.write(writeOf("d", "1"));
+      await harness.settle();
+      const later = harness.write(writeOf("d", "1"));
       expect(inFlight).toEqual([unknown("storage-error"), unknown("storage-error")]);
       expect([waiting, later]).toEqual([refused("stopping"), refused("stopping")]);
-      expect(bench.storageErrors).toMatchObject([{ kind }]);
+      expect(harness.storageErrors).toMatchObject([{ kind }]);
       expect(await put).toContain("injected");
-      await expect(bench.put({ key: utf8("more"), value: utf8("x") })).rejects.toThrow("failed");
-      const batches = bench.disk.calls.batch;
-      await bench.time.advance(10_000);
-      expect(bench.disk.calls.batch).toBe(batches);
-      expect(["c", "d"].map((key) => bench.stored(key))).toEqual([undefined, undefined]);
-      expect(bench.recoveries).toBe(0);
+      await expect(harness.put({ key: utf8("more"), value: utf8("x") })).rejects.toThrow("failed");
+      const batches = harness.disk.calls.batch;
+      await harness.time.advance(10_000);
+      expect(harness.disk.calls.batch).toBe(batches);
+      expect(["c", "d"].map((key) => harness.stored(key))).toEqual([undefined, undefined]);
+      expect(harness.recoveries).toBe(0);
     },
   );
 
   test("a failure to read the existing record fails only the writes of that key", async () => {
-    const bench = await ReplicaBench.open();
-    bench.write(writeOf("b", "old"));
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    harness.write(writeOf("b", "old"));
+    await harness.settle();
     // The read of both keys fails, then the retry of "a". The retry of "b" succeeds.
-    bench.disk.fail("getMany", { times: 2 });
-    const responses = [bench.write(writeOf("a", "1")), bench.write(writeOf("b", "new", 2))];
-    await bench.settle();
+    harness.disk.fail("getMany", { times: 2 });
+    const responses = [harness.write(writeOf("a", "1")), harness.write(writeOf("b", "new", 2))];
+    await harness.settle();
     expect(responses).toEqual([unknown("storage-error"), APPLIED]);
-    expect([bench.stored("a"), bench.stored("b")]).toEqual([undefined, "new"]);
-    expect(bench.storageErrors).toEqual([]);
-    const again = bench.write(writeOf("a", "1"));
-    await bench.settle();
+    expect([harness.stored("a"), harness.stored("b")]).toEqual([undefined, "new"]);
+    expect(harness.storageErrors).toEqual([]);
+    const again = harness.write(writeOf("a", "1"));
+    await harness.settle();
     expect(again).toEqual(APPLIED);
   });
 
   test("a write whose read fails gets exactly one response, even if the batch then fails too", async () => {
-    const bench = await ReplicaBench.open();
-    bench.disk.fail("getMany", { times: 2 });
-    bench.disk.fail("batch");
-    const responses = [bench.write(writeOf("a", "1")), bench.write(writeOf("b", "2"))];
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    harness.disk.fail("getMany", { times: 2 });
+    harness.disk.fail("batch");
+    const responses = [harness.write(writeOf("a", "1")), harness.write(writeOf("b", "2"))];
+    await harness.settle();
     expect(responses).toEqual([unknown("storage-error"), unknown("storage-error")]);
-    expect(bench.storageErrors).toHaveLength(1);
+    expect(harness.storageErrors).toHaveLength(1);
   });
 
   test("a write reported as unknown can be present after a restart", async () => {
-    const bench = await ReplicaBench.open();
-    bench.disk.fail("batch", { applied: true });
-    const responses = bench.write(writeOf("k", "v"));
-    await bench.settle();
+    const harness = await ReplicaHarness.open();
+    harness.disk.fail("batch", { applied: true });
+    const responses = harness.write(writeOf("k", "v"));
+    await harness.settle();
     expect(responses).toEqual(unknown("storage-error"));
-    bench.disk.kill();
-    await bench.disk.open();
-    expect(bench.stored("k")).toBe("v");
+    harness.disk.kill();
+    await harness.disk.open();
+    expect(harness.stored("k")).toBe("v");
   });
 
   test("close returns whether every batch succeeded", async () => {
-    const healthy = await ReplicaBench.open();
+    const healthy = await ReplicaHarness.open();
     healthy.write(writeOf("k", "v"));
     expect(await healthy.time.settled(healthy.close())).toBe(true);
-    const broken = await ReplicaBench.open();
+    const broken = await ReplicaHarness.open();
     broken.disk.fail("batch");
     broken.write(writeOf("k", "v"));
     expect(await broken.time.settled(broken.close())).toBe(false);
@@ -481,35 +485,35 @@ describe("power loss", () => {
   test("a sync write that is superseded by a newer async write makes that write durable", async () => {
     for (const rotated of [false, true]) {
       for (const recordCacheBytes of [0, 1_000_000]) {
-        const bench = await ReplicaBench.open({ recordCacheBytes });
-        bench.write(writeOf("other", "v"));
-        bench.write(writeOf("k", "newer, async", 2), { durability: "async" });
-        await bench.settle();
-        bench.write(writeOf("k", "newest, async", 3), { durability: "async" });
-        await bench.settle();
-        if (rotated) bench.disk.rotateLog();
-        const responses = bench.write(writeOf("k", "older, sync", 1));
-        await bench.settle();
+        const harness = await ReplicaHarness.open({ recordCacheBytes });
+        harness.write(writeOf("other", "v"));
+        harness.write(writeOf("k", "newer, async", 2), { durability: "async" });
+        await harness.settle();
+        harness.write(writeOf("k", "newest, async", 3), { durability: "async" });
+        await harness.settle();
+        if (rotated) harness.disk.rotateLog();
+        const responses = harness.write(writeOf("k", "older, sync", 1));
+        await harness.settle();
         expect(responses).toEqual(APPLIED);
-        bench.disk.losePower();
-        await bench.disk.open();
-        expect(bench.stored("k")).toBe("newest, async");
+        harness.disk.losePower();
+        await harness.disk.open();
+        expect(harness.stored("k")).toBe("newest, async");
       }
     }
   });
 
   test("repeating an async write as sync makes it durable", async () => {
-    const bench = await ReplicaBench.open();
+    const harness = await ReplicaHarness.open();
     const write = writeOf("k", "v");
-    bench.write(write, { durability: "async" });
-    await bench.settle();
-    bench.disk.rotateLog();
-    const responses = bench.write(write, { durability: "sync" });
-    await bench.settle();
+    harness.write(write, { durability: "async" });
+    await harness.settle();
+    harness.disk.rotateLog();
+    const responses = harness.write(write, { durability: "sync" });
+    await harness.settle();
     expect(responses).toEqual(APPLIED);
-    bench.disk.losePower();
-    await bench.disk.open();
-    expect(bench.stored("k")).toBe("v");
+    harness.disk.losePower();
+    await harness.disk.open();
+    expect(harness.stored("k")).toBe("v");
   });
 
   test("every acknowledged sync write, or a newer one, survives a power loss at any point", async () => {
@@ -532,25 +536,25 @@ describe("power loss", () => {
         fc.nat(3),
         fc.constantFrom(0, 600, 1_000_000),
         async (steps, kept, recordCacheBytes) => {
-          const bench = await ReplicaBench.open({ recordCacheBytes });
-          bench.write(writeOf("created", "v"));
-          await bench.settle();
+          const harness = await ReplicaHarness.open({ recordCacheBytes });
+          harness.write(writeOf("created", "v"));
+          await harness.settle();
           const pending: { key: string; at: number; responses: unknown[] }[] = [];
           for (const each of steps) {
             if (each.kind === "rotate") {
-              bench.disk.rotateLog();
+              harness.disk.rotateLog();
               continue;
             }
             const { key, at, durability } = each;
-            const responses = bench.write(writeOf(key, `${at}`, at), { durability });
+            const responses = harness.write(writeOf(key, `${at}`, at), { durability });
             if (durability === "sync") pending.push({ key, at, responses });
-            if (each.settle) await bench.settle();
+            if (each.settle) await harness.settle();
           }
           const acknowledged = pending.filter(({ responses }) => responses.length > 0);
-          bench.disk.losePower((unsynced) => Math.min(kept, unsynced));
-          await bench.disk.open();
+          harness.disk.losePower((unsynced) => Math.min(kept, unsynced));
+          await harness.disk.open();
           for (const { key, at } of acknowledged) {
-            expect(Number(bench.stored(key))).toBeGreaterThanOrEqual(at);
+            expect(Number(harness.stored(key))).toBeGreaterThanOrEqual(at);
           }
         },
       ),
@@ -561,82 +565,82 @@ describe("power loss", () => {
 
 describe("close", () => {
   test("commits queued and in-flight writes, and rejects later ones", async () => {
-    const bench = await ReplicaBench.open();
-    const release = bench.hold("batch");
-    const first = bench.write(writeOf("a", "1"));
-    await bench.settle();
-    const second = bench.write(writeOf("b", "1"));
-    const closed = bench.close();
-    const late = bench.write(writeOf("c", "1"));
+    const harness = await ReplicaHarness.open();
+    const release = harness.blockDisk("batch");
+    const first = harness.write(writeOf("a", "1"));
+    await harness.settle();
+    const second = harness.write(writeOf("b", "1"));
+    const closed = harness.close();
+    const late = harness.write(writeOf("c", "1"));
     expect(late).toEqual(refused("stopping"));
     release();
-    await bench.time.settled(closed);
+    await harness.time.settled(closed);
     expect([first, second]).toEqual([APPLIED, APPLIED]);
-    expect(["a", "b", "c"].map((key) => bench.stored(key))).toEqual(["1", "1", undefined]);
+    expect(["a", "b", "c"].map((key) => harness.stored(key))).toEqual(["1", "1", undefined]);
   });
 
   test("commits a write queued in the same tick", async () => {
-    const bench = await ReplicaBench.open();
-    const responses = bench.write(writeOf("a", "1"));
-    await bench.close();
+    const harness = await ReplicaHarness.open();
+    const responses = harness.write(writeOf("a", "1"));
+    await harness.close();
     expect(responses).toEqual(APPLIED);
   });
 
   test("of an idle queue is immediate, and may be called twice", async () => {
-    const bench = await ReplicaBench.open();
-    await bench.close();
-    await bench.close();
-    expect(bench.calls()).toEqual({ getMany: 0, batch: 0, sync: 0 });
+    const harness = await ReplicaHarness.open();
+    await harness.close();
+    await harness.close();
+    expect(harness.takeDiskCalls()).toEqual({ getMany: 0, batch: 0, sync: 0 });
   });
 
   test("also rejects later writes of node metadata", async () => {
-    const bench = await ReplicaBench.open();
-    await bench.close();
+    const harness = await ReplicaHarness.open();
+    await harness.close();
     const outcomes: string[] = [];
-    const put = bench.put({ key: utf8("mine"), value: utf8("x") });
+    const put = harness.put({ key: utf8("meta"), value: utf8("x") });
     put.then(
       () => outcomes.push("written"),
       () => outcomes.push("refused"),
     );
-    await bench.settle();
+    await harness.settle();
     expect(outcomes).toEqual(["refused"]);
-    expect(bench.calls().batch).toBe(0);
-    expect(bench.storageErrors).toEqual([]);
+    expect(harness.takeDiskCalls().batch).toBe(0);
+    expect(harness.storageErrors).toEqual([]);
   });
 });
 
 describe("the data directory's commit position", () => {
-  const positionOf = ({ store }: ReplicaBench): number => store.directory.state.position;
+  const positionOf = ({ store }: ReplicaHarness): number => store.directory.state.position;
 
   /** The position that is stored on disk. */
-  function storedPosition({ disk }: ReplicaBench): unknown {
+  function storedPosition({ disk }: ReplicaHarness): unknown {
     const key = metaKey("position");
     const bytes = disk.get(key);
     return bytes && decodeMeta(key, bytes);
   }
 
   test("advances only with synced batches of records, and is stored with them", async () => {
-    const bench = await ReplicaBench.open();
-    bench.write(writeOf("a", "1"), { durability: "async" });
-    await bench.settle();
-    expect([storedPosition(bench), positionOf(bench)]).toEqual([undefined, 0]);
-    bench.write(writeOf("a", "2", 2));
-    bench.write(writeOf("b", "2", 2));
-    await bench.settle();
-    expect([storedPosition(bench), positionOf(bench)]).toEqual([1, 1]);
-    await Promise.all([bench.put({ key: utf8("m"), value: utf8("1") }), bench.settle()]);
-    expect(positionOf(bench)).toBe(1);
+    const harness = await ReplicaHarness.open();
+    harness.write(writeOf("a", "1"), { durability: "async" });
+    await harness.settle();
+    expect([storedPosition(harness), positionOf(harness)]).toEqual([undefined, 0]);
+    harness.write(writeOf("a", "2", 2));
+    harness.write(writeOf("b", "2", 2));
+    await harness.settle();
+    expect([storedPosition(harness), positionOf(harness)]).toEqual([1, 1]);
+    await Promise.all([harness.put({ key: utf8("m"), value: utf8("1") }), harness.settle()]);
+    expect(positionOf(harness)).toBe(1);
     // A duplicate of a synced write needs no batch.
-    bench.write(writeOf("b", "2", 2), { durability: "async" });
-    await bench.settle();
-    expect(positionOf(bench)).toBe(1);
+    harness.write(writeOf("b", "2", 2), { durability: "async" });
+    await harness.settle();
+    expect(positionOf(harness)).toBe(1);
   });
 
   test("does not count a batch that failed", async () => {
-    const bench = await ReplicaBench.open();
-    bench.disk.fail("batch", { applied: true });
-    bench.write(writeOf("a", "1"));
-    await bench.settle();
-    expect(positionOf(bench)).toBe(0);
+    const harness = await ReplicaHarness.open();
+    harness.disk.fail("batch", { applied: true });
+    harness.write(writeOf("a", "1"));
+    await harness.settle();
+    expect(positionOf(harness)).toBe(0);
   });
 });

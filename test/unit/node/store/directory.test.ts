@@ -412,7 +412,7 @@ describe("opening a data directory fails without writing", () => {
 });
 
 describe("`since`, the time from which only this release has used a data directory,", () => {
-  const BEGIN_MS = clock.wallMs();
+  const START_MS = clock.wallMs();
   async function sinceAt(disk: MemoryDisk, ms: number): Promise<number> {
     const storage = await disk.open();
     const modules = { clock: { wallMs: () => ms }, storage, layout: LAYOUT };
@@ -424,15 +424,15 @@ describe("`since`, the time from which only this release has used a data directo
 
   test("is 0 if this release created the directory", async () => {
     const disk = new MemoryDisk();
-    expect(await sinceAt(disk, BEGIN_MS)).toBe(0);
+    expect(await sinceAt(disk, START_MS)).toBe(0);
     addRecord(disk);
-    expect(await sinceAt(disk, BEGIN_MS + 1)).toBe(0);
+    expect(await sinceAt(disk, START_MS + 1)).toBe(0);
   });
 
   test("is reset after each run of release 0.1.0, which drops unknown fields", async () => {
     const disk = new MemoryDisk();
-    await sinceAt(disk, BEGIN_MS);
-    for (const ms of [BEGIN_MS + 100, BEGIN_MS + 200]) {
+    await sinceAt(disk, START_MS);
+    for (const ms of [START_MS + 100, START_MS + 200]) {
       const { key, value } = entryOf(disk, "identity");
       const { release: _, since: __, ...old } = decodeMeta(key, value) as Record<string, unknown>;
       disk.overwrite(key, encodeMeta(key, old));
@@ -443,55 +443,55 @@ describe("`since`, the time from which only this release has used a data directo
 
   test("is reset after a run of any other release", async () => {
     const disk = new MemoryDisk();
-    await sinceAt(disk, BEGIN_MS);
+    await sinceAt(disk, START_MS);
     const { key, value } = entryOf(disk, "identity");
-    const other = { ...(decodeMeta(key, value) as object), release: "99.0.0", since: BEGIN_MS - 5 };
+    const other = { ...(decodeMeta(key, value) as object), release: "99.0.0", since: START_MS - 5 };
     disk.overwrite(key, encodeMeta(key, other));
-    expect(await sinceAt(disk, BEGIN_MS + 100)).toBe(BEGIN_MS + 100);
+    expect(await sinceAt(disk, START_MS + 100)).toBe(START_MS + 100);
   });
 
   test("is the start time for a salvaged directory, whose records another release may have written", async () => {
     const disk = new MemoryDisk();
     addRecord(disk);
-    expect(await sinceAt(disk, BEGIN_MS)).toBe(BEGIN_MS);
+    expect(await sinceAt(disk, START_MS)).toBe(START_MS);
   });
 
   test("is capped at the current time if the clock was ahead", async () => {
     const disk = new MemoryDisk();
     addRecord(disk);
-    await sinceAt(disk, BEGIN_MS + 1_000_000);
-    expect(await sinceAt(disk, BEGIN_MS)).toBe(BEGIN_MS);
+    await sinceAt(disk, START_MS + 1_000_000);
+    expect(await sinceAt(disk, START_MS)).toBe(START_MS);
   });
 });
 
 describe("the data directory of a finalised cluster", () => {
-  const document = { key: utf8("mdocument"), value: utf8("final") };
+  const configEntry = { key: utf8("mdocument"), value: utf8("final") };
   const formatOf = (disk: MemoryDisk): unknown => {
     const { key, value } = entryOf(disk, "identity");
     return (decodeMeta(key, value) as Record<string, unknown>)["format"];
   };
 
   test("switches to format 2, which release 0.1.0 refuses, atomically with storing the configuration", async () => {
-    for (const keeps of [0, 1]) {
+    for (const survivingBatches of [0, 1]) {
       const disk = new MemoryDisk();
       const storage = await disk.open();
       const modules = { clock, storage, layout: LAYOUT, rng: new SeededRng(1) };
       const directory = await Directory.open(OWNER, modules);
       expect(formatOf(disk)).toBe(1);
-      await directory.finalise([document], (writes) => storage.batch(writes, { sync: false }));
-      disk.losePower(() => keeps);
-      expect([formatOf(disk), disk.get(document.key) !== undefined]).toEqual(
-        keeps === 0 ? [1, false] : [2, true],
+      await directory.finalise([configEntry], (writes) => storage.batch(writes, { sync: false }));
+      disk.losePower(() => survivingBatches);
+      expect([formatOf(disk), disk.get(configEntry.key) !== undefined]).toEqual(
+        survivingBatches === 0 ? [1, false] : [2, true],
       );
       await (await open(disk)).end("close");
-      expect(formatOf(disk)).toBe(keeps + 1);
+      expect(formatOf(disk)).toBe(survivingBatches + 1);
     }
   });
 
   test("switches to format 2 with its next identity write if the finalising write had an unknown outcome", async () => {
     const disk = new MemoryDisk();
     const { directory } = await open(disk);
-    const failed = directory.finalise([document], () => Promise.reject(new Error("in doubt")));
+    const failed = directory.finalise([configEntry], () => Promise.reject(new Error("in doubt")));
     await expect(failed).rejects.toThrow("in doubt");
     await directory.renew();
     expect(formatOf(disk)).toBe(2);

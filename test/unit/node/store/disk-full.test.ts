@@ -11,7 +11,7 @@ const MiB = 1024 * 1024;
 const OPTIONS = { diskFreeBytesMin: MiB, recordCacheBytes: 0 };
 
 /** Shrinks the disk so that only `freeBytes` remain free. */
-function fill({ disk }: VirtualNode, freeBytes: number): void {
+function fillDisk({ disk }: VirtualNode, freeBytes: number): void {
   disk.capacityBytes -= disk.freeBytes - freeBytes;
 }
 
@@ -24,7 +24,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
   test("one full disk causes no client errors, and the node recovers when space is freed", async () => {
     const cluster = await VirtualCluster.open({ options: OPTIONS });
     const n2 = cluster.node(2);
-    fill(n2, 100);
+    fillDisk(n2, 100);
     for (let i = 0; i < 30; i++) {
       const node = cluster.node(1 + 2 * (i % 2));
       await cluster.run(node.put(`key-${i}`, `value ${i}`));
@@ -44,7 +44,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     const cluster = await VirtualCluster.open({ options: OPTIONS });
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     await cluster.run(n1.put("k", "v"));
-    fill(n3, 100);
+    fillDisk(n3, 100);
     await cluster.time.advance(3_000);
     const created = { kind: "put", name: CARTS, properties: {}, expect: "any" } as const;
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("v");
@@ -62,9 +62,9 @@ describe("full disks (N=3 R=2 W=2)", () => {
       options: OPTIONS,
     });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
-    if (!n1 || !n2 || !n3 || !n4) throw new Error("four nodes");
+    if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     const key = cluster.keyOf(n1, n2, n3);
-    fill(n1, 100);
+    fillDisk(n1, 100);
     await cluster.time.advance(5_000);
     await cluster.run(n4.put(key, "value"));
     const sequencers = cluster.requests
@@ -76,7 +76,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
   test("a write acknowledged after two full disks have recovered survives a power loss on both", async () => {
     const cluster = await VirtualCluster.open({ options: OPTIONS });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    for (const node of [n2, n3]) fill(node, 10);
+    for (const node of [n2, n3]) fillDisk(node, 10);
     const error = await cluster.errorOf(n1.put("full", "v"));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
     for (const node of [n2, n3]) freeSpace(node);
@@ -97,9 +97,9 @@ describe("full disks (N=3 R=2 W=2)", () => {
     await cluster.run(n1.put("k", "before", { w: 3 }));
     expect(valueOf(await cluster.run(n2.get("k", { r: 1 })))).toBe("before");
     n2.disk.fail("batch", { kind: "no-space", applied: true });
-    await cluster.run(n1.put("k", "perhaps"));
+    await cluster.run(n1.put("k", "maybe applied"));
     await cluster.time.advance(1_100);
-    expect(valueOf(await cluster.run(n2.get("k", { r: 1 })))).toBe("perhaps");
+    expect(valueOf(await cluster.run(n2.get("k", { r: 1 })))).toBe("maybe applied");
   });
 
   test("when all disks are nearly full, writes fail with no-space while reads and read repair continue", async () => {
@@ -109,7 +109,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     await cluster.run(n1.put("k", "v"));
     cluster.heal([n3], [n1, n2]);
     await cluster.untilConnected();
-    for (const node of cluster.nodes) fill(node, MiB - 1);
+    for (const node of cluster.nodes) fillDisk(node, MiB - 1);
     await cluster.time.advance(1_100);
     expect(await cluster.errorOf(n1.put("x", "v"))).toMatchObject({
       code: "no-space",
@@ -129,7 +129,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     const keys = Array.from({ length: 40 }, (_, i) => `key-${i}`);
     for (const key of keys) await cluster.run(n1.put(key, "v"));
-    fill(n3, MiB / 8);
+    fillDisk(n3, MiB / 8);
     await cluster.time.advance(5_000);
     await cluster.join();
     expect(valueOf(await cluster.run(n3.get("key-0")))).toBe("v");
@@ -142,8 +142,8 @@ describe("full disks (N=3 R=2 W=2)", () => {
     async (mode) => {
       const cluster = await VirtualCluster.open({ options: OPTIONS, bucket: { mode } });
       const n1 = cluster.node(1);
-      fill(n1, 10);
-      await cluster.run(n1.put("notices", "v").catch(() => undefined));
+      fillDisk(n1, 10);
+      await cluster.run(n1.put("detects-full-disk", "v").catch(() => undefined));
       await cluster.time.advance(500);
       for (let i = 0; i < 20; i++) {
         await cluster.run(n1.put(`key-${i}`, "v"));
@@ -184,7 +184,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
 
   test("a node that cannot store its new actor id still completes the write, and recovers when space is freed", async () => {
     const { cluster, n1 } = await afterFailedCommit();
-    fill(n1, 10);
+    fillDisk(n1, 10);
     await cluster.run(n1.put("k", "v"));
     expect(n1.telemetry.lines.filter(({ message }) => message === "bug")).toEqual([]);
     expect(n1.readOnly).toBe(true);
@@ -214,7 +214,7 @@ test("a failed start stops polling free disk space", async () => {
   n1.kill();
   n1.disk.overwrite(metaKey("resync"), Uint8Array.of(1, 2, 3));
   expect(await cluster.errorOf(n1.start())).toMatchObject({ code: "directory-damaged" });
-  fill(n1, 100);
+  fillDisk(n1, 100);
   await cluster.time.advance(5_000);
   expect(n1.telemetry.gauge("readOnly")).toBe(0);
 });
@@ -236,7 +236,7 @@ test("a disk that is full despite passing the free-space check (quota, inodes) s
   const cluster = await VirtualCluster.open({ nodes: 1, options });
   const n1 = cluster.node(1);
   await cluster.run(n1.put("k", "v"));
-  fill(n1, 0);
+  fillDisk(n1, 0);
   await cluster.errorOf(n1.put("more", "v"));
   await cluster.time.advance(5_000);
   expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
@@ -248,7 +248,7 @@ test("a disk that is full despite passing the free-space check (quota, inodes) s
 test("a node with a full disk does not log a warning for every heartbeat of a restarted peer", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
-  fill(n2, 10);
+  fillDisk(n2, 10);
   await cluster.time.advance(5_000);
   n1.kill();
   await cluster.run(n1.start());

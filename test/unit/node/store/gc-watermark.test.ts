@@ -4,48 +4,50 @@
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { isCollectable } from "../../../../src/core/version/gc-eligibility.ts";
-import { addressOf, APPLIED, refused, ReplicaBench, writeOf } from "../support.ts";
+import { addressOf, APPLIED, refused, ReplicaHarness, writeOf } from "../support.ts";
 
 /** A replica with its local GC watermark at 10 ms and its write fence at 20 ms. */
-async function benchWithFence(): Promise<ReplicaBench> {
-  const bench = await ReplicaBench.open();
-  await bench.time.settled(
-    bench.put(bench.store.watermark.raise({ local: timestampOfMs(10), fence: timestampOfMs(20) })),
+async function harnessWithFence(): Promise<ReplicaHarness> {
+  const harness = await ReplicaHarness.open();
+  await harness.time.settled(
+    harness.put(
+      harness.store.watermark.raise({ local: timestampOfMs(10), fence: timestampOfMs(20) }),
+    ),
   );
-  return bench;
+  return harness;
 }
 
 describe("the write fence", () => {
   test("rejects client writes at or below it, and is returned by a timestamp query", async () => {
-    const bench = await benchWithFence();
-    const responses = [bench.write(writeOf("k", "v", 20)), bench.write(writeOf("l", "v", 21))];
-    const queried = bench.queryTimestamp("k");
-    await bench.settle();
+    const harness = await harnessWithFence();
+    const responses = [harness.write(writeOf("k", "v", 20)), harness.write(writeOf("l", "v", 21))];
+    const queried = harness.queryTimestamp("k");
+    await harness.settle();
     expect(responses).toEqual([refused("expired"), APPLIED]);
     expect(queried).toEqual([{ kind: "ok", value: timestampOfMs(20) }]);
   });
 
   test("lets an old client write succeed as a no-op if a newer version is stored", async () => {
-    const bench = await benchWithFence();
-    bench.write(writeOf("k", "newer", 25));
-    await bench.settle();
-    const responses = bench.write(writeOf("k", "v", 15));
-    await bench.settle();
-    expect([responses, bench.stored("k")]).toEqual([APPLIED, "newer"]);
+    const harness = await harnessWithFence();
+    harness.write(writeOf("k", "newer", 25));
+    await harness.settle();
+    const responses = harness.write(writeOf("k", "v", 15));
+    await harness.settle();
+    expect([responses, harness.stored("k")]).toEqual([APPLIED, "newer"]);
   });
 
   test("does not apply to repair writes", async () => {
-    const bench = await benchWithFence();
-    bench.write(writeOf("k", "v", 5), { purpose: "repair" });
-    await bench.settle();
-    expect(bench.stored("k")).toBe("v");
+    const harness = await harnessWithFence();
+    harness.write(writeOf("k", "v", 5), { purpose: "repair" });
+    await harness.settle();
+    expect(harness.stored("k")).toBe("v");
   });
 
   test("survives a power loss, as does the local GC watermark", async () => {
-    const { disk } = await benchWithFence();
+    const { disk } = await harnessWithFence();
     disk.losePower();
-    const bench = await ReplicaBench.open({}, disk);
-    expect([bench.store.watermark.fence, bench.store.watermark.local]).toEqual([
+    const harness = await ReplicaHarness.open({}, disk);
+    expect([harness.store.watermark.fence, harness.store.watermark.local]).toEqual([
       timestampOfMs(20),
       timestampOfMs(10),
     ]);
@@ -63,20 +65,20 @@ describe("tombstone GC", () => {
   });
 
   test("rechecks a record at commit time, and keeps a key that was rewritten", async () => {
-    const bench = await ReplicaBench.open();
-    bench.write(writeOf("k", undefined, 5));
-    bench.write(writeOf("l", undefined, 5));
-    await bench.settle();
-    bench.write(writeOf("l", "new", 15));
+    const harness = await ReplicaHarness.open();
+    harness.write(writeOf("k", undefined, 5));
+    harness.write(writeOf("l", undefined, 5));
+    await harness.settle();
+    harness.write(writeOf("l", "new", 15));
     for (const key of ["k", "l"]) {
-      void bench.store.commits.maintain({
+      void harness.store.commits.maintain({
         kind: "purge",
         key: addressOf(key),
         canPurge: (record) => isCollectable(record, clusterWatermark),
       });
     }
-    await bench.settle();
-    expect(bench.disk.get(addressOf("k"))).toBeUndefined();
-    expect(bench.stored("l")).toBe("new");
+    await harness.settle();
+    expect(harness.disk.get(addressOf("k"))).toBeUndefined();
+    expect(harness.stored("l")).toBe("new");
   });
 });

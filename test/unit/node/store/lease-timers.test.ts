@@ -14,12 +14,12 @@ import { encodeStrong } from "../../../../src/core/version/strong/strong-record.
 import { LeaseTimers } from "../../../../src/node/store/leases/lease-timers.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 import { encoded } from "../../core/messages/support.ts";
-import { ReplicaBench } from "../support.ts";
+import { ReplicaHarness } from "../support.ts";
 
 const KEY = addressOf("k");
 
 /** A register with a lease of 5 s. All have the same timestamp. */
-function leased(writeId: string, { key = KEY, kind = "requested" as LeaseKind } = {}) {
+function leasedRecord(writeId: string, { key = KEY, kind = "requested" as LeaseKind } = {}) {
   const dot = { timestamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
   const identity = { ...dot, writeId: parseWriteId(writeId) };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
@@ -34,7 +34,7 @@ function leased(writeId: string, { key = KEY, kind = "requested" as LeaseKind } 
 }
 
 async function open() {
-  const { time, telemetry } = await ReplicaBench.open();
+  const { time, telemetry } = await ReplicaHarness.open();
   await time.advance(Math.ceil(time.now()) - time.now());
   const timers = new LeaseTimers({ clock: time.clock(), telemetry, bytesMax: 1_000 });
   await time.advance(10_000);
@@ -43,10 +43,10 @@ async function open() {
 
 test("storing the same write again does not restart its lease timer, but a different write does", async () => {
   const { time, timers } = await open();
-  const [first, second] = [leased("w1"), leased("w2")];
+  const [first, second] = [leasedRecord("w1"), leasedRecord("w2")];
   timers.note(KEY, undefined, first);
   await time.advance(2_000);
-  timers.note(KEY, first, leased("w1"));
+  timers.note(KEY, first, leasedRecord("w1"));
   expect(timers.leftMs(KEY, first.version)).toBe(3_000);
   timers.note(KEY, first, second);
   expect(timers.leftMs(KEY, second.version)).toBe(5_000);
@@ -54,9 +54,9 @@ test("storing the same write again does not restart its lease timer, but a diffe
 
 test("a lease without a timer counts as expired, but gets its full TTL after a failed commit resets the timers", async () => {
   const { timers } = await open();
-  expect(timers.leftMs(KEY, leased("w1").version)).toBe(0);
+  expect(timers.leftMs(KEY, leasedRecord("w1").version)).toBe(0);
   timers.reset();
-  expect(timers.leftMs(KEY, leased("w1").version)).toBe(5_000);
+  expect(timers.leftMs(KEY, leasedRecord("w1").version)).toBe(5_000);
 });
 
 test.each([
@@ -66,18 +66,22 @@ test.each([
   "when timer memory is full, only exclusive leases evict a lock's timer: %o",
   async ({ isExclusive, leftMs }) => {
     const { timers } = await open();
-    const lock = leased("w1");
+    const lock = leasedRecord("w1");
     timers.note(KEY, undefined, lock);
     for (let i = 0; i < 20; i++) {
       const key = addressOf(`other-${i}`);
-      timers.note(key, undefined, leased("w2", { key, kind: isExclusive ? "requested" : "plain" }));
+      timers.note(
+        key,
+        undefined,
+        leasedRecord("w2", { key, kind: isExclusive ? "requested" : "plain" }),
+      );
     }
     expect(timers.leftMs(KEY, lock.version)).toBe(leftMs);
   },
 );
 
 test("the id of a requested lease starts with ffffff, which distinguishes it from one written by 0.6.0", () => {
-  expect(leased("w1").version?.lease).toEqual({
+  expect(leasedRecord("w1").version?.lease).toEqual({
     id: "ffffffa2618b2dbd",
     ms: 5_000,
     isExclusive: true,
@@ -86,15 +90,15 @@ test("the id of a requested lease starts with ffffff, which distinguishes it fro
 
 test("an expired lease written by 0.6.0 is not extended by a restart or by replication", async () => {
   const { timers } = await open();
-  const token = leased("w1", { kind: "inferred" });
+  const legacyLease = leasedRecord("w1", { kind: "inferred" });
   timers.reset();
-  expect(timers.leftMs(KEY, token.version)).toBeUndefined();
-  timers.note(KEY, undefined, token);
-  expect(timers.leftMs(KEY, token.version)).toBeUndefined();
+  expect(timers.leftMs(KEY, legacyLease.version)).toBeUndefined();
+  timers.note(KEY, undefined, legacyLease);
+  expect(timers.leftMs(KEY, legacyLease.version)).toBeUndefined();
 });
 
 test("the encodings of a leased version and of a promise that reports it are stable", () => {
-  const record = leased("w1", { kind: "inferred" });
+  const record = leasedRecord("w1", { kind: "inferred" });
   // Header, timestamp, actor, expiry, lease id, lease ms, exclusive flag, write id, content.
   const stored =
     "020128" +

@@ -6,52 +6,52 @@ import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { newerBytes } from "../../../support/fakes/newer-version.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, APPLIED, refused, ReplicaBench, writeOf } from "../support.ts";
+import { addressOf, APPLIED, refused, ReplicaHarness, writeOf } from "../support.ts";
 
 const KEY = addressOf("k");
-const NEWER = newerBytes(KEY, writeOf("k", "of the future", 9).record.bytes);
+const NEWER = newerBytes(KEY, writeOf("k", "newer format", 9).record.bytes);
 const REFUSED = refused("newer-record");
 
 /** A replica with one normal record and one in a newer release's format. */
-async function benchWithNewerRecord(): Promise<ReplicaBench> {
-  const bench = await ReplicaBench.open();
-  bench.write(writeOf("other", "value"));
-  await bench.settle();
-  bench.disk.overwrite(KEY, NEWER);
-  return bench;
+async function harnessWithNewerRecord(): Promise<ReplicaHarness> {
+  const harness = await ReplicaHarness.open();
+  harness.write(writeOf("other", "value"));
+  await harness.settle();
+  harness.disk.overwrite(KEY, NEWER);
+  return harness;
 }
 
 test("a record in a newer format fails reads, writes, repairs and purges, and is left unchanged", async () => {
-  const bench = await benchWithNewerRecord();
+  const harness = await harnessWithNewerRecord();
   const responses = [
-    bench.read("k"),
-    bench.queryTimestamp("k"),
-    bench.write(writeOf("k", "newest", 99)),
-    bench.repairFromQuorum("k", writeOf("k", "proven", 98).record),
-    bench.repairFromQuorum("k", undefined),
+    harness.read("k"),
+    harness.queryTimestamp("k"),
+    harness.write(writeOf("k", "newest", 99)),
+    harness.repairFromQuorum("k", writeOf("k", "from peers", 98).record),
+    harness.repairFromQuorum("k", undefined),
   ];
-  const other = bench.write(writeOf("other", "changed", 3));
-  const purged = bench.store.commits.maintain({ kind: "purge", key: KEY, canPurge: () => true });
-  await bench.settle();
+  const other = harness.write(writeOf("other", "changed", 3));
+  const purged = harness.store.commits.maintain({ kind: "purge", key: KEY, canPurge: () => true });
+  await harness.settle();
   expect(responses).toEqual(responses.map(() => REFUSED));
   expect(other).toEqual(APPLIED);
   expect(await purged).toEqual(REFUSED[0]);
-  expect(bench.disk.get(KEY)).toEqual(NEWER);
-  expect(bench.telemetry.gauge("quarantinedRecords")).toBe(0);
-  const lines = bench.telemetry.lines.filter(({ level }) => level === "error");
+  expect(harness.disk.get(KEY)).toEqual(NEWER);
+  expect(harness.telemetry.gauge("quarantinedRecords")).toBe(0);
+  const lines = harness.telemetry.lines.filter(({ level }) => level === "error");
   expect(lines.map(({ message }) => message)).toEqual([
     expect.stringContaining("a newer version wrote a stored record"),
   ]);
 });
 
 test("a listing that covers a record in a newer format fails with newer-record", async () => {
-  const bench = await benchWithNewerRecord();
+  const harness = await harnessWithNewerRecord();
   const partitions = [partitionOfRecordKey(KEY)];
   const range = { bucket: DEFAULT_BUCKET, prefix: EMPTY_BYTES, after: undefined };
   const responses: unknown[] = [];
   const request = { range, partitions, entriesMax: 10, withRecent: false };
-  bench.replica.list(request, 60_000, (response) => responses.push(response));
-  await bench.settle();
+  harness.replica.list(request, 60_000, (response) => responses.push(response));
+  await harness.settle();
   expect(responses).toEqual(REFUSED);
 });
 
@@ -64,7 +64,7 @@ test("salvage keeps a record in a newer format, even if it later finds one in th
     damaged: 0,
     gaps: 0,
   });
-  const older = writeOf("k", "of today", 99).record.bytes;
+  const older = writeOf("k", "current format", 99).record.bytes;
   await source.batch([{ key: KEY, value: older }], { sync: true });
   await salvageDatabase({ from: source, to: target });
   expect(to.get(KEY)).toEqual(NEWER);

@@ -19,7 +19,7 @@ import { ACTOR } from "../support.ts";
 const LEASE_MS = 200;
 
 /** Simulates a disk that stores a lease after `persistMs`. A crash loses a lease that is not yet stored. */
-class Bench {
+class Harness {
   readonly time = new VirtualTime({ drain });
   readonly persisted: HlcTimestamp[] = [];
   persistMs = 0;
@@ -81,60 +81,60 @@ class Bench {
   }
 }
 
-async function open(): Promise<Bench> {
-  const bench = new Bench();
-  await bench.start();
-  return bench;
+async function open(): Promise<Harness> {
+  const harness = new Harness();
+  await harness.start();
+  return harness;
 }
 
 describe("within one run", () => {
   test("timestamps follow the wall clock", async () => {
-    const bench = await open();
+    const harness = await open();
     for (let i = 0; i < 5; i++) {
-      expect(await bench.assign()).toBe(timestampOfMs(bench.clock.wallMs()));
-      await bench.time.advance(7);
+      expect(await harness.assign()).toBe(timestampOfMs(harness.clock.wallMs()));
+      await harness.time.advance(7);
     }
   });
 
   test("the counter increments within a millisecond, and overflows into the next", async () => {
-    const bench = await open();
-    const first = await bench.assign();
-    for (let i = 1; i <= 3 * TIMESTAMPS_PER_MS; i++) expect(await bench.assign()).toBe(first + i);
+    const harness = await open();
+    const first = await harness.assign();
+    for (let i = 1; i <= 3 * TIMESTAMPS_PER_MS; i++) expect(await harness.assign()).toBe(first + i);
   });
 
   test("one stored lease covers a burst of timestamps and the following 200 ms", async () => {
-    const bench = await open();
-    bench.persistMs = 5;
-    const burst = Array.from({ length: 500 }, async () => bench.timestamps.assign());
-    const timestamps = await bench.time.settled(Promise.all(burst));
+    const harness = await open();
+    harness.persistMs = 5;
+    const burst = Array.from({ length: 500 }, async () => harness.timestamps.assign());
+    const timestamps = await harness.time.settled(Promise.all(burst));
     expect(new Set(timestamps).size).toBe(500);
-    expect(bench.persisted).toHaveLength(1);
+    expect(harness.persisted).toHaveLength(1);
     for (let i = 0; i < 19; i++) {
-      await bench.time.advance(10);
-      expect(typeof bench.timestamps.assign()).toBe("number");
+      await harness.time.advance(10);
+      expect(typeof harness.timestamps.assign()).toBe("number");
     }
-    expect(bench.persisted).toHaveLength(1);
+    expect(harness.persisted).toHaveLength(1);
   });
 
   test("prepare() renews the lease in the background, so assign() never waits", async () => {
-    const bench = await open();
-    bench.persistMs = 20;
-    await bench.assign();
+    const harness = await open();
+    harness.persistMs = 20;
+    await harness.assign();
     for (let i = 0; i < 100; i++) {
-      await bench.time.advance(10);
-      bench.timestamps.prepare();
-      expect(typeof bench.timestamps.assign()).toBe("number");
+      await harness.time.advance(10);
+      harness.timestamps.prepare();
+      expect(typeof harness.timestamps.assign()).toBe("number");
     }
     // About one write per 100 ms, not one per timestamp.
-    expect(bench.persisted.length).toBeLessThan(15);
+    expect(harness.persisted.length).toBeLessThan(15);
   });
 
   test.each([0, 1, 100, 199, 200, 201, 1_000, 60_000])(
     "a timestamp is assigned even if storing the lease takes %i ms",
     async (persistMs) => {
-      const bench = await open();
-      bench.persistMs = persistMs;
-      const timestamp = bench.time.settled(Promise.resolve(bench.timestamps.assign()), {
+      const harness = await open();
+      harness.persistMs = persistMs;
+      const timestamp = harness.time.settled(Promise.resolve(harness.timestamps.assign()), {
         withinMs: 10 * persistMs + 1,
       });
       expect(await timestamp).toBeGreaterThan(NO_TIMESTAMP);
@@ -149,13 +149,13 @@ describe("within one run", () => {
         }),
         fc.nat(150),
         async (steps, persistMs) => {
-          const bench = await open();
-          bench.persistMs = persistMs;
+          const harness = await open();
+          harness.persistMs = persistMs;
           for (const { waitMs, jumpMs } of steps) {
-            await bench.time.advance(waitMs);
-            bench.clock.wallOffsetMs += jumpMs;
-            if (waitMs % 2 === 0) bench.timestamps.prepare();
-            expect(await bench.assign()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
+            await harness.time.advance(waitMs);
+            harness.clock.wallOffsetMs += jumpMs;
+            if (waitMs % 2 === 0) harness.timestamps.prepare();
+            expect(await harness.assign()).toBeLessThan(harness.persisted.at(-1) ?? NO_TIMESTAMP);
           }
         },
       ),
@@ -164,9 +164,9 @@ describe("within one run", () => {
   });
 
   test("a timestamp stays below the stored lease even if the process pauses during assign()", async () => {
-    const bench = await open();
-    await bench.assign();
-    const { clock } = bench;
+    const harness = await open();
+    await harness.assign();
+    const { clock } = harness;
     const readWall = clock.wallMs.bind(clock);
     // Simulate a pause after every clock reading.
     clock.wallMs = () => {
@@ -175,19 +175,19 @@ describe("within one run", () => {
       return wallMs;
     };
     for (let i = 0; i < 20; i++) {
-      expect(await bench.assign()).toBeLessThan(bench.persisted.at(-1) ?? NO_TIMESTAMP);
+      expect(await harness.assign()).toBeLessThan(harness.persisted.at(-1) ?? NO_TIMESTAMP);
     }
   });
 
   test("while the disk hangs, at most 65,536 callers wait, and each eventually gets a timestamp", async () => {
-    const bench = await open();
-    bench.persistMs = 60_000;
-    const waiting = Array.from({ length: 65_536 }, async () => bench.timestamps.assign());
-    await expect(bench.timestamps.assign()).rejects.toThrow(StorageError);
-    const timestamps = await bench.time.settled(Promise.all(waiting));
+    const harness = await open();
+    harness.persistMs = 60_000;
+    const waiting = Array.from({ length: 65_536 }, async () => harness.timestamps.assign());
+    await expect(harness.timestamps.assign()).rejects.toThrow(StorageError);
+    const timestamps = await harness.time.settled(Promise.all(waiting));
     expect(new Set(timestamps).size).toBe(waiting.length);
-    bench.persistMs = 0;
-    expect(await bench.assign()).toBeGreaterThan(timestamps.at(-1) ?? NO_TIMESTAMP);
+    harness.persistMs = 0;
+    expect(await harness.assign()).toBeGreaterThan(timestamps.at(-1) ?? NO_TIMESTAMP);
   });
 
   test("assign() fails if the lease cannot be stored, and the next call retries", async () => {
@@ -211,55 +211,55 @@ describe("within one run", () => {
 });
 
 describe("assignPromptly()", () => {
-  const assignDot = (bench: Bench): Promise<Dot> =>
-    bench.time.settled(Promise.resolve(bench.timestamps.assignPromptly()));
+  const assignDot = (harness: Harness): Promise<Dot> =>
+    harness.time.settled(Promise.resolve(harness.timestamps.assignPromptly()));
 
   test("uses the node's own actor id while leases can be stored", async () => {
-    const bench = await open();
-    bench.persistMs = 20;
+    const harness = await open();
+    harness.persistMs = 20;
     for (let i = 0; i < 5; i++) {
-      expect((await assignDot(bench)).actor).toBe(ACTOR);
-      await bench.time.advance(300);
+      expect((await assignDot(harness)).actor).toBe(ACTOR);
+      await harness.time.advance(300);
     }
   });
 
   test("falls back immediately to a per-process actor id when the disk is full", async () => {
-    const bench = await open();
-    bench.isFull = true;
-    const [first, second] = [await assignDot(bench), await assignDot(bench)];
-    expect(bench.time.now()).toBe(0);
+    const harness = await open();
+    harness.isFull = true;
+    const [first, second] = [await assignDot(harness), await assignDot(harness)];
+    expect(harness.time.now()).toBe(0);
     expect(first.actor).not.toBe(ACTOR);
     expect(second.actor).toBe(first.actor);
-    bench.crash();
-    await bench.start();
-    expect([ACTOR, first.actor]).not.toContain((await assignDot(bench)).actor);
-    bench.isFull = false;
-    expect((await assignDot(bench)).actor).toBe(ACTOR);
+    harness.crash();
+    await harness.start();
+    expect([ACTOR, first.actor]).not.toContain((await assignDot(harness)).actor);
+    harness.isFull = false;
+    expect((await assignDot(harness)).actor).toBe(ACTOR);
   });
 
   test("waits 100 ms for a hung disk on the first call only", async () => {
-    const bench = await open();
-    bench.persistMs = 60_000;
-    await assignDot(bench);
-    expect(bench.time.now()).toBe(100);
-    for (let i = 0; i < 5; i++) await assignDot(bench);
-    expect(bench.time.now()).toBe(100);
+    const harness = await open();
+    harness.persistMs = 60_000;
+    await assignDot(harness);
+    expect(harness.time.now()).toBe(100);
+    for (let i = 0; i < 5; i++) await assignDot(harness);
+    expect(harness.time.now()).toBe(100);
   });
 
   test("does not accumulate waiters on a hung disk", async () => {
-    const bench = await open();
-    bench.persistMs = 60_000;
-    for (let i = 0; i < 50; i++) await assignDot(bench);
-    const last = bench.timestamps.lastAssigned;
-    await bench.time.advance(200_000);
+    const harness = await open();
+    harness.persistMs = 60_000;
+    for (let i = 0; i < 50; i++) await assignDot(harness);
+    const last = harness.timestamps.lastAssigned;
+    await harness.time.advance(200_000);
     // Only the first call waited. More waiters would all get timestamps in the same millisecond and raise the
     // counter.
-    expect(bench.timestamps.lastAssigned).toBeGreaterThan(last);
-    expect(bench.timestamps.lastAssigned % TIMESTAMPS_PER_MS).toBe(0);
+    expect(harness.timestamps.lastAssigned).toBeGreaterThan(last);
+    expect(harness.timestamps.lastAssigned % TIMESTAMPS_PER_MS).toBe(0);
   });
 
   test("never returns the same dot twice, despite disk faults, clock jumps and crashes", async () => {
-    const turn = fc.record({
+    const step = fc.record({
       isFull: fc.boolean(),
       persistMs: fc.constantFrom(0, 50, 5_000),
       count: fc.nat(5),
@@ -268,17 +268,17 @@ describe("assignPromptly()", () => {
       crashes: fc.boolean(),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(turn, { maxLength: 30 }), async (turns) => {
-        const bench = await open();
+      fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+        const harness = await open();
         const dots: string[] = [];
-        for (const { isFull, persistMs, count, waitMs, jumpMs, crashes } of turns) {
-          Object.assign(bench, { isFull, persistMs });
-          for (let i = 0; i < count; i++) dots.push(dotText(await assignDot(bench)));
-          await bench.time.advance(waitMs);
-          bench.clock.wallOffsetMs += jumpMs;
+        for (const { isFull, persistMs, count, waitMs, jumpMs, crashes } of steps) {
+          Object.assign(harness, { isFull, persistMs });
+          for (let i = 0; i < count; i++) dots.push(dotText(await assignDot(harness)));
+          await harness.time.advance(waitMs);
+          harness.clock.wallOffsetMs += jumpMs;
           if (!crashes) continue;
-          bench.crash();
-          await bench.start();
+          harness.crash();
+          await harness.start();
         }
         expect(new Set(dots).size).toBe(dots.length);
       }),
@@ -335,31 +335,31 @@ describe("across runs", () => {
         fc.array(step, { minLength: 1, maxLength: 40 }),
         fc.nat(60),
         async (steps, persistMs) => {
-          const bench = await open();
-          bench.persistMs = persistMs;
+          const harness = await open();
+          harness.persistMs = persistMs;
           for (const each of steps) {
             switch (each.kind) {
               case "assign":
-                for (let i = 0; i < each.count; i++) await bench.assign();
+                for (let i = 0; i < each.count; i++) await harness.assign();
                 break;
               case "wait":
-                await bench.time.advance(each.ms);
+                await harness.time.advance(each.ms);
                 break;
               case "jump":
-                bench.clock.wallOffsetMs += each.ms;
+                harness.clock.wallOffsetMs += each.ms;
                 break;
               case "restart":
                 if (each.how === "crash" && each.midway) {
-                  bench.timestamps.prepare();
-                  await bench.time.advance(persistMs / 2);
+                  harness.timestamps.prepare();
+                  await harness.time.advance(persistMs / 2);
                 }
-                bench[each.how]();
-                await bench.start();
+                harness[each.how]();
+                await harness.start();
             }
           }
-          await bench.assign();
-          expect(bench.outOfOrder).toEqual([]);
-          expect(bench.maxLead).toBeLessThanOrEqual(LEASE_MS * TIMESTAMPS_PER_MS);
+          await harness.assign();
+          expect(harness.outOfOrder).toEqual([]);
+          expect(harness.maxLead).toBeLessThanOrEqual(LEASE_MS * TIMESTAMPS_PER_MS);
         },
       ),
       { numRuns: 300 },

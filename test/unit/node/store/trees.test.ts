@@ -12,15 +12,21 @@ import { sleep } from "../../../../src/ports/clock.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { withPrefix, inconsistentTrees } from "../../../support/virtual/stored-trees.ts";
-import { addressOf, DISK_POLL_MS, keysOfPartitionZero, ReplicaBench, writeOf } from "../support.ts";
+import {
+  addressOf,
+  DISK_POLL_MS,
+  keysOfPartitionZero,
+  ReplicaHarness,
+  writeOf,
+} from "../support.ts";
 
 const KEYS = keysOfPartitionZero(1_300);
 const [KEY = "", OTHER = ""] = KEYS;
 
-async function open(disk = new MemoryDisk()): Promise<ReplicaBench> {
+async function open(disk = new MemoryDisk()): Promise<ReplicaHarness> {
   disk.kill();
-  const bench = await ReplicaBench.open({ apartBytesMin: 200, commitQueueMax: 2_000 }, disk);
-  const { store, telemetry, time } = bench;
+  const harness = await ReplicaHarness.open({ apartBytesMin: 200, commitQueueMax: 2_000 }, disk);
+  const { store, telemetry, time } = harness;
   const modules = {
     clock: time.clock(),
     isCopying: () => false,
@@ -31,21 +37,21 @@ async function open(disk = new MemoryDisk()): Promise<ReplicaBench> {
   };
   new TreeBuilder(modules).start();
   new TreeCheck({ antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: 1 }, modules).start();
-  return bench;
+  return harness;
 }
 
-async function withOneKey(): Promise<ReplicaBench> {
-  const bench = await open();
-  bench.write(writeOf(KEY, "v"));
-  await bench.settle();
-  return bench;
+async function withOneKey(): Promise<ReplicaHarness> {
+  const harness = await open();
+  harness.write(writeOf(KEY, "v"));
+  await harness.settle();
+  return harness;
 }
 
-function treeOf({ store }: ReplicaBench): MerkleTree | undefined {
+function treeOf({ store }: ReplicaHarness): MerkleTree | undefined {
   return store.trees.of(0)?.get(DEFAULT_BUCKET);
 }
 
-function purge({ store }: ReplicaBench, key: string): void {
+function purge({ store }: ReplicaHarness, key: string): void {
   void store.commits.maintain({ kind: "purge", key: addressOf(key), canPurge: () => true });
 }
 
@@ -67,61 +73,61 @@ test("trees of different sizes are compared at the coarser resolution", () => {
 });
 
 test("a crash after the journal has wrapped around loses no update", async () => {
-  const bench = await withOneKey();
+  const harness = await withOneKey();
   for (let i = 0; i < 4_200; i++) {
-    bench.write(writeOf(`key-${i % 500}`, "v".repeat(i % 300), i + 1));
-    await bench.settle();
+    harness.write(writeOf(`key-${i % 500}`, "v".repeat(i % 300), i + 1));
+    await harness.settle();
   }
-  expect(withPrefix(bench.disk.entries(), "h").length).toBeLessThanOrEqual(4_096 + 256);
-  expect((await open(bench.disk)).store.trees.hasStale).toBe(false);
-  expect(await inconsistentTrees(bench.disk)).toEqual([]);
+  expect(withPrefix(harness.disk.entries(), "h").length).toBeLessThanOrEqual(4_096 + 256);
+  expect((await open(harness.disk)).store.trees.hasStale).toBe(false);
+  expect(await inconsistentTrees(harness.disk)).toEqual([]);
 });
 
 test.for([1, 2, 3])(
   "a tree rebuilt during concurrent writes and purges matches the stored records (seed %i)",
   async (seed) => {
-    const bench = await open();
+    const harness = await open();
     const rng = new SeededRng(seed);
-    for (const key of KEYS) bench.write(writeOf(key, "v"));
-    bench.store.trees.invalidate(0);
-    bench.disk.pause = () => sleep(bench.time.clock(), 5 * rng.fraction());
-    await bench.time.advance(90);
-    for (let at = 2; treeOf(bench)?.isIndexed !== true && at < 1_000; at++) {
+    for (const key of KEYS) harness.write(writeOf(key, "v"));
+    harness.store.trees.invalidate(0);
+    harness.disk.pause = () => sleep(harness.time.clock(), 5 * rng.fraction());
+    await harness.time.advance(90);
+    for (let at = 2; treeOf(harness)?.isIndexed !== true && at < 1_000; at++) {
       const key = KEYS[Math.floor(rng.fraction() * 65) * 20] ?? KEY;
-      if (rng.fraction() < 0.4) purge(bench, key);
-      else bench.write(writeOf(key, "v".repeat(at), at));
-      await bench.time.advance(1);
+      if (rng.fraction() < 0.4) purge(harness, key);
+      else harness.write(writeOf(key, "v".repeat(at), at));
+      await harness.time.advance(1);
     }
-    expect(treeOf(bench)?.segmentCount).toBe(256);
-    await bench.time.advance(100);
-    expect(await inconsistentTrees(bench.disk)).toEqual([]);
+    expect(treeOf(harness)?.segmentCount).toBe(256);
+    await harness.time.advance(100);
+    expect(await inconsistentTrees(harness.disk)).toEqual([]);
   },
 );
 
 test("purging all keys removes the tree and its index", async () => {
-  const bench = await open();
-  for (const key of KEYS) bench.write(writeOf(key, "v"));
-  await bench.time.advance(1_000);
-  expect(withPrefix(bench.disk.entries(), "i")).toHaveLength(KEYS.length);
-  for (const key of KEYS) purge(bench, key);
-  await bench.settle();
-  expect([treeOf(bench), withPrefix(bench.disk.entries(), "i")]).toEqual([undefined, []]);
+  const harness = await open();
+  for (const key of KEYS) harness.write(writeOf(key, "v"));
+  await harness.time.advance(1_000);
+  expect(withPrefix(harness.disk.entries(), "i")).toHaveLength(KEYS.length);
+  for (const key of KEYS) purge(harness, key);
+  await harness.settle();
+  expect([treeOf(harness), withPrefix(harness.disk.entries(), "i")]).toEqual([undefined, []]);
 });
 
 test.for([true, false])(
   "the tree matches the disk again after a batch fails for lack of space (applied: %s)",
   async (applied) => {
-    const bench = await withOneKey();
-    bench.disk.fail("batch", { kind: "no-space", applied });
-    bench.write(writeOf(OTHER, "v"));
-    await bench.settle();
-    expect(treeOf(bench)).toBeUndefined();
-    await bench.time.advance(5 * DISK_POLL_MS);
-    expect(treeOf(bench)?.keys).toBe(withPrefix(bench.disk.entries(), "r").length);
+    const harness = await withOneKey();
+    harness.disk.fail("batch", { kind: "no-space", applied });
+    harness.write(writeOf(OTHER, "v"));
+    await harness.settle();
+    expect(treeOf(harness)).toBeUndefined();
+    await harness.time.advance(5 * DISK_POLL_MS);
+    expect(treeOf(harness)?.keys).toBe(withPrefix(harness.disk.entries(), "r").length);
   },
 );
 
-const STALE: Record<string, (disk: MemoryDisk) => MemoryDisk> = {
+const CAUSES_OF_STALE_TREES: Record<string, (disk: MemoryDisk) => MemoryDisk> = {
   "a run of release 0.6.0": (disk) => {
     const key = metaKey("identity");
     const identity = decodeMeta(key, disk.get(key) ?? key) as object;
@@ -139,79 +145,79 @@ const STALE: Record<string, (disk: MemoryDisk) => MemoryDisk> = {
   },
 };
 
-test.for(Object.entries(STALE))(
+test.for(Object.entries(CAUSES_OF_STALE_TREES))(
   "trees are rebuilt after %s, even if the next run crashes at once",
   async ([, alter]) => {
     const disk = alter((await withOneKey()).disk);
     disk.overwrite(addressOf(OTHER), writeOf(OTHER, "v").record.bytes);
     await open(disk);
-    const bench = await open(disk);
-    expect(bench.store.trees.of(0)).toBeUndefined();
-    await bench.time.advance(1_000);
+    const harness = await open(disk);
+    expect(harness.store.trees.of(0)).toBeUndefined();
+    await harness.time.advance(1_000);
     expect(treeOf(await open(disk))?.keys).toBe(2);
     expect(await inconsistentTrees(disk)).toEqual([]);
   },
 );
 
 test("the repair of a corrupt record rebuilds its partition's trees", async () => {
-  const bench = await withOneKey();
-  bench.corruptRecord(KEY);
+  const harness = await withOneKey();
+  harness.corruptRecord(KEY);
   const { key, record } = writeOf(KEY, "newer", 2);
-  bench.repairFromQuorum(KEY, record);
-  await bench.time.advance(1_000);
-  expect(treeOf(bench)?.root).toBe(recordHash(key, record));
+  harness.repairFromQuorum(KEY, record);
+  await harness.time.advance(1_000);
+  expect(treeOf(harness)?.root).toBe(recordHash(key, record));
 });
 
 test("the scrub finds a tree that does not match the records, and only that one", async () => {
-  const bench = await withOneKey();
-  bench.write(writeOf("elsewhere", "v"));
-  bench.disk.overwrite(addressOf(OTHER), writeOf(OTHER, "v").record.bytes);
-  await bench.time.advance(3_601_000);
-  expect([bench.telemetry.count("treeMismatches"), treeOf(bench)?.keys]).toEqual([1, 2]);
+  const harness = await withOneKey();
+  harness.write(writeOf("elsewhere", "v"));
+  harness.disk.overwrite(addressOf(OTHER), writeOf(OTHER, "v").record.bytes);
+  await harness.time.advance(3_601_000);
+  expect([harness.telemetry.count("treeMismatches"), treeOf(harness)?.keys]).toEqual([1, 2]);
 });
 
 test("a tree that has grown to 4,096 segments matches the stored records after a crash", async () => {
-  const bench = await open();
-  for (const key of KEYS) bench.write(writeOf(key, "v"));
-  await bench.time.advance(2_000);
-  expect(treeOf(bench)?.segmentCount).toBe(256);
+  const harness = await open();
+  for (const key of KEYS) harness.write(writeOf(key, "v"));
+  await harness.time.advance(2_000);
+  expect(treeOf(harness)?.segmentCount).toBe(256);
   // Only the count triggers growth, and storing that many keys would be slow.
-  treeOf(bench)?.update(0, 0, 65_536);
-  purge(bench, KEY);
-  await bench.time.advance(2_000);
-  bench.write(writeOf(OTHER, "changed", 2));
-  await bench.settle();
-  const tree = treeOf(await open(bench.disk));
+  treeOf(harness)?.update(0, 0, 65_536);
+  purge(harness, KEY);
+  await harness.time.advance(2_000);
+  harness.write(writeOf(OTHER, "changed", 2));
+  await harness.settle();
+  const tree = treeOf(await open(harness.disk));
   expect([tree?.segmentCount, tree?.keys]).toEqual([4_096, KEYS.length - 1]);
-  expect(await inconsistentTrees(bench.disk)).toEqual([]);
+  expect(await inconsistentTrees(harness.disk)).toEqual([]);
 });
 
 test("100 corrupt records that are repaired over 50 s cost at most 5 rebuilds", async () => {
-  const bench = await withOneKey();
-  const scans = vi.spyOn(bench.store.trees, "observe");
+  const harness = await withOneKey();
+  const scans = vi.spyOn(harness.store.trees, "observe");
   const repair = async (key: string): Promise<void> => {
-    bench.corruptRecord(key);
-    bench.repairFromQuorum(key, writeOf(key, "v").record);
-    await bench.time.advance(500);
+    harness.corruptRecord(key);
+    harness.repairFromQuorum(key, writeOf(key, "v").record);
+    await harness.time.advance(500);
   };
   for (const key of KEYS.slice(2, 102)) await repair(key);
-  await bench.time.advance(50_000);
+  await harness.time.advance(50_000);
   expect(scans.mock.calls.length).toBeLessThanOrEqual(5);
-  expect(treeOf(bench)?.keys).toBe(101);
-  expect(await inconsistentTrees(bench.disk)).toEqual([]);
+  expect(treeOf(harness)?.keys).toBe(101);
+  expect(await inconsistentTrees(harness.disk)).toEqual([]);
 
   // The backoff starts again after a quiet period.
-  await bench.time.advance(600_000);
+  await harness.time.advance(600_000);
   for (const key of KEYS.slice(102, 104)) await repair(key);
-  await bench.time.advance(6_000);
-  expect(treeOf(bench)?.keys).toBe(103);
+  await harness.time.advance(6_000);
+  expect(treeOf(harness)?.keys).toBe(103);
 });
 
 test("inconsistentTrees() skips a tree only if it contains a key listed as corrupt", async () => {
-  const bench = await withOneKey();
-  bench.corruptRecord(KEY);
-  expect(await inconsistentTrees(bench.disk, [addressOf(KEY)])).toEqual([]);
-  expect(await inconsistentTrees(bench.disk, [addressOf("elsewhere")])).toEqual([
+  const harness = await withOneKey();
+  harness.corruptRecord(KEY);
+  expect(await inconsistentTrees(harness.disk, [addressOf(KEY)])).toEqual([]);
+  expect(await inconsistentTrees(harness.disk, [addressOf("elsewhere")])).toEqual([
     `0/${DEFAULT_BUCKET}`,
   ]);
 });

@@ -15,7 +15,7 @@ import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { addressOf, textOf, writeOf } from "../support.ts";
 
 const SYNC = { sync: true };
-const ALL = { after: utf8("r"), before: utf8("s") };
+const ALL_RECORDS = { after: utf8("r"), before: utf8("s") };
 const PAGE = { entriesMax: 1_000, bytesMax: 64 * 1024 * 1024 };
 const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
 
@@ -64,7 +64,7 @@ describe("a large record", () => {
     await store("k", LARGE);
     expect(countSeparatedValues()).toBe(1);
     expect(await readValue("k")).toBe(LARGE);
-    const { entries } = await storage.scan(ALL, PAGE);
+    const { entries } = await storage.scan(ALL_RECORDS, PAGE);
     expect(entries.map(({ value }) => text(addressOf("k"), value))).toEqual([LARGE]);
   });
 
@@ -72,7 +72,7 @@ describe("a large record", () => {
     await store("k", LARGE);
     disk.breakBlock(valueKeyOf("k"));
     const [metadata] = await storage.getMetadata([addressOf("k")]);
-    const { entries } = await storage.scanMetadata(ALL, PAGE);
+    const { entries } = await storage.scanMetadata(ALL_RECORDS, PAGE);
     for (const bytes of [metadata, entries[0]?.value]) {
       const metadataRecord = bytes && decodeMetadataRecord(addressOf("k"), bytes);
       expect(metadataRecord).toMatchObject({
@@ -150,7 +150,7 @@ describe("corruption", () => {
     await store("k", LARGE);
     await storage.batch([{ key: valueKeyOf("k"), value: undefined }], SYNC);
     expect(await readValue("k")).toBe("damaged");
-    const { entries } = await storage.scan(ALL, PAGE);
+    const { entries } = await storage.scan(ALL_RECORDS, PAGE);
     expect(entries.map(({ value }) => text(addressOf("k"), value))).toEqual(["damaged"]);
   });
 
@@ -165,7 +165,7 @@ describe("corruption", () => {
     for (const key of ["a", "b", "c"]) await store(key, LARGE);
     disk.breakBlock(valueKeyOf("b"));
     await expect(storage.getMany([addressOf("b")])).rejects.toMatchObject({ kind: "corruption" });
-    const { entries } = await storage.scan(ALL, PAGE);
+    const { entries } = await storage.scan(ALL_RECORDS, PAGE);
     const values = entries.map(({ key, value }) => text(key as RecordKey, value));
     expect(values).toHaveLength(3);
     expect(new Set(values)).toEqual(new Set(["damaged", LARGE]));
@@ -175,9 +175,12 @@ describe("corruption", () => {
 test("a scan's byte limit counts full records, not only their metadata", async () => {
   for (let i = 0; i < 10; i++) await store(`k${i}`, LARGE);
   const seen = new Set<string>();
-  let { after } = ALL;
+  let { after } = ALL_RECORDS;
   for (let ended = false; !ended;) {
-    const page = await storage.scan({ ...ALL, after }, { ...PAGE, bytesMax: 2.5 * LARGE.length });
+    const page = await storage.scan(
+      { ...ALL_RECORDS, after },
+      { ...PAGE, bytesMax: 2.5 * LARGE.length },
+    );
     expect(page.entries.length).toBeLessThanOrEqual(3);
     for (const { key } of page.entries) seen.add(hex(key));
     after = page.entries.at(-1)?.key ?? after;
@@ -218,7 +221,7 @@ describe("when a batch commits between the metadata read and the value read", ()
     const keys = ["a", "b"].toSorted((a, b) => Buffer.compare(addressOf(a), addressOf(b)));
     for (const key of keys) await store(key, LARGE);
     afterFirstRead(() => remove(keys[0]));
-    const page = await storage.scan(ALL, { ...PAGE, entriesMax: 1 });
+    const page = await storage.scan(ALL_RECORDS, { ...PAGE, entriesMax: 1 });
     expect(page.entries.map(({ key }) => hex(key))).toEqual([hex(addressOf(keys[1] ?? ""))]);
   });
 });
@@ -242,7 +245,7 @@ test("random batches, before and after finalisation, match a Map and leave no or
       return { key, value, replacedBytes };
     });
     await storage.batch(writes, SYNC);
-    const { entries } = await storage.scan(ALL, PAGE);
+    const { entries } = await storage.scan(ALL_RECORDS, PAGE);
     expect(entries.length).toBe(model.size);
     for (const { key, value } of entries) {
       expect(equalBytes(value, model.get(hex(key)) ?? utf8(""))).toBe(true);

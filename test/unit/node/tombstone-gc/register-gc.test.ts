@@ -30,11 +30,11 @@ function openCluster({ options, ...others }: VirtualClusterOptions = {}): Promis
   return VirtualCluster.open({ ...others, bucket, options: { ...FAST_GC, ...options } });
 }
 
-function holders({ nodes }: VirtualCluster, key: string): number {
+function copyCount({ nodes }: VirtualCluster, key: string): number {
   return nodes.filter((node) => node.register(key) !== undefined).length;
 }
 
-function repairs({ nodes }: VirtualCluster): number {
+function repairCount({ nodes }: VirtualCluster): number {
   return nodes.reduce((sum, { telemetry }) => sum + telemetry.count("antiEntropyRepairs", "ok"), 0);
 }
 
@@ -59,7 +59,7 @@ async function partlyCollected(): Promise<{ cluster: VirtualCluster; key: string
   await restart(cluster, cluster.node(1), LATE_SWEEPS);
   await cluster.run(cluster.node(1).put(key, "v", { ttlSeconds: 5 }));
   await cluster.time.advance(20_000);
-  expect(holders(cluster, key)).toBe(1);
+  expect(copyCount(cluster, key)).toBe(1);
   return { cluster, key };
 }
 
@@ -91,15 +91,15 @@ test.each([1, 3, 5])(
     await cluster.run(node.delete("deleted"));
     await cluster.run(node.put("expired", "v".repeat(20_000), { ttlSeconds: 1 }));
     await cluster.errorOf(node.put("empty", "v", IF_PRESENT));
-    await cluster.run(node.put("living", "v", { ttlSeconds: 3_600 }));
+    await cluster.run(node.put("unexpired", "v", { ttlSeconds: 3_600 }));
     await cluster.run(node.put("permanent", "v"));
-    const keys = ["deleted", "expired", "empty", "living", "permanent"];
+    const keys = ["deleted", "expired", "empty", "unexpired", "permanent"];
     const n = Math.min(nodes, 3);
     await cluster.time.advance(10);
-    expect(keys.map((key) => holders(cluster, key))).toEqual([n, n, n, n, n]);
+    expect(keys.map((key) => copyCount(cluster, key))).toEqual([n, n, n, n, n]);
     await cluster.time.advance(15_000);
-    expect(keys.map((key) => holders(cluster, key))).toEqual([0, 0, 0, n, n]);
-    expect(repairs(cluster)).toBe(0);
+    expect(keys.map((key) => copyCount(cluster, key))).toEqual([0, 0, 0, n, n]);
+    expect(repairCount(cluster)).toBe(0);
     expect(valueOf(await cluster.run(node.get("expired")))).toBeUndefined();
     await cluster.run(node.put("deleted", "recreated", IF_ABSENT));
     expect(valueOf(await cluster.run(node.get("deleted")))).toBe("recreated");
@@ -111,12 +111,12 @@ test("an empty register is kept until the watermark has passed its promise", asy
   await cluster.time.advance(20_000);
   await cluster.errorOf(cluster.node(1).put("k", "v", IF_PRESENT));
   await cluster.time.advance(3_900);
-  expect(holders(cluster, "k")).toBe(3);
+  expect(copyCount(cluster, "k")).toBe(3);
 });
 
 test("anti-entropy does not recreate a register that only some replicas have collected", async () => {
   const { cluster } = await partlyCollected();
-  expect(repairs(cluster)).toBe(0);
+  expect(repairCount(cluster)).toBe(0);
 });
 
 test("a value that a majority has collected stays expired when all clocks are set back", async () => {
@@ -154,7 +154,7 @@ test("the repair of a quarantined register does not bring back a collected value
   await cluster.run(node.put("k", "v"));
   await cluster.time.advance(10);
   const old = node.register("k");
-  if (old === undefined) throw new Error("the value is stored");
+  if (old === undefined) throw new Error("the value was not stored");
   await cluster.run(node.delete("k"));
   await cluster.time.advance(15_000);
   await cluster.run(node.stop());
@@ -199,8 +199,8 @@ describe.skipIf(!needsFormer())("after an upgrade from release 0.5.0", () => {
   });
 
   test("registers are collected only after finalisation, once the watermark has advanced again", async () => {
-    const former = await formerNode(RELEASE_0_5_0);
-    const programs = { 1: former, 2: former, 3: former };
+    const oldRelease = await formerNode(RELEASE_0_5_0);
+    const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
     const cluster = await openCluster({ programs, options: { finaliseAfterMs: 0 } });
     const node = cluster.node(1);
     await cluster.run(node.put("k", "v"));
@@ -209,14 +209,14 @@ describe.skipIf(!needsFormer())("after an upgrade from release 0.5.0", () => {
       each.program = Node;
       await restart(cluster, each, {});
       await cluster.time.advance(10_000);
-      expect(holders(cluster, "k")).toBe(3);
+      expect(copyCount(cluster, "k")).toBe(3);
     }
     // The fences now stand still for a minute, during which each node sweeps once.
     for (const each of cluster.nodes) await restart(cluster, each, { forgetAfterMs: 60_000 });
     await cluster.run(node.change(finaliseChange(new Uint8Array(8))));
     await cluster.time.advance(40_000);
-    expect(holders(cluster, "k")).toBe(3);
+    expect(copyCount(cluster, "k")).toBe(3);
     await cluster.time.advance(90_000);
-    expect(holders(cluster, "k")).toBe(0);
+    expect(copyCount(cluster, "k")).toBe(0);
   });
 });

@@ -57,7 +57,7 @@ export class RegisterModel {
   readonly #backups = NODES.map(() => EMPTY);
   readonly #operations: Operation[] = [];
   /** Versions that a majority has collected, so that a read has found the key absent. */
-  readonly #gone = new Set<Version>();
+  readonly #collected = new Set<Version>();
   #now = 1;
   #watermark = 0;
   /** The highest fence of the previous release; undefined until the upgrade. */
@@ -72,15 +72,16 @@ export class RegisterModel {
   /** @returns the first violation of safety, if any */
   run(): string | undefined {
     const actions = [
-      () => this.#deliver(this.#begin(), this.#some()),
-      () => this.#deliver(this.#begin(), this.#some()),
-      () => this.#deliver(this.#pick(this.#operations.slice(-6)) ?? this.#begin(), this.#some()),
-      () => this.#pass(),
-      () => this.#some().forEach((node) => this.#sweep(node)),
-      () => this.#some().forEach((node) => (this.#backups[node] = this.#at(node))),
-      () => this.#resync(this.#below(NODES.length)),
+      () => this.#deliver(this.#begin(), this.#randomNodes()),
+      () => this.#deliver(this.#begin(), this.#randomNodes()),
+      () =>
+        this.#deliver(this.#pick(this.#operations.slice(-6)) ?? this.#begin(), this.#randomNodes()),
+      () => this.#antiEntropyPass(),
+      () => this.#randomNodes().forEach((node) => this.#sweep(node)),
+      () => this.#randomNodes().forEach((node) => (this.#backups[node] = this.#acceptor(node))),
+      () => this.#resync(this.#randomInt(NODES.length)),
     ];
-    const upgradeStep = this.#below(2) * this.#below(STEPS);
+    const upgradeStep = this.#randomInt(2) * this.#randomInt(STEPS);
     for (let step = 0; step < STEPS; step++, this.#now++) {
       if (step === upgradeStep) this.#upgradedAt = this.#highestFence();
       this.#pick(actions)?.();
@@ -100,25 +101,25 @@ export class RegisterModel {
     const { ballot, promises } = operation;
     for (const node of operation.proposal === undefined ? nodes : []) {
       if (!this.#admits(node, ballot) || promises.has(node)) continue;
-      promises.set(node, this.#at(node).accepted);
+      promises.set(node, this.#acceptor(node).accepted);
       this.#update(node, { promised: ballot });
     }
     if (promises.size < MAJORITY) return;
     const proposal = (operation.proposal ??= this.#propose(operation, isRepair));
     const wasDecided = proposal.votes.size >= MAJORITY;
-    for (const node of isRepair ? nodes : this.#some()) {
+    for (const node of isRepair ? nodes : this.#randomNodes()) {
       if (!this.#admits(node, ballot)) continue;
       this.#update(node, { promised: ballot, accepted: proposal });
       proposal.votes.add(node);
     }
     if (wasDecided || proposal.votes.size < MAJORITY) return;
     const found = proposal.parent?.version;
-    if (proposal.foundLive && found && this.#gone.has(found))
+    if (proposal.foundLive && found && this.#collected.has(found))
       this.#violation ??= "a collected value is live again";
   }
 
   #admits(node: number, ballot: number): boolean {
-    const { promised, fence } = this.#at(node);
+    const { promised, fence } = this.#acceptor(node);
     const isFenced = this.#applies("acceptors reject ballots up to their fence") && ballot <= fence;
     return ballot >= promised && !isFenced;
   }
@@ -126,7 +127,7 @@ export class RegisterModel {
   #propose({ ballot, promises }: Operation, isRepair: boolean): Proposal {
     const parent = newest([...promises.values()]);
     const found = parent?.version;
-    const clock = this.#below(4) === 0 ? this.#below(this.#now) : this.#now;
+    const clock = this.#randomInt(4) === 0 ? this.#randomInt(this.#now) : this.#now;
     const isExpired =
       this.#applies("a value that had expired by the watermark is expired by every clock") &&
       isDead(found, this.#watermark);
@@ -142,12 +143,12 @@ export class RegisterModel {
   }
 
   /** Raises all fences, compares the replicas, repairs them if they differ, and raises the watermark. */
-  #pass(): void {
-    const fence = Math.max(this.#highestFence(), this.#now - 1 - this.#below(3));
+  #antiEntropyPass(): void {
+    const fence = Math.max(this.#highestFence(), this.#now - 1 - this.#randomInt(3));
     for (const node of NODES) this.#update(node, { fence });
     const isStrict = this.#applies("a pass counts only if it covered every replica");
-    const nodes = isStrict ? NODES : this.#some();
-    const stored = nodes.map((node) => this.#at(node)).filter(({ promised }) => promised > 0);
+    const nodes = isStrict ? NODES : this.#randomNodes();
+    const stored = nodes.map((node) => this.#acceptor(node)).filter(({ promised }) => promised > 0);
     const [first] = stored;
     const areReplicasEqual =
       first === undefined ||
@@ -162,11 +163,11 @@ export class RegisterModel {
   }
 
   #sweep(node: number): void {
-    const { accepted } = this.#at(node);
-    if (!this.#isCollectable(this.#at(node))) return;
+    const { accepted } = this.#acceptor(node);
+    if (!this.#isCollectable(this.#acceptor(node))) return;
     this.#update(node, { promised: 0, accepted: undefined });
     const empty = this.#acceptors.filter((it) => it.accepted === undefined);
-    if (accepted?.version && empty.length >= MAJORITY) this.#gone.add(accepted.version);
+    if (accepted?.version && empty.length >= MAJORITY) this.#collected.add(accepted.version);
   }
 
   #isCollectable({ promised, accepted }: Acceptor): boolean {
@@ -183,7 +184,7 @@ export class RegisterModel {
   /** The node restarts on an empty or an older disk, and copies from both others. */
   #resync(node: number): void {
     const disk = this.#pick([EMPTY, this.#backups[node]]) ?? EMPTY;
-    const sources = NODES.filter((other) => other !== node).map((other) => this.#at(other));
+    const sources = NODES.filter((other) => other !== node).map((other) => this.#acceptor(other));
     const all = [disk, ...sources];
     const accepted = newest(all.map((it) => it.accepted));
     const lacks = (source: Acceptor): boolean =>
@@ -240,23 +241,23 @@ export class RegisterModel {
     return Math.max(...this.#acceptors.map(({ fence }) => fence));
   }
 
-  #at(node: number): Acceptor {
+  #acceptor(node: number): Acceptor {
     return this.#acceptors[node] ?? EMPTY;
   }
 
   #update(node: number, change: Partial<Acceptor>): void {
-    this.#acceptors[node] = { ...this.#at(node), ...change };
+    this.#acceptors[node] = { ...this.#acceptor(node), ...change };
   }
 
-  #some(): readonly number[] {
-    return NODES.filter(() => this.#below(3) > 0);
+  #randomNodes(): readonly number[] {
+    return NODES.filter(() => this.#randomInt(3) > 0);
   }
 
   #pick<T>(choices: readonly T[]): T | undefined {
-    return choices[this.#below(choices.length)];
+    return choices[this.#randomInt(choices.length)];
   }
 
-  #below(limit: number): number {
+  #randomInt(limit: number): number {
     return Math.floor(this.#rng.fraction() * limit);
   }
 }

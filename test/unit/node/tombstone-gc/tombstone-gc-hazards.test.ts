@@ -19,7 +19,7 @@ const FAST_GC = {
   forgetAfterMs: 500,
   requestTimeoutMaxMs: 2_000,
 };
-const BUCKET = parseBucketName("few");
+const BUCKET = parseBucketName("low-n");
 
 function openCluster({ options, ...others }: VirtualClusterOptions = {}): Promise<VirtualCluster> {
   return VirtualCluster.open({ ...others, options: { ...FAST_GC, ...options } });
@@ -40,12 +40,12 @@ function until(cluster: VirtualCluster, condition: () => boolean): Promise<void>
   return cluster.time.runUntil(condition, { withinMs: 60_000 });
 }
 
-function holders({ nodes }: VirtualCluster, address: RecordKey): readonly VirtualNode[] {
-  return nodes.filter(({ disk }) => disk.get(address) !== undefined);
+function nodesStoring({ nodes }: VirtualCluster, storageKey: RecordKey): readonly VirtualNode[] {
+  return nodes.filter(({ disk }) => disk.get(storageKey) !== undefined);
 }
 
 async function untilCollected(cluster: VirtualCluster, key: string): Promise<void> {
-  await until(cluster, () => holders(cluster, addressOf(key)).length === 0);
+  await until(cluster, () => nodesStoring(cluster, addressOf(key)).length === 0);
   // Let the peers learn each data directory's latest position.
   await cluster.time.advance(10_000);
 }
@@ -65,16 +65,16 @@ async function replaceDisk(
 }
 
 /** A copy of the disk that has silently lost the key's record. */
-function without(disk: MemoryDisk, key: string): MemoryDisk {
+function diskWithoutKey(disk: MemoryDisk, key: string): MemoryDisk {
   const rest = new MemoryDisk();
   const lost = addressOf(key).toString();
-  for (const [address, value] of disk.entries()) {
-    if (address.toString() !== lost) rest.overwrite(address, value);
+  for (const [storageKey, value] of disk.entries()) {
+    if (storageKey.toString() !== lost) rest.overwrite(storageKey, value);
   }
   return rest;
 }
 
-async function expectGone(cluster: VirtualCluster, key: string): Promise<void> {
+async function expectDeleted(cluster: VirtualCluster, key: string): Promise<void> {
   for (const node of cluster.nodes.filter((it) => cluster.preferenceList(key).includes(it.id))) {
     expect(valueOf(await cluster.run(node.get(key)))).toBeUndefined();
   }
@@ -83,32 +83,37 @@ async function expectGone(cluster: VirtualCluster, key: string): Promise<void> {
 describe("tombstone GC does not resurrect a deleted key", () => {
   test("when a disk is restored to before an async delete", async () => {
     const cluster = await openWithLateSweeps();
-    const b = cluster.node(2);
-    await cluster.run(b.put("k", "v", { w: 3 }));
+    const n2 = cluster.node(2);
+    await cluster.run(n2.put("k", "v", { w: 3 }));
     await cluster.time.advance(1_000);
-    const older = new Map(cluster.nodes.map((node) => [node, node.disk.copy()]));
-    await cluster.run(b.delete("k", { w: 3, durability: "async" }));
-    await until(cluster, () => holders(cluster, addressOf("k")).length < 3);
-    const [late] = holders(cluster, addressOf("k"));
-    if (late === undefined) throw new Error("not all drop it at once");
-    await replaceDisk(cluster, late, older.get(late));
-    await expectGone(cluster, "k");
+    const snapshot = new Map(cluster.nodes.map((node) => [node, node.disk.copy()]));
+    await cluster.run(n2.delete("k", { w: 3, durability: "async" }));
+    await until(cluster, () => nodesStoring(cluster, addressOf("k")).length < 3);
+    const [late] = nodesStoring(cluster, addressOf("k"));
+    if (late === undefined) throw new Error("expected a node that still has the tombstone");
+    await replaceDisk(cluster, late, snapshot.get(late));
+    await expectDeleted(cluster, "k");
   });
 
   test("when two replicas are wiped and the third is rolled back while a fourth member is down", async () => {
     const cluster = await openCluster({ nodes: 4 });
-    const [a, b, c, offline] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)];
-    const key = cluster.keyOf(a, b, c);
-    await cluster.run(b.put(key, "v", { w: 3 }));
+    const [n1, n2, n3, offline] = [
+      cluster.node(1),
+      cluster.node(2),
+      cluster.node(3),
+      cluster.node(4),
+    ];
+    const key = cluster.keyOf(n1, n2, n3);
+    await cluster.run(n2.put(key, "v", { w: 3 }));
     await cluster.time.advance(1_000);
-    const older = a.disk.copy();
-    await cluster.run(b.delete(key));
+    const snapshot = n1.disk.copy();
+    await cluster.run(n2.delete(key));
     await untilCollected(cluster, key);
     offline.kill();
     for (const [node, disk] of [
-      [b, new MemoryDisk()],
-      [c, new MemoryDisk()],
-      [a, older],
+      [n2, new MemoryDisk()],
+      [n3, new MemoryDisk()],
+      [n1, snapshot],
     ] as const) {
       node.kill();
       node.disk = disk;
@@ -116,58 +121,63 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       // Not all partitions can be copied.
       await cluster.time.advance(30_000);
     }
-    await expectGone(cluster, key);
+    await expectDeleted(cluster, key);
   });
 
   test("when a rolled-back node's only source was itself resynced while a member was down", async () => {
     const cluster = await openCluster({ nodes: 4, bucket: { r: 1, w: 3 } });
-    const [a, b, c, offline] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)];
-    const key = cluster.keyOf(a, b, c);
-    await cluster.run(b.put(key, "v"));
+    const [n1, n2, n3, offline] = [
+      cluster.node(1),
+      cluster.node(2),
+      cluster.node(3),
+      cluster.node(4),
+    ];
+    const key = cluster.keyOf(n1, n2, n3);
+    await cluster.run(n2.put(key, "v"));
     await cluster.time.advance(1_000);
-    const older = a.disk.copy();
-    await cluster.run(b.delete(key));
+    const snapshot = n1.disk.copy();
+    await cluster.run(n2.delete(key));
     await untilCollected(cluster, key);
     offline.kill();
-    await replaceDisk(cluster, b);
-    await replaceDisk(cluster, a, older);
-    await expectGone(cluster, key);
+    await replaceDisk(cluster, n2);
+    await replaceDisk(cluster, n1, snapshot);
+    await expectDeleted(cluster, key);
   });
 
   test("when a rolled-back disk has read errors during its resync", async () => {
     const cluster = await openCluster();
-    const [a, b] = [cluster.node(1), cluster.node(2)];
-    await cluster.run(b.put("k", "v", { w: 3 }));
+    const [n1, n2] = [cluster.node(1), cluster.node(2)];
+    await cluster.run(n2.put("k", "v", { w: 3 }));
     await cluster.time.advance(1_000);
-    const older = a.disk.copy();
-    await cluster.run(b.delete("k"));
+    const snapshot = n1.disk.copy();
+    await cluster.run(n2.delete("k"));
     await untilCollected(cluster, "k");
-    a.kill();
-    a.disk = older;
-    await cluster.run(a.start());
-    await until(cluster, () => !a.isInSync);
-    a.disk.fail("getMany", { times: 5 });
-    await until(cluster, () => a.isInSync);
-    await expectGone(cluster, "k");
+    n1.kill();
+    n1.disk = snapshot;
+    await cluster.run(n1.start());
+    await until(cluster, () => !n1.isInSync);
+    n1.disk.fail("getMany", { times: 5 });
+    await until(cluster, () => n1.isInSync);
+    await expectDeleted(cluster, "k");
   });
 
   test("through the resync of a node that is not one of its replicas", async () => {
     const cluster = await openCluster();
-    const [a, b, c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const properties = { n: 2, r: 2, w: 2 };
-    await cluster.run(b.change({ kind: "put", name: BUCKET, properties, expect: "absent" }));
+    await cluster.run(n2.change({ kind: "put", name: BUCKET, properties, expect: "absent" }));
     const list = (key: string): string =>
       cluster.clusterConfig.layout
         .preferenceList(partitionOfRecordKey(recordKey(BUCKET, parseKey(utf8(key)))), 3)
         .join();
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`);
-    const key = keys.find((it) => list(it) === [b.id, c.id, a.id].join()) ?? "";
-    await cluster.run(b.put(key, "v", { bucket: BUCKET }));
-    await replaceDisk(cluster, a);
-    await cluster.run(b.delete(key, { bucket: BUCKET }));
+    const key = keys.find((it) => list(it) === [n2.id, n3.id, n1.id].join()) ?? "";
+    await cluster.run(n2.put(key, "v", { bucket: BUCKET }));
+    await replaceDisk(cluster, n1);
+    await cluster.run(n2.delete(key, { bucket: BUCKET }));
     await cluster.time.advance(10_000);
-    await replaceDisk(cluster, b);
-    expect(valueOf(await cluster.run(c.get(key, { bucket: BUCKET })))).toBeUndefined();
+    await replaceDisk(cluster, n2);
+    expect(valueOf(await cluster.run(n3.get(key, { bucket: BUCKET })))).toBeUndefined();
   });
 
   test("when a write is retried after slow clocks were corrected", async () => {
@@ -183,14 +193,14 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     for (const { clock } of cluster.nodes) clock.wallOffsetMs = 0;
     await cluster.time.advance(60_000);
     await cluster.run(node.put("k", "v", { ...write, attempt: 2 }));
-    await expectGone(cluster, "k");
+    await expectDeleted(cluster, "k");
   });
 });
 
 describe("tombstone GC keeps a live value", () => {
   test.each([
     [2, "replaced"],
-    [1, "put back"],
+    [1, "rolled back"],
   ] as const)("in a bucket of N = %i, when a disk is %s", async (n, how) => {
     const cluster = await openCluster();
     const node = cluster.node(1);
@@ -199,10 +209,10 @@ describe("tombstone GC keeps a live value", () => {
     const keys = Array.from({ length: 30 }, (_, i) => `k${i}`);
     for (const key of keys) await cluster.run(node.put(key, "v", { bucket: BUCKET }));
     await cluster.time.advance(10_000);
-    const older = node.disk.copy();
+    const snapshot = node.disk.copy();
     await cluster.run(node.put("other", "v", { w: 3 }));
     await cluster.time.advance(10_000);
-    await replaceDisk(cluster, node, how === "replaced" ? new MemoryDisk() : older);
+    await replaceDisk(cluster, node, how === "replaced" ? new MemoryDisk() : snapshot);
     for (const key of keys) {
       expect(valueOf(await cluster.run(node.get(key, { bucket: BUCKET })))).toBe("v");
     }
@@ -214,29 +224,29 @@ describe("tombstone GC keeps a live value", () => {
     await cluster.run(node.put("k", "v", { w: 3 }));
     await cluster.time.advance(10_000);
     node.kill();
-    node.disk = without(node.disk, "k");
+    node.disk = diskWithoutKey(node.disk, "k");
     await cluster.run(node.start());
     await cluster.time.advance(10_000);
-    expect(holders(cluster, addressOf("k"))).toHaveLength(3);
+    expect(nodesStoring(cluster, addressOf("k"))).toHaveLength(3);
   });
 
   test("on a rolled-back disk, even if one resync source has lost it", async () => {
     const cluster = await openCluster();
-    const [a, b, c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(a, b, c);
-    await cluster.run(a.put(key, "v", { w: 3 }));
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const key = cluster.keyOf(n1, n2, n3);
+    await cluster.run(n1.put(key, "v", { w: 3 }));
     await cluster.time.advance(10_000);
-    const older = a.disk.copy();
-    await cluster.run(a.put("other", "v", { w: 3 }));
+    const snapshot = n1.disk.copy();
+    await cluster.run(n1.put("other", "v", { w: 3 }));
     await cluster.time.advance(10_000);
     for (const node of cluster.nodes) await cluster.run(node.stop());
-    a.disk = older;
-    c.disk = without(c.disk, key);
+    n1.disk = snapshot;
+    n3.disk = diskWithoutKey(n3.disk, key);
     // Keep anti-entropy from repairing the key first.
     const options = { antiEntropyKeysPerSecond: 0 };
     for (const node of cluster.nodes) await cluster.run(node.start(options));
-    await until(cluster, () => !a.isInSync);
-    await until(cluster, () => a.isInSync);
+    await until(cluster, () => !n1.isInSync);
+    await until(cluster, () => n1.isInSync);
     expect(cluster.stored(key)[0]).toBe("v");
   });
 });
@@ -244,15 +254,15 @@ describe("tombstone GC keeps a live value", () => {
 describe("availability under tombstone GC", () => {
   test("a session that saw a collected tombstone can read through a restarted node while a replica is down", async () => {
     const cluster = await openCluster();
-    const [a, b, down] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    await cluster.run(a.put("k", "v"));
-    const { session } = await cluster.run(a.delete("k", { session: "new" }));
+    const [n1, n2, down] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    await cluster.run(n1.put("k", "v"));
+    const { session } = await cluster.run(n1.delete("k", { session: "new" }));
     await untilCollected(cluster, "k");
     down.kill();
-    await cluster.run(b.stop());
-    await cluster.run(b.start());
+    await cluster.run(n2.stop());
+    await cluster.run(n2.start());
     await cluster.time.advance(5_000);
-    expect(valueOf(await cluster.run(b.get("k", { session })))).toBeUndefined();
+    expect(valueOf(await cluster.run(n2.get("k", { session })))).toBeUndefined();
   });
 
   test("writes with W=3 succeed after all clocks are set back by an hour", async () => {
@@ -278,14 +288,14 @@ describe("availability under tombstone GC", () => {
 
   test("a deleted key reads as absent when all disks are full and only some have collected its tombstone", async () => {
     const cluster = await openWithLateSweeps();
-    const b = cluster.node(2);
-    await cluster.run(b.put("k", "v", { w: 3 }));
-    await cluster.run(b.delete("k", { w: 3 }));
-    await until(cluster, () => holders(cluster, addressOf("k")).length < 3);
-    expect(holders(cluster, addressOf("k"))).not.toEqual([]);
+    const n2 = cluster.node(2);
+    await cluster.run(n2.put("k", "v", { w: 3 }));
+    await cluster.run(n2.delete("k", { w: 3 }));
+    await until(cluster, () => nodesStoring(cluster, addressOf("k")).length < 3);
+    expect(nodesStoring(cluster, addressOf("k"))).not.toEqual([]);
     for (const { disk } of cluster.nodes) disk.capacityBytes -= disk.freeBytes;
     await cluster.time.advance(10_000);
-    await expectGone(cluster, "k");
+    await expectDeleted(cluster, "k");
   });
 
   test("a removed bucket's records are all purged, even if they overflow the commit queue", async () => {

@@ -23,7 +23,7 @@ async function openCluster({
 }
 
 /** How many disks have a record of the key. */
-function holders({ nodes }: VirtualCluster, key: string): number {
+function copyCount({ nodes }: VirtualCluster, key: string): number {
   return nodes.filter(({ disk }) => disk.get(addressOf(key)) !== undefined).length;
 }
 
@@ -34,11 +34,19 @@ describe.each([1, 3, 5])("%i nodes", (nodes) => {
     await cluster.run(node.put("deleted", "v"));
     await cluster.run(node.delete("deleted"));
     await cluster.run(node.put("expired", "v", { ttlSeconds: 1 }));
-    await cluster.run(node.put("living", "v", { ttlSeconds: 3_600 }));
+    await cluster.run(node.put("unexpired", "v", { ttlSeconds: 3_600 }));
     const n = Math.min(nodes, 3);
-    expect(["deleted", "expired", "living"].map((key) => holders(cluster, key))).toEqual([n, n, n]);
+    expect(["deleted", "expired", "unexpired"].map((key) => copyCount(cluster, key))).toEqual([
+      n,
+      n,
+      n,
+    ]);
     await cluster.time.advance(10_000);
-    expect(["deleted", "expired", "living"].map((key) => holders(cluster, key))).toEqual([0, 0, n]);
+    expect(["deleted", "expired", "unexpired"].map((key) => copyCount(cluster, key))).toEqual([
+      0,
+      0,
+      n,
+    ]);
     expect(valueOf(await cluster.run(node.get("deleted")))).toBeUndefined();
     await cluster.run(node.put("deleted", "recreated"));
     await cluster.time.advance(10_000);
@@ -65,10 +73,10 @@ describe("a record that is never collected", () => {
     const cluster = await openCluster({ nodes, bucket: { mode } });
     const node = cluster.node(1);
     await cluster.run(node.put("expired", VALUE, { ttlSeconds: 1 }));
-    await cluster.run(node.put("living", VALUE, { ttlSeconds: 3_600 }));
+    await cluster.run(node.put("unexpired", VALUE, { ttlSeconds: 3_600 }));
     await cluster.time.advance(10_000);
     expect(sizeOf(cluster, "expired")).toBeLessThan(1_000);
-    expect(sizeOf(cluster, "living")).toBeGreaterThan(nodes * VALUE.length);
+    expect(sizeOf(cluster, "unexpired")).toBeGreaterThan(nodes * VALUE.length);
     expect(cluster.divergentKeys(["expired"])).toEqual([]);
     const repairs = cluster.nodes.reduce(
       (sum, { telemetry }) => sum + telemetry.count("antiEntropyKeys", "expired"),
@@ -88,12 +96,12 @@ test("a removed bucket's records are purged from all disks", async () => {
   await cluster.run(node.change({ kind: "put", name: bucket, properties: {}, expect: "absent" }));
   await cluster.run(node.put("k", "v", { bucket }));
   await cluster.run(node.put("k", "v"));
-  const address = recordKey(bucket, parseKey(utf8("k")));
-  const copies = (): number => cluster.nodes.filter(({ disk }) => disk.get(address)).length;
+  const storageKey = recordKey(bucket, parseKey(utf8("k")));
+  const copies = (): number => cluster.nodes.filter(({ disk }) => disk.get(storageKey)).length;
   expect(copies()).toBe(3);
   await cluster.run(node.change({ kind: "remove", name: bucket }));
   await cluster.time.advance(2_000);
-  expect([copies(), holders(cluster, "k")]).toEqual([0, 3]);
+  expect([copies(), copyCount(cluster, "k")]).toEqual([0, 3]);
 });
 
 describe("the name of a removed bucket", () => {
@@ -175,11 +183,14 @@ describe("the name of a removed bucket", () => {
     n3.kill();
     await cluster.time.advance(20_000);
     expect(n1.clusterConfig.removed.size).toBe(1);
-    const address = recordKey(name, parseKey(utf8("k")));
-    n3.disk.fail("batch", { key: address, times: 1_000, kind: "no-space" });
+    const storageKey = recordKey(name, parseKey(utf8("k")));
+    n3.disk.fail("batch", { key: storageKey, times: 1_000, kind: "no-space" });
     await cluster.run(n3.start());
     await cluster.time.advance(5_000);
-    expect([n1.clusterConfig.removed.size, n3.disk.get(address) === undefined]).toEqual([1, false]);
+    expect([n1.clusterConfig.removed.size, n3.disk.get(storageKey) === undefined]).toEqual([
+      1,
+      false,
+    ]);
   });
 });
 
@@ -195,10 +206,10 @@ describe("a tombstone is kept", () => {
     await putAndDelete(cluster);
     disk.fail("getMany", { times: 100_000 });
     await cluster.time.advance(10_000);
-    expect(holders(cluster, "k")).toBe(3);
+    expect(copyCount(cluster, "k")).toBe(3);
     disk.fail("getMany", { times: 0 });
     await cluster.time.advance(10_000);
-    expect(holders(cluster, "k")).toBe(0);
+    expect(copyCount(cluster, "k")).toBe(0);
   });
 
   test("until a member that missed the delete has returned", async () => {
@@ -208,10 +219,10 @@ describe("a tombstone is kept", () => {
     offline.kill();
     await cluster.run(cluster.node(1).delete("k"));
     await cluster.time.advance(60_000);
-    expect(holders(cluster, "k")).toBe(3);
+    expect(copyCount(cluster, "k")).toBe(3);
     await cluster.run(offline.start());
     await cluster.time.advance(60_000);
-    expect(holders(cluster, "k")).toBe(0);
+    expect(copyCount(cluster, "k")).toBe(0);
   });
 
   test("indefinitely with forgetAfterMs=0, and in siblings buckets", async () => {
@@ -222,7 +233,7 @@ describe("a tombstone is kept", () => {
       const cluster = await openCluster(settings);
       await putAndDelete(cluster);
       await cluster.time.advance(10_000);
-      expect(holders(cluster, "k")).toBe(3);
+      expect(copyCount(cluster, "k")).toBe(3);
     }
   });
 });

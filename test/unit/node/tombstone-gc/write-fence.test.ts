@@ -13,7 +13,7 @@ import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 
 /** A single member whose timer ticks once a second. */
-async function started() {
+async function startMember() {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   const cluster = { generation: "1", isSteady: true };
@@ -38,8 +38,8 @@ async function started() {
 }
 
 /** The same member, at the start of a pass that has a fence. */
-async function inPass() {
-  const member = await started();
+async function memberDuringPass() {
+  const member = await startMember();
   await member.time.advance(20_000);
   const fence = await member.gc.begin();
   expect(fence).toBeGreaterThan(NO_TIMESTAMP);
@@ -47,7 +47,7 @@ async function inPass() {
 }
 
 test("after a backward clock step, the write fence stays at that reading until forgetAfterMs has elapsed", async () => {
-  const { clock, gc, time } = await started();
+  const { clock, gc, time } = await startMember();
   const fenceMsAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
     return msOfTimestamp(await gc.begin());
@@ -64,7 +64,7 @@ test("after a backward clock step, the write fence stays at that reading until f
 });
 
 test("the watermark rises to the fence at the start of the pass, once requests in flight have ended", async () => {
-  const { fence, gc, time } = await inPass();
+  const { fence, gc, time } = await memberDuringPass();
   await time.advance(60_000);
   expect(gc.state.fence).toBeGreaterThan(fence);
   gc.compared(fence);
@@ -75,7 +75,7 @@ test("the watermark rises to the fence at the start of the pass, once requests i
 });
 
 test("a process pause does not count as waiting for requests in flight", async () => {
-  const { clock, fence, gc, time } = await inPass();
+  const { clock, fence, gc, time } = await memberDuringPass();
   gc.compared(fence);
   await time.advance(1_000);
   clock.pause();
@@ -86,7 +86,7 @@ test("a process pause does not count as waiting for requests in flight", async (
 });
 
 test("an anti-entropy pass does not count if the layout changed while it ran", async () => {
-  const { cluster, fence, gc, time } = await inPass();
+  const { cluster, fence, gc, time } = await memberDuringPass();
   cluster.generation = "2";
   await time.advance(5_000);
   gc.compared(fence);
@@ -94,7 +94,7 @@ test("an anti-entropy pass does not count if the layout changed while it ran", a
 });
 
 test("the write fence and the GC watermark do not advance during a rebalance", async () => {
-  const { cluster, fence, gc, time } = await inPass();
+  const { cluster, fence, gc, time } = await memberDuringPass();
   gc.compared(fence);
   cluster.isSteady = false;
   await time.advance(60_000);

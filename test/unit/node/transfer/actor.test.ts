@@ -13,25 +13,25 @@ test("a node restarted during handoff cleanup still changes its actor id, so its
     bucket: { mode: "siblings", blindWrites: "sibling" },
     options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500, resyncBytesPerSecond: 100 },
   });
-  const three = cluster.node(3);
-  const four = await cluster.join();
-  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer?.stage === "moving");
-  const { epoch, transfer } = three.clusterConfig.layout;
+  const n3 = cluster.node(3);
+  const n4 = await cluster.join();
+  await cluster.time.runUntil(() => n3.clusterConfig.layout.transfer?.stage === "moving");
+  const { epoch, transfer } = n3.clusterConfig.layout;
   const next = new Layout({ number: epoch.number + 1, members: transfer?.to ?? [] });
   const key = Array.from({ length: 1_000 }, (_, i) => `key-${i}`).find(
-    (it) => !next.preferenceList(partitionOfRecordKey(addressOf(it)), 3).includes(three.id),
+    (it) => !next.preferenceList(partitionOfRecordKey(addressOf(it)), 3).includes(n3.id),
   );
-  if (key === undefined) throw new Error("n3 gives some key away");
-  await cluster.run(three.put(key, "old"));
-  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer === undefined);
-  await cluster.time.runUntil(() => three.siblings(key) === undefined);
-  await cluster.run(three.stop());
-  await cluster.run(three.start());
+  if (key === undefined) throw new Error("no key moves off n3");
+  await cluster.run(n3.put(key, "old"));
+  await cluster.time.runUntil(() => n3.clusterConfig.layout.transfer === undefined);
+  await cluster.time.runUntil(() => n3.siblings(key) === undefined);
+  await cluster.run(n3.stop());
+  await cluster.run(n3.start());
   await cluster.untilRebalanced();
-  await cluster.run(cluster.node(1).change({ kind: "remove-member", id: four.id }));
-  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer?.stage === "moving");
-  const { context } = await cluster.run(three.put(key, "new"));
-  await cluster.run(three.put(key, "newer", { context }));
+  await cluster.run(cluster.node(1).change({ kind: "remove-member", id: n4.id }));
+  await cluster.time.runUntil(() => n3.clusterConfig.layout.transfer?.stage === "moving");
+  const { context } = await cluster.run(n3.put(key, "new"));
+  await cluster.run(n3.put(key, "newer", { context }));
   const { siblings } = await cluster.run(cluster.node(1).get(key));
   expect(siblings.map((version) => valueOf({ version }))).toContain("old");
 });

@@ -5,7 +5,7 @@ import { addressOf } from "../../../support/virtual/virtual-node.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key-${i}`);
 
-async function isSteadyAfter(minutes: number, cluster: VirtualCluster): Promise<boolean> {
+async function rebalanceEndsWithin(minutes: number, cluster: VirtualCluster): Promise<boolean> {
   for (let i = 0; i < minutes * 6; i++) {
     if (cluster.node(1).clusterConfig.layout.transfer === undefined) return true;
     await cluster.time.advance(10_000);
@@ -26,17 +26,17 @@ test.each([
       options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 },
     });
     for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v"));
-    const four = await cluster.join();
-    await cluster.time.runUntil(() => four.clusterConfig.layout.transfer?.stage === "moving");
-    const { layout } = four.clusterConfig;
+    const n4 = await cluster.join();
+    await cluster.time.runUntil(() => n4.clusterConfig.layout.transfer?.stage === "moving");
+    const { layout } = n4.clusterConfig;
     const key = KEYS.find(
       (it) => layout.gaining(partitionOfRecordKey(addressOf(it)), { n }).length > 0,
     );
-    if (key === undefined) throw new Error("some key moves");
+    if (key === undefined) throw new Error("no key moves");
     const holder = cluster.nodes.find((node) => node.record(key) !== undefined);
     holder?.corruptRecord(key);
-    expect(await isSteadyAfter(3, cluster)).toBe(completes);
-    const line = four.telemetry.lines.find(
+    expect(await rebalanceEndsWithin(3, cluster)).toBe(completes);
+    const line = n4.telemetry.lines.find(
       ({ message }) => message === "copying partitions is blocked",
     );
     // A rebalance that completes may also have been blocked until the repair.

@@ -47,11 +47,9 @@ class Client {
   }
 }
 
-async function expectAll(cluster: VirtualCluster, values: ReadonlyMap<string, string>) {
-  const one = cluster.node(1);
-  const found = await cluster.run(
-    Promise.all(KEYS.map(async (key) => valueOf(await one.get(key)))),
-  );
+async function expectValues(cluster: VirtualCluster, values: ReadonlyMap<string, string>) {
+  const n1 = cluster.node(1);
+  const found = await cluster.run(Promise.all(KEYS.map(async (key) => valueOf(await n1.get(key)))));
   expect(found).toEqual(KEYS.map((key) => values.get(key)));
 }
 
@@ -60,20 +58,20 @@ async function rebalanceUnderLoad(
   cluster: VirtualCluster,
   change: Partial<PlanChange>,
 ): Promise<void> {
-  const one = cluster.node(1);
-  const client = new Client(one);
-  await cluster.run(one.change({ ...NO_PLAN, ...change }));
+  const n1 = cluster.node(1);
+  const client = new Client(n1);
+  await cluster.run(n1.change({ ...NO_PLAN, ...change }));
   await cluster.untilRebalanced();
   const values = await cluster.run(client.stop());
   expect(client.errors).toEqual([]);
-  await expectAll(cluster, values);
+  await expectValues(cluster, values);
 }
 
 function memberOf({ id }: VirtualNode): Member {
   return { id, zone: undefined, address: { host: id, port: 1 } };
 }
 
-const n = (size: number): Pick<PlanChange, "sizes"> => ({
+const setN = (size: number): Pick<PlanChange, "sizes"> => ({
   sizes: new Map([[DEFAULT_BUCKET, { n: size }]]),
 });
 
@@ -82,9 +80,9 @@ test("replacing a dead member and raising and lowering N cause no client errors"
   cluster.node(5).kill();
   await cluster.time.advance(2_000);
   await rebalanceUnderLoad(cluster, { dead: [cluster.node(5).id] });
-  const six = cluster.machine();
-  await cluster.run(six.start());
-  await rebalanceUnderLoad(cluster, { join: [memberOf(six)], ...n(5) });
+  const n6 = cluster.machine();
+  await cluster.run(n6.start());
+  await rebalanceUnderLoad(cluster, { join: [memberOf(n6)], ...setN(5) });
   expect(cluster.node(1).clusterConfig.layout.members.map(({ id }) => id)).toEqual([
     "n1",
     "n2",
@@ -92,55 +90,55 @@ test("replacing a dead member and raising and lowering N cause no client errors"
     "n4",
     "n6",
   ]);
-  await rebalanceUnderLoad(cluster, n(2));
+  await rebalanceUnderLoad(cluster, setN(2));
 });
 
 test("a three-node cluster removes a dead member and lowers N to 2 in one plan", async () => {
   const cluster = await VirtualCluster.open({ nodes: 3, options: OPTIONS });
   cluster.node(3).kill();
   await cluster.time.advance(2_000);
-  await rebalanceUnderLoad(cluster, { dead: [cluster.node(3).id], ...n(2) });
+  await rebalanceUnderLoad(cluster, { dead: [cluster.node(3).id], ...setN(2) });
   expect(cluster.node(2).clusterConfig.layout.members).toHaveLength(2);
 });
 
 test("the removal of a dead member completes without client errors even if that member restarts", async () => {
   const cluster = await VirtualCluster.open({ nodes: 3, options: OPTIONS });
-  const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  three.kill();
+  const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  n3.kill();
   await cluster.time.advance(2_000);
-  const client = new Client(one);
-  await cluster.run(one.change({ ...NO_PLAN, dead: [three.id], ...n(2) }));
-  expect(one.clusterConfig.layout.transfer).toBeDefined();
-  void three.start();
+  const client = new Client(n1);
+  await cluster.run(n1.change({ ...NO_PLAN, dead: [n3.id], ...setN(2) }));
+  expect(n1.clusterConfig.layout.transfer).toBeDefined();
+  void n3.start();
   await cluster.time.runUntil(() =>
-    [one, two].every(({ clusterConfig }) => clusterConfig.layout.members.length === 2),
+    [n1, n2].every(({ clusterConfig }) => clusterConfig.layout.members.length === 2),
   );
   const values = await cluster.run(client.stop());
   expect(client.errors).toEqual([]);
-  await expectAll(cluster, values);
+  await expectValues(cluster, values);
 });
 
 test.each([3, 4])(
   "two nodes join a cluster of %i while a member is down, and it reads current values on its return",
   async (nodes) => {
     const cluster = await VirtualCluster.open({ nodes, options: OPTIONS });
-    const [one, three] = [cluster.node(1), cluster.node(3)];
-    const put = (value: string) => cluster.run(Promise.all(KEYS.map((key) => one.put(key, value))));
+    const [n1, n3] = [cluster.node(1), cluster.node(3)];
+    const put = (value: string) => cluster.run(Promise.all(KEYS.map((key) => n1.put(key, value))));
     await put("old");
-    three.kill();
+    n3.kill();
     await put("new");
     const joining = [cluster.machine({ later: 1 }), cluster.machine()];
     await cluster.run(Promise.all(joining.map((node) => node.start())));
-    await cluster.run(one.change({ ...NO_PLAN, join: joining.map(memberOf) }));
+    await cluster.run(n1.change({ ...NO_PLAN, join: joining.map(memberOf) }));
     await cluster.untilRebalanced();
-    expect(one.clusterConfig.layout.members).toHaveLength(nodes + 2);
-    await expectAll(cluster, new Map(KEYS.map((key) => [key, "new"])));
+    expect(n1.clusterConfig.layout.members).toHaveLength(nodes + 2);
+    await expectValues(cluster, new Map(KEYS.map((key) => [key, "new"])));
 
-    await cluster.run(three.start());
+    await cluster.run(n3.start());
     await cluster.untilRebalanced();
     const r = { r: 3 };
     const found = await cluster.run(
-      Promise.all(KEYS.map(async (key) => valueOf(await three.get(key, r)))),
+      Promise.all(KEYS.map(async (key) => valueOf(await n3.get(key, r)))),
     );
     expect(found).toEqual(KEYS.map(() => "new"));
   },

@@ -25,24 +25,27 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 /** The default of `requestTimeoutMaxMs`. */
 const TIMEOUT_MS = 30_000;
 const QUICK_MS = 3_000;
-const LONG = { timeoutMs: TIMEOUT_MS };
+const MAX_TIMEOUT = { timeoutMs: TIMEOUT_MS };
 
 function open(overrides: VirtualClusterOptions = {}): Promise<VirtualCluster> {
   return VirtualCluster.open({ ...overrides, options: { peerSilenceMs: 600_000 } });
 }
 
 /** The virtual time until the change is complete, including the handoff cleanup. */
-async function msOf(cluster: VirtualCluster, change: () => Promise<unknown>): Promise<number> {
+async function timeRebalance(
+  cluster: VirtualCluster,
+  change: () => Promise<unknown>,
+): Promise<number> {
   const startedAt = cluster.time.now();
   await cluster.run(change());
   await cluster.untilRebalanced();
   return cluster.time.now() - startedAt;
 }
 
-async function joinMs(cluster: VirtualCluster): Promise<number> {
+async function timeJoin(cluster: VirtualCluster): Promise<number> {
   const node = cluster.machine();
   await cluster.run(node.start());
-  return msOf(cluster, () => cluster.node(1).change(additionOf(node)));
+  return timeRebalance(cluster, () => cluster.node(1).change(additionOf(node)));
 }
 
 /** Joins a node, and returns the nodes that its transfer is still waiting for after QUICK_MS. */
@@ -53,7 +56,11 @@ async function awaitedByJoin(cluster: VirtualCluster): Promise<unknown> {
 }
 
 /** Drops the responses of this kind that are sent to the node. */
-function stall(cluster: VirtualCluster, node: VirtualNode, kind: PeerRequest["kind"]): void {
+function dropResponses(
+  cluster: VirtualCluster,
+  node: VirtualNode,
+  kind: PeerRequest["kind"],
+): void {
   cluster.deliveryPolicy = ({ leg, to, request }) =>
     leg === "response" && to === node.id && decodeRequest(request).request.kind === kind
       ? []
@@ -71,12 +78,12 @@ describe("a rebalance completes without waiting out the request timeout", () => 
     const cluster = await open();
     await cluster.coordinator();
     await cluster.time.advance(120_000);
-    expect(await joinMs(cluster)).toBeLessThan(QUICK_MS);
-    const four = cluster.node(4);
-    await cluster.run(cluster.node(1).change({ kind: "remove-member", id: four.id }));
-    await cluster.time.runUntil(() => !four.isMember);
-    four.kill();
-    expect(await joinMs(cluster)).toBeLessThan(QUICK_MS);
+    expect(await timeJoin(cluster)).toBeLessThan(QUICK_MS);
+    const n4 = cluster.node(4);
+    await cluster.run(cluster.node(1).change({ kind: "remove-member", id: n4.id }));
+    await cluster.time.runUntil(() => !n4.isMember);
+    n4.kill();
+    expect(await timeJoin(cluster)).toBeLessThan(QUICK_MS);
   });
 
   test("when a member is declared dead", async () => {
@@ -84,24 +91,24 @@ describe("a rebalance completes without waiting out the request timeout", () => 
     cluster.node(4).kill();
     await cluster.time.advance(60_000);
     const removal = () => cluster.node(1).change({ ...NO_PLAN, dead: [cluster.node(4).id] });
-    expect(await msOf(cluster, removal)).toBeLessThan(TIMEOUT_MS);
+    expect(await timeRebalance(cluster, removal)).toBeLessThan(TIMEOUT_MS);
   });
 
   test("while a watch and a waiting write are pending", async () => {
     const cluster = await open({ bucket: { mode: "strong" } });
-    const two = cluster.node(2);
+    const n2 = cluster.node(2);
     await cluster.time.advance(QUICK_MS);
-    await cluster.run(two.put("lock", "held"));
+    await cluster.run(n2.put("lock", "held"));
     const condition = { ifNoneMatch: ["*"] } as const;
     const wait = { hasLeft: () => false };
-    const waiting = two
-      .put("lock", "next", { ...LONG, condition, wait })
+    const waiting = n2
+      .put("lock", "next", { ...MAX_TIMEOUT, condition, wait })
       .catch((error: unknown) => error);
-    const watching = two.operations.watch(
-      { ...LONG, bucket: DEFAULT_BUCKET, key: parseKey(utf8("lock")), r: undefined },
+    const watching = n2.operations.watch(
+      { ...MAX_TIMEOUT, bucket: DEFAULT_BUCKET, key: parseKey(utf8("lock")), r: undefined },
       () => false,
     );
-    expect(await joinMs(cluster)).toBeLessThan(QUICK_MS);
+    expect(await timeJoin(cluster)).toBeLessThan(QUICK_MS);
     expect(await Promise.race([waiting, watching, Promise.resolve("running")])).toBe("running");
   });
 });
@@ -109,11 +116,11 @@ describe("a rebalance completes without waiting out the request timeout", () => 
 describe("a transfer reports that it is waiting for", () => {
   test("a member that does not respond, until the timeout", async () => {
     const cluster = await open({ nodes: 4 });
-    const four = cluster.node(4);
-    four.kill();
+    const n4 = cluster.node(4);
+    n4.kill();
     const joining = await cluster.join();
     await cluster.time.runUntil(() => joining.drain?.leftMs !== undefined);
-    expect(joining.drain?.awaited).toEqual([{ node: four.id, why: "unreachable" }]);
+    expect(joining.drain?.awaited).toEqual([{ node: n4.id, why: "unreachable" }]);
     await cluster.time.advance(TIMEOUT_MS - 1_000);
     expect(cluster.requests.filter(({ kind }) => kind === "scan")).toEqual([]);
     await cluster.time.advance(2_000);
@@ -122,22 +129,22 @@ describe("a transfer reports that it is waiting for", () => {
 
   test("a sequencer whose coordinator has died", async () => {
     const cluster = await open({ nodes: 4, bucket: { mode: "strong" } });
-    const [one, two, three, four] = [1, 2, 3, 4].map((number) => cluster.node(number));
-    if (!one || !two || !three || !four) throw new Error("there are four nodes");
-    stall(cluster, two, "accept");
-    void four.put(cluster.keyOf(two, one, three), "v", LONG).catch(() => {});
+    const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
+    if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
+    dropResponses(cluster, n2, "accept");
+    void n4.put(cluster.keyOf(n2, n1, n3), "v", MAX_TIMEOUT).catch(() => {});
     await cluster.time.advance(100);
-    four.kill();
-    await cluster.run(four.start());
-    expect(await awaitedByJoin(cluster)).toEqual([{ node: two.id, why: "requests" }]);
+    n4.kill();
+    await cluster.run(n4.start());
+    expect(await awaitedByJoin(cluster)).toEqual([{ node: n2.id, why: "requests" }]);
   });
 
   test("a coordinator-only node with a running write", async () => {
     const cluster = await open();
     const coordinator = await cluster.coordinator();
     await cluster.time.advance(1_000);
-    stall(cluster, coordinator, "timestamp");
-    void coordinator.put("key", "v", LONG).catch(() => {});
+    dropResponses(cluster, coordinator, "timestamp");
+    void coordinator.put("key", "v", MAX_TIMEOUT).catch(() => {});
     expect(await awaitedByJoin(cluster)).toEqual([
       { node: expect.stringMatching(/^c1-/), why: "coordinator" },
     ]);
@@ -155,25 +162,25 @@ describe("a transfer reports that it is waiting for", () => {
 
 test("a peer that does not support drain reports is sent none", async () => {
   const cluster = await open();
-  const three = cluster.node(3);
-  three.handshakeOverrides = {
+  const n3 = cluster.node(3);
+  n3.handshakeOverrides = {
     features: Object.keys(FEATURES).filter((name) => name !== "drain-reports"),
   };
-  await restart(cluster, three);
+  await restart(cluster, n3);
   await cluster.coordinator();
-  const informed = new Set<string>();
+  const recipients = new Set<string>();
   cluster.deliveryPolicy = (message) => {
     if (message.leg !== "request" && message.leg !== "response") return [LATENCY_MS];
     const { request } = decodeRequest(message.request);
-    const isState = message.leg === "response" && request.kind === "heartbeat";
+    const isHeartbeatResponse = message.leg === "response" && request.kind === "heartbeat";
     const isHeartbeat = message.leg === "request" && request.kind === "coordinator-heartbeat";
-    if (isState && decodeHeartbeatResponse(message.payload).drain)
-      informed.add(`${message.to} state`);
-    if (isHeartbeat && request.heartbeat.oldestEpoch) informed.add(`${message.to} heartbeat`);
+    if (isHeartbeatResponse && decodeHeartbeatResponse(message.payload).drain)
+      recipients.add(`${message.to} state`);
+    if (isHeartbeat && request.heartbeat.oldestEpoch) recipients.add(`${message.to} heartbeat`);
     return [LATENCY_MS];
   };
   await cluster.time.advance(1_000);
-  expect([...informed].toSorted()).toEqual([
+  expect([...recipients].toSorted()).toEqual([
     "n1 heartbeat",
     "n1 state",
     "n2 heartbeat",
@@ -183,27 +190,27 @@ test("a peer that does not support drain reports is sent none", async () => {
 
 test("a member that was declared dead by mistake stays disconnected when its removal completes", async () => {
   const cluster = await open({ nodes: 4 });
-  const [one, four] = [cluster.node(1), cluster.node(4)];
-  await cluster.run(one.change({ ...NO_PLAN, dead: [four.id] }));
-  await cluster.time.runUntil(() => one.clusterConfig.layout.transfer === undefined);
+  const [n1, n4] = [cluster.node(1), cluster.node(4)];
+  await cluster.run(n1.change({ ...NO_PLAN, dead: [n4.id] }));
+  await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer === undefined);
   await cluster.time.advance(QUICK_MS);
-  expect(one.member(four).state).toMatchObject({ kind: "unreachable" });
+  expect(n1.member(n4).state).toMatchObject({ kind: "unreachable" });
 });
 
 test("a node that has left deletes nothing while an operation of its own is running", async () => {
   const cluster = await open({ nodes: 4 });
-  const [one, four] = [cluster.node(1), cluster.node(4)];
-  const key = cluster.keyOf(four, one, cluster.node(2));
-  await cluster.run(four.put(key, "v"));
-  await cluster.run(one.change({ kind: "remove-member", id: four.id }));
-  await cluster.time.runUntil(() => four.clusterConfig.layout.transfer?.stage === "moving");
-  stall(cluster, four, "timestamp");
-  const put = four.put(key, "w", { timeoutMs: 10_000 });
+  const [n1, n4] = [cluster.node(1), cluster.node(4)];
+  const key = cluster.keyOf(n4, n1, cluster.node(2));
+  await cluster.run(n4.put(key, "v"));
+  await cluster.run(n1.change({ kind: "remove-member", id: n4.id }));
+  await cluster.time.runUntil(() => n4.clusterConfig.layout.transfer?.stage === "moving");
+  dropResponses(cluster, n4, "timestamp");
+  const put = n4.put(key, "w", { timeoutMs: 10_000 });
   await cluster.time.advance(8_000);
-  expect([four.isMember, four.record(key) !== undefined]).toEqual([false, true]);
+  expect([n4.isMember, n4.record(key) !== undefined]).toEqual([false, true]);
   await cluster.errorOf(put);
   await cluster.time.advance(QUICK_MS);
-  expect(four.record(key)).toBeUndefined();
+  expect(n4.record(key)).toBeUndefined();
 });
 
 test("a coordinator-only node fails an operation that lasts from one transfer into the next rebalance", () => {

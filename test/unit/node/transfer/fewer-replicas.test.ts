@@ -16,35 +16,39 @@ const OPTIONS = {
   antiEntropyEveryMs: 300,
   forgetAfterMs: 1_000,
 };
-const PAIRS = parseBucketName("pairs");
+const TWO_REPLICA_BUCKET = parseBucketName("pairs");
 
-const addressIn = (key: string) => recordKey(PAIRS, parseKey(utf8(key)));
+const storageKeyOf = (key: string) => recordKey(TWO_REPLICA_BUCKET, parseKey(utf8(key)));
 
 test("handoff cleanup covers a bucket with a lower N, so a later rebalance resurrects no deleted key", async () => {
   const cluster = await VirtualCluster.open({ nodes: 3, options: OPTIONS });
-  const one = cluster.node(1);
+  const n1 = cluster.node(1);
   const properties = { n: 2, r: 2, w: 2 };
-  await cluster.run(one.change({ kind: "put", name: PAIRS, properties, expect: "absent" }));
+  await cluster.run(
+    n1.change({ kind: "put", name: TWO_REPLICA_BUCKET, properties, expect: "absent" }),
+  );
   const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
-  for (const key of keys) await cluster.run(one.put(key, "deleted", { bucket: PAIRS }));
+  for (const key of keys) await cluster.run(n1.put(key, "deleted", { bucket: TWO_REPLICA_BUCKET }));
 
-  const four = await cluster.join();
+  const n4 = await cluster.join();
   await cluster.untilRebalanced();
   const holds = (node: VirtualNode, key: string): boolean =>
-    node.disk.get(addressIn(key)) !== undefined;
+    node.disk.get(storageKeyOf(key)) !== undefined;
   const isReplica = (layout: Layout, node: VirtualNode, key: string): boolean =>
-    layout.preferenceList(partitionOfRecordKey(addressIn(key)), 2).includes(node.id);
-  const { layout } = one.clusterConfig;
+    layout.preferenceList(partitionOfRecordKey(storageKeyOf(key)), 2).includes(node.id);
+  const { layout } = n1.clusterConfig;
   const misplaced = keys.filter((key) =>
     cluster.nodes.some((node) => holds(node, key) && !isReplica(layout, node, key)),
   );
 
-  for (const key of keys) await cluster.run(one.delete(key, { bucket: PAIRS }));
+  for (const key of keys) await cluster.run(n1.delete(key, { bucket: TWO_REPLICA_BUCKET }));
   await cluster.time.advance(20_000);
-  await cluster.run(one.change({ kind: "remove-member", id: four.id }));
-  await cluster.time.runUntil(() => one.clusterConfig.layout.transfer?.stage === "moving");
+  await cluster.run(n1.change({ kind: "remove-member", id: n4.id }));
+  await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer?.stage === "moving");
   const found = await cluster.run(
-    Promise.all(keys.map(async (key) => valueOf(await one.get(key, { bucket: PAIRS })))),
+    Promise.all(
+      keys.map(async (key) => valueOf(await n1.get(key, { bucket: TWO_REPLICA_BUCKET }))),
+    ),
   );
   expect(found.filter((value) => value !== undefined)).toEqual([]);
   expect(misplaced).toEqual([]);

@@ -18,9 +18,9 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
-const REQUEST_MS_MAX = 1_000;
+const DRAIN_MS = 1_000;
 const [N1, N4] = [parseNodeId("n1"), parseNodeId("n4")];
-const FOUR = parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4");
+const FOUR_MEMBERS = parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4");
 const CLEARED_KEY = metaKey("cleared");
 
 interface Scenario {
@@ -42,9 +42,9 @@ async function firstDeleteAt({
   earlier,
 }: Scenario): Promise<number | undefined> {
   const time = new VirtualTime({ drain });
-  const clusterConfig = { ...firstClusterConfig(FOUR), layout };
+  const clusterConfig = { ...firstClusterConfig(FOUR_MEMBERS), layout };
   const [bucket] = clusterConfig.buckets.values();
-  const isForeign = (key: ReturnType<typeof recordKey>, under: Layout): boolean =>
+  const isUnowned = (key: ReturnType<typeof recordKey>, under: Layout): boolean =>
     bucket !== undefined && !under.replicaSet(partitionOfRecordKey(key), bucket).list.includes(id);
   const stored = Array.from({ length: 50 }, (_, i) =>
     recordKey(DEFAULT_BUCKET, parseKey(utf8(`k${i}`))),
@@ -54,11 +54,11 @@ async function firstDeleteAt({
   });
   const cleared = { key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, clearedEpoch) };
   const records = stored
-    .filter((key) => isForeign(key, layout) && !(earlier && isForeign(key, earlier)))
+    .filter((key) => isUnowned(key, layout) && !(earlier && isUnowned(key, earlier)))
     .map((key) => ({ key, value: utf8("v") }));
   expect(records).not.toEqual([]);
   await storage.batch([cleared, ...records], { sync: true });
-  const drops: number[] = [];
+  const deleteTimes: number[] = [];
   let current = { ...clusterConfig, layout: earlier ?? layout };
   const handoffCleanup = await HandoffCleanup.open(
     { id, commitQueueMax: 1_000, resyncBytesPerSecond: 1_000_000 },
@@ -67,12 +67,12 @@ async function firstDeleteAt({
       clock: time.clock(),
       commits: {
         maintain: () => {
-          drops.push(time.now());
+          deleteTimes.push(time.now());
           return Promise.resolve({ kind: "ok", value: "applied" });
         },
       },
       clusterConfig: () => current,
-      checkDrained: () => time.now() >= REQUEST_MS_MAX,
+      checkDrained: () => time.now() >= DRAIN_MS,
       checkInEffect: () => true,
       put: () => Promise.resolve(),
       renewActor: () => Promise.resolve(),
@@ -82,48 +82,44 @@ async function firstDeleteAt({
   );
   handoffCleanup.wake();
   current = clusterConfig;
-  await time.advance(REQUEST_MS_MAX);
+  await time.advance(DRAIN_MS);
   handoffCleanup.wake();
   await time.advance(60_000);
-  return drops[0];
+  return deleteTimes[0];
 }
 
 test("handoff cleanup waits for earlier requests to drain, even if the next rebalance has begun", async () => {
-  const transfer = { stage: "planned", to: FOUR.slice(0, 3) } as const;
+  const transfer = { stage: "planned", to: FOUR_MEMBERS.slice(0, 3) } as const;
   // n4 joined in epoch 4, and is now being decommissioned.
-  const layout = new Layout({ number: 5, members: FOUR, transfer });
-  expect(await firstDeleteAt({ id: N1, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(
-    REQUEST_MS_MAX,
-  );
-  expect(await firstDeleteAt({ id: N1, layout, clearedEpoch: 4 })).toBeLessThan(REQUEST_MS_MAX);
+  const layout = new Layout({ number: 5, members: FOUR_MEMBERS, transfer });
+  expect(await firstDeleteAt({ id: N1, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(DRAIN_MS);
+  expect(await firstDeleteAt({ id: N1, layout, clearedEpoch: 4 })).toBeLessThan(DRAIN_MS);
 });
 
 test("a joining node whose transfer restarts deletes its copies only after requests have drained", async () => {
-  const transfer = { stage: "planned", to: FOUR } as const;
-  const layout = new Layout({ number: 4, members: FOUR.slice(0, 3), transfer });
-  expect(await firstDeleteAt({ id: N4, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(
-    REQUEST_MS_MAX,
-  );
+  const transfer = { stage: "planned", to: FOUR_MEMBERS } as const;
+  const layout = new Layout({ number: 4, members: FOUR_MEMBERS.slice(0, 3), transfer });
+  expect(await firstDeleteAt({ id: N4, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(DRAIN_MS);
 });
 
 test("a cleanup that continues into a later epoch leaves newly moved keys to the next cleanup", async () => {
-  const five = parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4,n5=h:5");
+  const fiveMembers = parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4,n5=h:5");
   const earlier = new Layout({
     number: 5,
-    members: FOUR,
-    transfer: { stage: "planned", to: five },
+    members: FOUR_MEMBERS,
+    transfer: { stage: "planned", to: fiveMembers },
   });
   const scenario = {
     id: N1,
-    layout: new Layout({ number: 7, members: five }),
+    layout: new Layout({ number: 7, members: fiveMembers }),
     earlier,
     clearedEpoch: 4,
   };
-  expect(await firstDeleteAt(scenario)).toBeGreaterThanOrEqual(REQUEST_MS_MAX);
+  expect(await firstDeleteAt(scenario)).toBeGreaterThanOrEqual(DRAIN_MS);
 });
 
 test("a node wrongly declared dead deletes nothing, because it may be reinstated", async () => {
-  const transfer = { stage: "moving", to: FOUR.slice(1), dead: [N1] } as const;
-  const layout = new Layout({ number: 5, members: FOUR, transfer });
+  const transfer = { stage: "moving", to: FOUR_MEMBERS.slice(1), dead: [N1] } as const;
+  const layout = new Layout({ number: 5, members: FOUR_MEMBERS, transfer });
   expect(await firstDeleteAt({ id: N1, layout, clearedEpoch: 2 })).toBeUndefined();
 });

@@ -10,17 +10,17 @@ test("changing N of one bucket does not copy the keys of other buckets", async (
     nodes: 5,
     options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 },
   });
-  const one = cluster.node(1);
-  for (const key of KEYS) await cluster.run(one.put(key, "v"));
-  await cluster.run(one.change({ kind: "put", name: SMALL, properties: {}, expect: "any" }));
-  await cluster.run(one.put("k", "v", { bucket: SMALL }));
+  const n1 = cluster.node(1);
+  for (const key of KEYS) await cluster.run(n1.put(key, "v"));
+  await cluster.run(n1.change({ kind: "put", name: SMALL, properties: {}, expect: "any" }));
+  await cluster.run(n1.put("k", "v", { bucket: SMALL }));
   const scans = (): number => cluster.requests.filter(({ kind }) => kind === "scan").length;
   for (const n of [5, 3]) {
     await cluster.run(
-      one.change({ kind: "put", name: SMALL, properties: { n }, expect: "present" }),
+      n1.change({ kind: "put", name: SMALL, properties: { n }, expect: "present" }),
     );
     await cluster.untilRebalanced();
-    expect(one.clusterConfig.buckets.get(SMALL)?.n).toBe(n);
+    expect(n1.clusterConfig.buckets.get(SMALL)?.n).toBe(n);
   }
   expect(scans()).toBeGreaterThan(0);
   const copied = cluster.nodes.map(({ telemetry }) => telemetry.count("resyncRecords"));

@@ -5,17 +5,17 @@ const KEYS = Array.from({ length: 40 }, (_, i) => `key-${i}`);
 
 test.each([false, true])(
   "a bucket with R=1 W=3 stays readable while a replica is down (rebalancing: %s)",
-  async (isMoving) => {
+  async (isRebalancing) => {
     const cluster = await VirtualCluster.open({
       bucket: { r: 1, w: 3 },
       options: { requestTimeoutMs: 500 },
     });
-    const one = cluster.node(1);
-    let through = one;
-    await cluster.run(Promise.all(KEYS.map((key) => one.put(key, "v"))));
-    if (isMoving) {
-      const four = await cluster.join();
-      through = four;
+    const n1 = cluster.node(1);
+    let coordinator = n1;
+    await cluster.run(Promise.all(KEYS.map((key) => n1.put(key, "v"))));
+    if (isRebalancing) {
+      const n4 = await cluster.join();
+      coordinator = n4;
       await cluster.time.runUntil(() =>
         cluster.nodes.every((it) => it.clusterConfig.layout.transfer?.stage === "moving"),
       );
@@ -23,7 +23,7 @@ test.each([false, true])(
     cluster.node(3).kill();
     await cluster.time.advance(1_000);
     const found = await cluster.run(
-      Promise.all(KEYS.map((key) => through.get(key).then(valueOf, ({ code }) => code))),
+      Promise.all(KEYS.map((key) => coordinator.get(key).then(valueOf, ({ code }) => code))),
     );
     expect(found).toEqual(KEYS.map(() => "v"));
   },

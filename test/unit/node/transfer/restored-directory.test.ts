@@ -3,7 +3,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key-${i}`);
-const SINGLE = parseBucketName("single");
+const UNREPLICATED = parseBucketName("single");
 
 const OPTIONS = {
   requestTimeoutMaxMs: 2_000,
@@ -15,30 +15,30 @@ const OPTIONS = {
 
 test.each([false, true])(
   "a node restored from an old disk keeps its keys of an N=1 bucket (rebalancing: %s)",
-  async (isMoving) => {
+  async (isRebalancing) => {
     const cluster = await VirtualCluster.open({ nodes: 4, options: OPTIONS });
-    const [one, four] = [cluster.node(1), cluster.node(4)];
+    const [n1, n4] = [cluster.node(1), cluster.node(4)];
     await cluster.run(
-      one.change({ kind: "put", name: SINGLE, properties: { n: 1 }, expect: "absent" }),
+      n1.change({ kind: "put", name: UNREPLICATED, properties: { n: 1 }, expect: "absent" }),
     );
-    for (const key of KEYS) await cluster.run(one.put(key, "v", { bucket: SINGLE }));
+    for (const key of KEYS) await cluster.run(n1.put(key, "v", { bucket: UNREPLICATED }));
     // Let the GC watermarks pass all of these writes.
     await cluster.time.advance(20_000);
-    const older = four.disk.copy();
-    for (const key of KEYS) await cluster.run(one.put(key, "v"));
+    const snapshot = n4.disk.copy();
+    for (const key of KEYS) await cluster.run(n1.put(key, "v"));
     await cluster.time.advance(1_000);
-    if (isMoving) {
-      await cluster.run(one.change({ kind: "remove-member", id: four.id }));
-      await cluster.time.runUntil(() => four.clusterConfig.layout.transfer?.stage === "moving");
+    if (isRebalancing) {
+      await cluster.run(n1.change({ kind: "remove-member", id: n4.id }));
+      await cluster.time.runUntil(() => n4.clusterConfig.layout.transfer?.stage === "moving");
     }
-    four.kill();
-    four.disk = older;
-    await cluster.run(four.start());
-    await cluster.time.runUntil(() => !four.isInSync);
-    await cluster.time.runUntil(() => four.isInSync);
+    n4.kill();
+    n4.disk = snapshot;
+    await cluster.run(n4.start());
+    await cluster.time.runUntil(() => !n4.isInSync);
+    await cluster.time.runUntil(() => n4.isInSync);
     await cluster.time.advance(30_000);
     const found = await cluster.run(
-      Promise.all(KEYS.map(async (key) => valueOf(await one.get(key, { bucket: SINGLE })))),
+      Promise.all(KEYS.map(async (key) => valueOf(await n1.get(key, { bucket: UNREPLICATED })))),
     );
     expect(found).toEqual(KEYS.map(() => "v"));
   },
@@ -46,29 +46,27 @@ test.each([false, true])(
 
 test("a node restored from an old disk resurrects no deleted key, even if its sources have just joined", async () => {
   const cluster = await VirtualCluster.open({ options: OPTIONS });
-  const one = cluster.node(1);
-  await cluster.run(Promise.all(KEYS.map((key) => one.put(key, "deleted", { w: 3 }))));
+  const n1 = cluster.node(1);
+  await cluster.run(Promise.all(KEYS.map((key) => n1.put(key, "deleted", { w: 3 }))));
   await cluster.time.advance(1_000);
-  const older = one.disk.copy();
-  await cluster.run(Promise.all(KEYS.map((key) => one.delete(key, { w: 3 }))));
-  await cluster.time.runUntil(() => KEYS.every((key) => one.record(key) === undefined));
+  const snapshot = n1.disk.copy();
+  await cluster.run(Promise.all(KEYS.map((key) => n1.delete(key, { w: 3 }))));
+  await cluster.time.runUntil(() => KEYS.every((key) => n1.record(key) === undefined));
   // Let the peers learn the data directory's latest position.
   await cluster.time.advance(10_000);
   const joined = [await cluster.join()];
   await cluster.untilRebalanced();
   joined.push(await cluster.join());
   await cluster.untilRebalanced();
-  one.kill();
-  one.disk = older;
-  await cluster.run(one.start());
-  await cluster.time.runUntil(() => !one.isInSync);
-  await cluster.time.runUntil(() => one.isInSync);
-  const onlyTheirs = KEYS.filter((key) =>
-    [one, ...joined].every(({ id }) => cluster.replicaIdsOf(key).includes(id)),
+  n1.kill();
+  n1.disk = snapshot;
+  await cluster.run(n1.start());
+  await cluster.time.runUntil(() => !n1.isInSync);
+  await cluster.time.runUntil(() => n1.isInSync);
+  const keysWithOnlyNewSources = KEYS.filter((key) =>
+    [n1, ...joined].every(({ id }) => cluster.replicaIdsOf(key).includes(id)),
   );
-  expect(onlyTheirs).not.toEqual([]);
-  const found = await cluster.run(
-    Promise.all(KEYS.map(async (key) => valueOf(await one.get(key)))),
-  );
+  expect(keysWithOnlyNewSources).not.toEqual([]);
+  const found = await cluster.run(Promise.all(KEYS.map(async (key) => valueOf(await n1.get(key)))));
   expect(found.filter((value) => value !== undefined)).toEqual([]);
 });

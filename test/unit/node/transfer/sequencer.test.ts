@@ -16,25 +16,25 @@ test("a node that is no longer a replica does not sequence writes, so no unseen 
     bucket: { mode: "siblings", blindWrites: "sibling" },
     options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 },
   });
-  const [four, five] = [cluster.node(4), cluster.node(5)];
+  const [n4, n5] = [cluster.node(4), cluster.node(5)];
   const key = Array.from({ length: 10_000 }, (_, i) => `key-${i}`).find(
     (it) => partitionOfRecordKey(addressOf(it)) === MOVED_PARTITION,
   );
-  if (key === undefined) throw new Error("some key is in each partition");
-  await cluster.run(cluster.node(1).change({ kind: "remove-member", id: five.id }));
-  await cluster.time.runUntil(() => five.clusterConfig.layout.transfer?.stage === "moving");
+  if (key === undefined) throw new Error("no key found in the partition");
+  await cluster.run(cluster.node(1).change({ kind: "remove-member", id: n5.id }));
+  await cluster.time.runUntil(() => n5.clusterConfig.layout.transfer?.stage === "moving");
   // Delay the messages from which n5 learns that it has left.
   cluster.deliveryPolicy = ({ from, to, leg, request }) => {
     if (leg !== "request" && leg !== "response") return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;
-    const isLate = [from, to].includes(five.id) && (kind === "document" || kind === "heartbeat");
+    const isLate = [from, to].includes(n5.id) && (kind === "document" || kind === "heartbeat");
     return [isLate ? 100 : LATENCY_MS];
   };
-  await cluster.time.runUntil(() => four.clusterConfig.layout.transfer === undefined);
-  expect(five.clusterConfig.layout.transfer?.stage).toBe("moving");
-  await cluster.run(five.put(key, "one"));
-  const { context } = await cluster.run(five.put(key, "two"));
-  expect(five.clusterConfig.layout.transfer?.stage).toBe("moving");
+  await cluster.time.runUntil(() => n4.clusterConfig.layout.transfer === undefined);
+  expect(n5.clusterConfig.layout.transfer?.stage).toBe("moving");
+  await cluster.run(n5.put(key, "one"));
+  const { context } = await cluster.run(n5.put(key, "two"));
+  expect(n5.clusterConfig.layout.transfer?.stage).toBe("moving");
   await cluster.untilRebalanced();
   // The context of a client that has seen only "two".
   await cluster.run(cluster.node(1).put(key, "three", { context }));

@@ -22,14 +22,14 @@ const [N1, N2, N3, N4] = ["n1", "n2", "n3", "n4"].map(parseNodeId) as [
 ];
 /** The id of a member's earlier data directory, as its peers remember it. */
 const EARLIER_DIRECTORY = "a".repeat(16);
-const directoryOf = (id: NodeId): string => id.slice(1).repeat(16);
+const directoryIdOf = (id: NodeId): string => id.slice(1).repeat(16);
 
 /** n1's view of a cluster with three voters. Only the peers in `up` respond. */
 class ClusterView {
   readonly time = new VirtualTime({ drain });
   clusterConfig = {
     ...clusterConfigOf([N1, N2, N3]),
-    voters: new Map([N1, N2, N3].map((id) => [id, directoryOf(id)])),
+    voters: new Map([N1, N2, N3].map((id) => [id, directoryIdOf(id)])),
   };
   readonly up = new Set<NodeId>([N2, N4]);
   readonly busy = new Set<NodeId>();
@@ -70,7 +70,7 @@ class ClusterView {
       configManager,
       isUp: (id) => id === N1 || this.up.has(id),
       remembered: (id) => ({
-        directoryId: directoryOf(id),
+        directoryId: directoryIdOf(id),
         startEpoch: 1,
         position: 1,
         succeeded: [EARLIER_DIRECTORY],
@@ -171,7 +171,7 @@ test("all data directories of a decommissioned member are recorded as gone", asy
   await view.time.advance(5_000);
   expect(view.clusterConfig.layout.fullMembers.map(({ id }) => id)).toEqual([N1, N3, N4]);
   expect([...(view.clusterConfig.gone ?? [])].toSorted()).toEqual([
-    directoryOf(N2),
+    directoryIdOf(N2),
     EARLIER_DIRECTORY,
   ]);
   view.transfers.stop();

@@ -86,29 +86,32 @@ test("a replacement cluster with the same names and secret refuses all tokens of
 });
 
 describe.skipIf(!needsFormer())("client tokens in an upgrade from release 0.5.0", () => {
-  async function openFormer(): Promise<{ cluster: VirtualCluster; former: Program }> {
-    const former = await formerNode(RELEASE_0_5_0);
-    const programs = { 1: former, 2: former, 3: former };
-    return { cluster: await open({ options: { finaliseAfterMs: 0 }, programs }), former };
+  async function openOnOldRelease(): Promise<{ cluster: VirtualCluster; former: Program }> {
+    const oldRelease = await formerNode(RELEASE_0_5_0);
+    const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
+    return {
+      cluster: await open({ options: { finaliseAfterMs: 0 }, programs }),
+      former: oldRelease,
+    };
   }
 
   test("work on both releases during the upgrade, after a rollback and after finalisation", async () => {
-    const { cluster, former } = await openFormer();
+    const { cluster, former: oldRelease } = await openOnOldRelease();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
-    const ofFormer = await tokensOf(cluster, n1);
+    const oldTokens = await tokensOf(cluster, n1);
     for (const node of cluster.nodes) await restart(cluster, node, Node);
-    const ofUpgraded = await tokensOf(cluster, n1);
-    await restart(cluster, n2, former);
-    expect(await outcomes(cluster, n2, ofUpgraded)).toEqual(ACCEPTED);
-    expect(await outcomes(cluster, n1, ofFormer)).toEqual(ACCEPTED);
+    const newTokens = await tokensOf(cluster, n1);
+    await restart(cluster, n2, oldRelease);
+    expect(await outcomes(cluster, n2, newTokens)).toEqual(ACCEPTED);
+    expect(await outcomes(cluster, n1, oldTokens)).toEqual(ACCEPTED);
     await restart(cluster, n2, Node);
     await cluster.run(n1.change(finaliseChange(new Uint8Array(8))));
-    expect(await outcomes(cluster, n2, ofFormer)).toEqual(ACCEPTED);
+    expect(await outcomes(cluster, n2, oldTokens)).toEqual(ACCEPTED);
     expect(await outcomes(cluster, n2, await tokensOf(cluster, n1))).toEqual(ACCEPTED);
   });
 
   test("a replacement cluster rejects a change feed cursor of a lost 0.5.0 cluster", async () => {
-    const { cluster: lost } = await openFormer();
+    const { cluster: lost } = await openOnOldRelease();
     const { changes: since } = await tokensOf(lost, lost.node(1));
     const replacement = await open({ seed: 2 });
     const error = await replacement.errorOf(replacement.node(1).changes({ since }));

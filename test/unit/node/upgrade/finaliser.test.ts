@@ -21,7 +21,7 @@ const FINALISE = finaliseChange(new Uint8Array(8));
 const finalities = ({ nodes }: VirtualCluster) =>
   nodes.map(({ clusterConfig }) => clusterConfig.finality);
 
-function identityIn({ disk }: VirtualNode) {
+function readIdentityEntry({ disk }: VirtualNode) {
   const found = disk.entries().find(([key]) => latin1Text(key) === "midentity");
   if (found === undefined) throw new Error("the directory has no identity");
   const [key, value] = found;
@@ -31,9 +31,9 @@ function identityIn({ disk }: VirtualNode) {
 /** Kills a node that simulates release 0.1.0, and removes the identity fields that 0.1.0 would drop. */
 function killOldRelease(node: VirtualNode): void {
   node.kill();
-  const { key, fields } = identityIn(node);
-  const { release: _, since: __, ...former } = fields;
-  node.disk.overwrite(key, encodeMeta(key, former));
+  const { key, fields } = readIdentityEntry(node);
+  const { release: _, since: __, ...oldFields } = fields;
+  node.disk.overwrite(key, encodeMeta(key, oldFields));
   node.isSilent = false;
 }
 
@@ -46,22 +46,22 @@ async function startMixed(cluster: VirtualCluster): Promise<void> {
   await cluster.untilInSync();
 }
 
-async function upgradeLast(cluster: VirtualCluster): Promise<void> {
+async function upgradeN3(cluster: VirtualCluster): Promise<void> {
   killOldRelease(cluster.node(3));
   await cluster.run(cluster.node(3).start());
   await cluster.untilConnected();
 }
 
-async function mixed(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
+async function openMixedCluster(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
   const cluster = VirtualCluster.stopped(opts);
   await startMixed(cluster);
   return cluster;
 }
 
 /** All three nodes run the current release; n3 has just been upgraded. */
-async function upgraded(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
-  const cluster = await mixed(opts);
-  await upgradeLast(cluster);
+async function openUpgradedCluster(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
+  const cluster = await openMixedCluster(opts);
+  await upgradeN3(cluster);
   return cluster;
 }
 
@@ -78,7 +78,7 @@ describe("a new cluster", () => {
         identity: expect.stringMatching(/^[0-9a-f]{16}$/),
       });
       for (const other of others) expect(other).toEqual(first);
-      for (const node of cluster.nodes) expect(identityIn(node).fields["format"]).toBe(2);
+      for (const node of cluster.nodes) expect(readIdentityEntry(node).fields["format"]).toBe(2);
     },
   );
 
@@ -95,7 +95,7 @@ describe("a new cluster", () => {
 
 describe("while a member runs release 0.1.0", () => {
   test("neither automatic nor manual finalisation happens, and the configuration keeps the 0.1.0 format", async () => {
-    const cluster = await mixed({ options: { finaliseAfterMs: 1_000 } });
+    const cluster = await openMixedCluster({ options: { finaliseAfterMs: 1_000 } });
     await cluster.time.advance(10_000);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
     for (const node of [cluster.node(1), cluster.node(2)]) {
@@ -113,13 +113,13 @@ describe("while a member runs release 0.1.0", () => {
 
 test("the names of removed buckets are released only after finalisation", async () => {
   const options = { antiEntropyEveryMs: 300, forgetAfterMs: 1_000, finaliseAfterMs: 0 };
-  const cluster = await mixed({ options });
+  const cluster = await openMixedCluster({ options });
   const [n1, name] = [cluster.node(1), parseBucketName("carts")];
   await cluster.run(n1.change({ kind: "put", name, properties: {}, expect: "any" }));
   await cluster.run(n1.change({ kind: "remove", name }));
   await cluster.time.advance(20_000);
   expect([...n1.clusterConfig.removed]).toEqual([name]);
-  await upgradeLast(cluster);
+  await upgradeN3(cluster);
   await cluster.run(n1.change(FINALISE));
   await cluster.time.advance(20_000);
   expect([...n1.clusterConfig.removed]).toEqual([]);
@@ -127,7 +127,7 @@ test("the names of removed buckets are released only after finalisation", async 
 
 describe("an upgrade", () => {
   test("is announced in the log, and finalised finaliseAfterMs after the last member was upgraded", async () => {
-    const cluster = await upgraded({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
+    const cluster = await openUpgradedCluster({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
     const lines = cluster.node(1).telemetry.lines.map(({ message }) => message);
@@ -144,7 +144,7 @@ describe("an upgrade", () => {
     const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
     for (const node of cluster.nodes) node.initialConfig = { ...cluster.clusterConfig, finality };
     await startMixed(cluster);
-    await upgradeLast(cluster);
+    await upgradeN3(cluster);
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
     expect(finalities(cluster)).toEqual([finality, finality, finality]);
     await cluster.time.advance(20_000);
@@ -153,7 +153,7 @@ describe("an upgrade", () => {
   });
 
   test("restarts its finalisation timer when a member is rolled back and upgraded again", async () => {
-    const cluster = await upgraded({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
+    const cluster = await openUpgradedCluster({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
     const n3 = cluster.node(3);
     await cluster.time.advance(FINALISE_AFTER_MS / 2);
     n3.kill();
@@ -169,7 +169,7 @@ describe("an upgrade", () => {
   });
 
   test("with finaliseAfterMs=0 is finalised only by command, which is idempotent and works on any member", async () => {
-    const cluster = await upgraded({ options: { finaliseAfterMs: 0 } });
+    const cluster = await openUpgradedCluster({ options: { finaliseAfterMs: 0 } });
     await cluster.time.advance(FINALISE_AFTER_MS);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
     const { finality, version } = await cluster.run(cluster.node(2).change(FINALISE));
@@ -183,17 +183,17 @@ describe("an upgrade", () => {
   test("is finalised atomically on each disk, and can be retried after a power loss at any point", async () => {
     for (let batches = 0; batches < 4; batches++) {
       for (const number of [1, 2]) {
-        const cluster = await upgraded({ options: { finaliseAfterMs: 0 } });
+        const cluster = await openUpgradedCluster({ options: { finaliseAfterMs: 0 } });
         const victim = cluster.node(number);
         const before = victim.disk.calls.batch;
-        let isOver = false;
+        let isDone = false;
         const end = (): void => {
-          isOver = true;
+          isDone = true;
         };
         cluster.node(3).change(FINALISE).then(end, end);
-        await cluster.time.runUntil(() => isOver || victim.disk.calls.batch >= before + batches);
+        await cluster.time.runUntil(() => isDone || victim.disk.calls.batch >= before + batches);
         victim.losePower();
-        const { format } = identityIn(victim).fields;
+        const { format } = readIdentityEntry(victim).fields;
         const stored = victim.disk.entries().find(([key]) => latin1Text(key) === "mdocument");
         const isFinal = stored !== undefined && latin1Text(stored[1]).includes("finality");
         expect(format).toBe(isFinal ? 2 : 1);
@@ -211,7 +211,7 @@ describe("an upgrade", () => {
 describe("an upgrade under clock skew", () => {
   test("is not finalised early when the deciding node's clock is a day ahead", async () => {
     const dayMs = 86_400_000;
-    const cluster = await upgraded({
+    const cluster = await openUpgradedCluster({
       options: { finaliseAfterMs: dayMs, clockOffsetMaxMs: 1_000 },
     });
     const n1 = cluster.node(1);
@@ -226,31 +226,31 @@ describe("an upgrade under clock skew", () => {
 });
 
 describe("a member on a newer release", () => {
-  const LATER = { release: "9.0.0", features: ["live-lists", "newer-formats", "of-9"] };
+  const NEWER_RELEASE = { release: "9.0.0", features: ["live-lists", "newer-formats", "of-9"] };
 
   test.each([1, 2])(
     "interoperates with this release, and its own cannot be finalised until all members run it (n%i)",
     async (number) => {
       const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: 0 } });
       const [later, other] = [cluster.node(number), cluster.node(3 - number)];
-      later.handshakeOverrides = LATER;
+      later.handshakeOverrides = NEWER_RELEASE;
       await startMixed(cluster);
-      const serve = async (value: string): Promise<void> => {
+      const expectReadsAndWrites = async (value: string): Promise<void> => {
         await cluster.run(later.put("key", value, { w: 3 }));
         expect(valueOf(await cluster.run(other.get("key", { r: 3 })))).toBe(value);
         await cluster.run(other.put("key", `${value} too`, { w: 3 }));
         expect(valueOf(await cluster.run(later.get("key", { r: 3 })))).toBe(`${value} too`);
         expect((await cluster.run(other.list())).keys).toHaveLength(1);
       };
-      expect(other.member(later).release).toBe(LATER.release);
-      await serve("before");
-      await upgradeLast(cluster);
+      expect(other.member(later).release).toBe(NEWER_RELEASE.release);
+      await expectReadsAndWrites("before");
+      await upgradeN3(cluster);
       await cluster.run(other.change(FINALISE));
       expect(new Set(finalities(cluster).map((it) => it?.release))).toEqual(
         new Set([FORMAT_RELEASE]),
       );
-      await serve("after");
-      const early = finaliseChange(new Uint8Array(8), LATER.release);
+      await expectReadsAndWrites("after");
+      const early = finaliseChange(new Uint8Array(8), NEWER_RELEASE.release);
       expect(await failureOf(cluster.run(other.change(early)))).toMatchObject({
         code: "upgrade-incomplete",
         message: expect.stringContaining(`${other.id} runs ${FORMAT_RELEASE}`),
@@ -272,7 +272,7 @@ describe("in a finalised cluster", () => {
     const { finality } = cluster.node(1).clusterConfig;
     for (const node of [n2, n4]) {
       expect(node.clusterConfig.finality).toEqual(finality);
-      expect(identityIn(node).fields["format"]).toBe(2);
+      expect(readIdentityEntry(node).fields["format"]).toBe(2);
     }
   });
 
@@ -287,7 +287,7 @@ describe("in a finalised cluster", () => {
     n2.disk = salvaged;
     await cluster.run(n2.start());
     expect(n2.clusterConfig.finality).toBeDefined();
-    expect(identityIn(n2).fields).toMatchObject({ format: 2, startEpoch: 1 });
+    expect(readIdentityEntry(n2).fields).toMatchObject({ format: 2, startEpoch: 1 });
   });
 
   test("a member that is rolled back to release 0.1.0 is rejected by its peers", async () => {

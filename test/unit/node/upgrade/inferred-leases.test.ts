@@ -8,12 +8,12 @@ import { formerNode } from "../../../support/former/former-node.ts";
 import { needsFormer } from "../../../support/former/release.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
-const TOKEN = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: 30 };
-const RECIPE_LOCK = { ...TOKEN, wait: { hasLeft: () => false } };
+const CREATE_WITH_TTL = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: 30 };
+const ACQUIRE_LOCK = { ...CREATE_WITH_TTL, wait: { hasLeft: () => false } };
 
-async function formerCluster(): Promise<VirtualCluster> {
-  const former = await formerNode();
-  const programs = { 1: former, 2: former, 3: former };
+async function openOnOldRelease(): Promise<VirtualCluster> {
+  const oldRelease = await formerNode();
+  const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
   const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, programs });
   await cluster.untilFinalised();
   return cluster;
@@ -31,24 +31,26 @@ async function upgrade(cluster: VirtualCluster, numbers: readonly number[]): Pro
 
 describe.skipIf(!needsFormer())("in a rolling upgrade from 0.6.0", () => {
   test("an expired token stays expired, and a lock stays held for its TTL", async () => {
-    const cluster = await formerCluster();
+    const cluster = await openOnOldRelease();
     const node = cluster.node(1);
-    await cluster.run(node.put("token", "secret", TOKEN));
+    await cluster.run(node.put("token", "secret", CREATE_WITH_TTL));
     await cluster.time.advance(30_000);
-    await cluster.run(node.put("lock", "holder", RECIPE_LOCK));
+    await cluster.run(node.put("lock", "holder", ACQUIRE_LOCK));
     const endsAt = cluster.time.now() + 30_000;
     await upgrade(cluster, [1, 2, 3]);
     expect(valueOf(await cluster.run(node.get("token")))).toBeUndefined();
     await cluster.time.advance(endsAt - 100 - cluster.time.now());
-    expect((await cluster.errorOf(node.put("lock", "next", TOKEN))).code).toBe("condition-unmet");
+    expect((await cluster.errorOf(node.put("lock", "next", CREATE_WITH_TTL))).code).toBe(
+      "condition-unmet",
+    );
     await cluster.time.advance(1_500);
-    await cluster.run(node.put("lock", "next", TOKEN));
+    await cluster.run(node.put("lock", "next", CREATE_WITH_TTL));
   });
 
   test("a token stays an ordinary TTL after an unconditional touch", async () => {
-    const cluster = await formerCluster();
+    const cluster = await openOnOldRelease();
     const node = cluster.node(1);
-    await cluster.run(node.put("token", "secret", TOKEN));
+    await cluster.run(node.put("token", "secret", CREATE_WITH_TTL));
     await upgrade(cluster, [1, 2, 3]);
     await cluster.run(node.delete("token", { update: { kind: "touch" }, ttlSeconds: 30 }));
     for (const each of cluster.nodes) each.wallOffsetMs = 3_600_000;
@@ -57,9 +59,9 @@ describe.skipIf(!needsFormer())("in a rolling upgrade from 0.6.0", () => {
   });
 
   test("an expired lock disappears from listings even if its remaining replicas stored it under 0.6.0", async () => {
-    const cluster = await formerCluster();
+    const cluster = await openOnOldRelease();
     await upgrade(cluster, [1]);
-    await cluster.run(cluster.node(1).put(cluster.keyOf(...cluster.nodes), "holder", RECIPE_LOCK));
+    await cluster.run(cluster.node(1).put(cluster.keyOf(...cluster.nodes), "holder", ACQUIRE_LOCK));
     await upgrade(cluster, [2, 3]);
     cluster.node(1).kill();
     expect((await cluster.run(cluster.node(2).list())).keys).toHaveLength(1);
@@ -71,14 +73,16 @@ describe.skipIf(!needsFormer())("in a rolling upgrade from 0.6.0", () => {
     ["an old coordinator and a new proposer", 1, 2],
     ["a new coordinator and an old proposer", 2, 1],
   ])("a lock taken through %s outlasts a forward clock step", async (_, coordinator, proposer) => {
-    const cluster = await formerCluster();
+    const cluster = await openOnOldRelease();
     await upgrade(cluster, [2, 3]);
     const node = cluster.node(coordinator);
     const key = cluster.keyOf(cluster.node(proposer), node, cluster.node(3));
-    await cluster.run(node.put(key, "holder", RECIPE_LOCK));
+    await cluster.run(node.put(key, "holder", ACQUIRE_LOCK));
     cluster.node(proposer).kill();
     for (const each of cluster.nodes) each.wallOffsetMs = 3_600_000;
     await cluster.time.advance(10_000);
-    expect((await cluster.errorOf(node.put(key, "next", TOKEN))).code).toBe("condition-unmet");
+    expect((await cluster.errorOf(node.put(key, "next", CREATE_WITH_TTL))).code).toBe(
+      "condition-unmet",
+    );
   });
 });

@@ -12,12 +12,12 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const TOUCH = { update: { kind: "touch" }, ttlSeconds: 30 } as const;
 
 describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
-  async function mixed(): Promise<VirtualCluster> {
-    const former = await formerNode(RELEASE_0_5_0);
+  async function openMixedCluster(): Promise<VirtualCluster> {
+    const oldRelease = await formerNode(RELEASE_0_5_0);
     const cluster = await VirtualCluster.open({
       bucket: { mode: "strong" },
       options: { finaliseAfterMs: 0 },
-      programs: { 1: former, 2: former, 3: former },
+      programs: { 1: oldRelease, 2: oldRelease, 3: oldRelease },
     });
     await cluster.untilFinalised();
     for (const node of cluster.nodes.slice(1)) await upgrade(cluster, node);
@@ -33,7 +33,7 @@ describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
   }
 
   test("n1 rounds a TTL up to whole seconds, and an upgraded proposer still recognises a retry of that write", async () => {
-    const cluster = await mixed();
+    const cluster = await openMixedCluster();
     const [key, node] = [cluster.keyOf(...cluster.nodes), cluster.node(2)];
     const request = { ttlSeconds: 1.25, writeId: writeIdOf("once") };
     const first = await cluster.run(node.put(key, "a", request));
@@ -47,14 +47,17 @@ describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
   });
 
   test("deletes work in both directions, and report `removed` only between upgraded nodes", async () => {
-    const cluster = await mixed();
+    const cluster = await openMixedCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const [onFormer, onPresent] = [cluster.keyOf(n1, n2, n3), cluster.keyOf(n2, n3, n1)];
+    const [keyWithOldProposer, keyWithNewProposer] = [
+      cluster.keyOf(n1, n2, n3),
+      cluster.keyOf(n2, n3, n1),
+    ];
     const removed: (boolean | undefined)[] = [];
     for (const [node, key] of [
-      [n3, onFormer],
-      [n1, onPresent],
-      [n3, onPresent],
+      [n3, keyWithOldProposer],
+      [n1, keyWithNewProposer],
+      [n3, keyWithNewProposer],
     ] as const) {
       await cluster.run(node.put(key, "a", { ttlSeconds: 9 }));
       removed.push((await cluster.run(node.delete(key))).removed);
@@ -63,7 +66,7 @@ describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
   });
 
   test("a touch is rejected, and no lease is stored, until the upgrade is finalised", async () => {
-    const cluster = await mixed();
+    const cluster = await openMixedCluster();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const key = cluster.keyOf(n2, cluster.node(3), n1);
     await cluster.run(n2.put(key, "a", { ttlSeconds: 30 }));

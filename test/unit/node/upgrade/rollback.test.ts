@@ -15,11 +15,11 @@ const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
 
 describe.skipIf(!needsFormer())("a member that is rolled back to the previous release", () => {
   /** All three nodes were upgraded from the previous release; the upgrade is not finalised. */
-  async function upgraded(): Promise<VirtualCluster> {
-    const former = await formerNode();
+  async function openUpgradedCluster(): Promise<VirtualCluster> {
+    const oldRelease = await formerNode();
     const cluster = await VirtualCluster.open({
       options: { finaliseAfterMs: 0 },
-      programs: { 1: former, 2: former, 3: former },
+      programs: { 1: oldRelease, 2: oldRelease, 3: oldRelease },
     });
     await cluster.untilFinalised();
     for (const node of cluster.nodes) {
@@ -47,24 +47,24 @@ describe.skipIf(!needsFormer())("a member that is rolled back to the previous re
   test.each([1, 2, 3])(
     "during finalisation either starts or is refused, and the upgrade can still complete (n%i)",
     async (number) => {
-      const former = await formerNode();
+      const oldRelease = await formerNode();
       const name = parseBucketName("carts");
-      const starts = new Set<boolean>();
+      const startOutcomes = new Set<boolean>();
       for (let batches = 0; batches < 6; batches++) {
-        const cluster = await upgraded();
+        const cluster = await openUpgradedCluster();
         const identity = cluster.node(1).clusterConfig.finality?.identity;
         const victim = cluster.node(number);
         const coordinator = cluster.node(number === 3 ? 2 : 3);
         const before = victim.disk.calls.batch;
-        let isOver = false;
+        let isDone = false;
         const end = (): void => {
-          isOver = true;
+          isDone = true;
         };
         coordinator.change(FINALISE).then(end, end);
-        await cluster.time.runUntil(() => isOver || victim.disk.calls.batch >= before + batches);
+        await cluster.time.runUntil(() => isDone || victim.disk.calls.batch >= before + batches);
         victim.kill();
-        const isStarted = await restart(cluster, victim, former);
-        starts.add(isStarted);
+        const isStarted = await restart(cluster, victim, oldRelease);
+        startOutcomes.add(isStarted);
         if (isStarted) await cluster.time.advance(5_000);
         victim.kill();
         expect(await restart(cluster, victim, Node)).toBe(true);
@@ -77,7 +77,7 @@ describe.skipIf(!needsFormer())("a member that is rolled back to the previous re
         expect(first?.finality).toEqual({ release: FORMAT_RELEASE, identity });
         for (const other of others) expect(other).toEqual(first);
       }
-      expect(starts).toEqual(new Set([true, false]));
+      expect(startOutcomes).toEqual(new Set([true, false]));
     },
   );
 });

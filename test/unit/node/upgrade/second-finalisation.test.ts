@@ -21,15 +21,15 @@ const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
 const LARGE = "v".repeat(SEPARATED_BYTES_MIN);
 
 describe.skipIf(!needsFormer())("a cluster that was finalised on the previous release", () => {
-  let former: Program;
+  let oldRelease: Program;
   beforeAll(async () => {
-    former = await formerNode();
+    oldRelease = await formerNode();
   });
 
   async function openOnPreviousRelease(): Promise<VirtualCluster> {
     const cluster = await VirtualCluster.open({
       options: { finaliseAfterMs: 0 },
-      programs: { 1: former, 2: former, 3: former },
+      programs: { 1: oldRelease, 2: oldRelease, 3: oldRelease },
     });
     await cluster.untilFinalised();
     return cluster;
@@ -54,7 +54,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
       for (const node of cluster.nodes) {
         const name = parseBucketName(`made-by-${node.id}`);
         await cluster.run(node.change({ kind: "put", name, properties: {}, expect: "absent" }));
-        const texts = cluster.nodes.map((each) => textIn(each, "mdocument"));
+        const texts = cluster.nodes.map((each) => storedText(each, "mdocument"));
         expect(new Set(texts).size).toBe(1);
         expect(texts[0]).toContain(name);
       }
@@ -82,7 +82,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
       );
 
       const n4 = cluster.machine();
-      n4.program = number === 1 ? Node : former;
+      n4.program = number === 1 ? Node : oldRelease;
       await cluster.run(n4.start());
       const join = [{ id: n4.id, zone: undefined, address: { host: n4.id, port: 1 } }];
       const adjust = [{ id: coordinator.id, weight: 2 }];
@@ -107,7 +107,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
       const separated = disk.entries().filter(([key]) => latin1Text(key).startsWith("v"));
       expect(separated).toHaveLength(1);
     }
-    await restart(cluster, n2, former);
+    await restart(cluster, n2, oldRelease);
     expect(valueOf(await cluster.run(n2.get("large", { r: 3 })))).toBe(LARGE);
   });
 
@@ -117,9 +117,9 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     await cluster.run(
       cluster.node(1).change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "any" }),
     );
-    const copy = new FeedSubscriber(cluster);
+    const subscriber = new FeedSubscriber(cluster);
     const expected = new Map<string, string>();
-    for (const [step, program] of [Node, former].entries()) {
+    for (const [step, program] of [Node, oldRelease].entries()) {
       for (const restarted of cluster.nodes) {
         await restart(cluster, restarted, program);
         for (const node of cluster.nodes) {
@@ -127,8 +127,8 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
           await cluster.run(node.put(`by ${node.id}`, value));
           expected.set(`by ${node.id}`, value);
         }
-        await copy.follow(cluster.nodes, { limit: 1 });
-        expect(copy.values).toEqual(expected);
+        await subscriber.follow(cluster.nodes, { limit: 1 });
+        expect(subscriber.values).toEqual(expected);
       }
     }
   });
@@ -138,7 +138,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     for (const node of cluster.nodes) await restart(cluster, node, Node);
     await cluster.run(cluster.node(1).put("key", "value", { w: 3 }));
     const n4 = cluster.machine();
-    n4.program = former;
+    n4.program = oldRelease;
     await cluster.run(n4.start());
     const member = { id: n4.id, zone: undefined, address: { host: n4.id, port: 1 } };
     await cluster.run(cluster.node(1).change({ kind: "add-member", member }));
@@ -172,7 +172,7 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n3.stop());
     const before = n3.disk.entries();
-    n3.program = former;
+    n3.program = oldRelease;
     const refused = await failureOf(cluster.run(n3.start()));
     expect(refused.code).toBe("directory-refused");
     expect(refused.message).toContain(
@@ -181,14 +181,14 @@ describe.skipIf(!needsFormer())("a cluster that was finalised on the previous re
     expect(n3.disk.entries()).toEqual(before);
 
     const oldNode = cluster.machine();
-    oldNode.program = former;
+    oldNode.program = oldRelease;
     await cluster.run(oldNode.start());
     await cluster.time.advance(3_000);
     for (const node of [n1, n2]) expect(oldNode.isConnectedTo(node)).toBe(false);
   });
 });
 
-function textIn({ disk }: VirtualNode, name: string): string {
+function storedText({ disk }: VirtualNode, name: string): string {
   const [, value] = disk.entries().find(([key]) => latin1Text(key) === name) ?? [];
   if (value === undefined) throw new Error(`the directory has no ${name}`);
   return latin1Text(value);

@@ -7,7 +7,8 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
-const FOREIGN = /'n\d' belongs to another cluster of the same name .*: correct --peers/;
+const FOREIGN_CLUSTER_ERROR =
+  /'n\d' belongs to another cluster of the same name .*: correct --peers/;
 
 /** An unfinalised cluster with the same name and node ids, but its own data and buckets. */
 async function unfinalisedCluster({ buckets }: { buckets: number }): Promise<VirtualCluster> {
@@ -20,7 +21,7 @@ async function unfinalisedCluster({ buckets }: { buckets: number }): Promise<Vir
     const name = parseBucketName(`of-another-${i}`);
     await cluster.run(cluster.node(1).change({ kind: "put", name, properties: {}, expect: "any" }));
   }
-  await cluster.run(cluster.node(1).put("customer", "of another"));
+  await cluster.run(cluster.node(1).put("customer", "foreign value"));
   for (const node of cluster.nodes) node.kill();
   return cluster;
 }
@@ -33,7 +34,7 @@ async function startOnForeignDisk(cluster: VirtualCluster, node: VirtualNode, fr
   await cluster.time.advance(5_000);
 }
 
-const reasonAt = (node: VirtualNode, peer: VirtualNode): unknown => {
+const disconnectReason = (node: VirtualNode, peer: VirtualNode): unknown => {
   const { state } = node.member(peer);
   return "reason" in state ? state.reason : state.kind;
 };
@@ -44,25 +45,25 @@ test.each([
 ])(
   "a finalised cluster and a node of an unfinalised one reject each other (foreign configuration is %s)",
   async (_name, buckets) => {
-    const another = await unfinalisedCluster({ buckets });
+    const foreignCluster = await unfinalisedCluster({ buckets });
     const cluster = await VirtualCluster.open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const { finality } = n2.clusterConfig;
-    await cluster.run(n2.put("customer", "of this one"));
-    await startOnForeignDisk(cluster, n1, another.node(1));
+    await cluster.run(n2.put("customer", "own value"));
+    await startOnForeignDisk(cluster, n1, foreignCluster.node(1));
     expect(n1.clusterConfig.finality).toBeUndefined();
     expect(n1.clusterConfig.buckets.size).toBe(1 + buckets);
     expect(n2.clusterConfig.finality).toEqual(finality);
-    expect(reasonAt(n1, n2)).toMatch(FOREIGN);
-    expect(reasonAt(n2, n1)).toMatch(FOREIGN);
-    expect(valueOf(await cluster.run(n2.get("customer")))).toBe("of this one");
-    expect(cluster.stored("customer")).toEqual(["of another", "of this one", "of this one"]);
+    expect(disconnectReason(n1, n2)).toMatch(FOREIGN_CLUSTER_ERROR);
+    expect(disconnectReason(n2, n1)).toMatch(FOREIGN_CLUSTER_ERROR);
+    expect(valueOf(await cluster.run(n2.get("customer")))).toBe("own value");
+    expect(cluster.stored("customer")).toEqual(["foreign value", "own value", "own value"]);
   },
 );
 
 test("a finalised cluster rejects a newer unfinalised configuration, keeps serving, and readmits the member on its own disk", async () => {
-  const another = await unfinalisedCluster({ buckets: 5 });
-  const foreignNode = another.node(1);
+  const foreignCluster = await unfinalisedCluster({ buckets: 5 });
+  const foreignNode = foreignCluster.node(1);
   // Invalidate its peer records, so that only its configuration identifies it as foreign.
   for (const [key, value] of foreignNode.disk.entries()) {
     if (latin1Text(key).startsWith("mpeer/")) foreignNode.disk.overwrite(key, value.subarray(1));
@@ -70,16 +71,16 @@ test("a finalised cluster rejects a newer unfinalised configuration, keeps servi
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const { finality } = n2.clusterConfig;
-  const own = n1.disk;
+  const ownDisk = n1.disk;
   await startOnForeignDisk(cluster, n1, foreignNode);
   for (const node of [n2, n3]) {
     expect(node.clusterConfig.finality).toEqual(finality);
-    expect(reasonAt(node, n1)).toMatch(FOREIGN);
-    expect(reasonAt(n1, node)).toMatch(FOREIGN);
+    expect(disconnectReason(node, n1)).toMatch(FOREIGN_CLUSTER_ERROR);
+    expect(disconnectReason(n1, node)).toMatch(FOREIGN_CLUSTER_ERROR);
   }
-  await cluster.run(n2.put("customer", "of this one"));
+  await cluster.run(n2.put("customer", "own value"));
   n1.kill();
-  n1.disk = own;
+  n1.disk = ownDisk;
   await cluster.run(n1.start());
   await cluster.untilConnected();
   expect(n1.clusterConfig.finality).toEqual(finality);

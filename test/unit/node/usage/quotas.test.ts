@@ -12,7 +12,7 @@ import { changedBuckets } from "../../../../src/core/layout/bucket-change.ts";
 /** Each key takes 100 bytes with its value. */
 const KEYS = Array.from({ length: 90 }, (_, i) => `k${10 + i}`);
 const VALUE = "v".repeat(97);
-const FULL = { code: "quota-exceeded", status: 507, outcome: "not-applied" };
+const QUOTA_EXCEEDED = { code: "quota-exceeded", status: 507, outcome: "not-applied" };
 
 function setQuota(node: VirtualNode, quotaBytes: number | undefined): Promise<unknown> {
   return node.change({
@@ -31,7 +31,7 @@ async function open(quotaBytes: number | undefined, options?: VirtualClusterOpti
 }
 
 /** Ten keys fill its quota. */
-async function full(options?: VirtualClusterOptions): ReturnType<typeof open> {
+async function openWithFullBucket(options?: VirtualClusterOptions): ReturnType<typeof open> {
   const { cluster, n1 } = await open(1_000, options);
   for (const key of KEYS.slice(0, 10)) await cluster.run(n1.put(key, VALUE));
   return { cluster, n1 };
@@ -43,14 +43,14 @@ async function usageOf(cluster: VirtualCluster) {
 }
 
 test("a full bucket rejects puts on every kind of node, until a delete or the quota's removal", async () => {
-  const { cluster, n1 } = await full();
+  const { cluster, n1 } = await openWithFullBucket();
   const coordinator = await cluster.coordinator();
   for (const node of [n1, coordinator])
-    expect(await cluster.errorOf(node.put("new", VALUE))).toMatchObject(FULL);
+    expect(await cluster.errorOf(node.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
   await cluster.run(n1.delete("k10"));
   await cluster.run(coordinator.put("new", VALUE));
   expect(await cluster.errorOf(n1.put("new", VALUE, { attempt: 2 }))).toMatchObject({
-    ...FULL,
+    ...QUOTA_EXCEEDED,
     outcome: "unknown",
   });
   await cluster.run(setQuota(n1, undefined));
@@ -58,7 +58,7 @@ test("a full bucket rejects puts on every kind of node, until a delete or the qu
 });
 
 test("in a batch on a full bucket, only the puts fail", async () => {
-  const { cluster, n1 } = await full();
+  const { cluster, n1 } = await openWithFullBucket();
   const items = [
     put("a", "v"),
     get("k10"),
@@ -76,19 +76,19 @@ test("in a batch on a full bucket, only the puts fail", async () => {
 });
 
 test("a full strong bucket rejects increments and waiting puts, but not touches", async () => {
-  const { cluster, n1 } = await full({ bucket: { mode: "strong" } });
-  expect(await cluster.errorOf(n1.increment("hits"))).toMatchObject(FULL);
+  const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
+  expect(await cluster.errorOf(n1.increment("hits"))).toMatchObject(QUOTA_EXCEEDED);
   const waiting = { condition: { ifNoneMatch: ["*"] }, wait: { hasLeft: () => false } } as const;
-  expect(await cluster.errorOf(n1.put("lock", "v", waiting))).toMatchObject(FULL);
+  expect(await cluster.errorOf(n1.put("lock", "v", waiting))).toMatchObject(QUOTA_EXCEEDED);
   await cluster.run(n1.delete("k10", { update: { kind: "touch" }, ttlSeconds: 9 }));
 });
 
 test("a full bucket accepts a put with If-Match that adds nothing, such as a lease's renewal", async () => {
-  const { cluster, n1 } = await full({ bucket: { mode: "strong" } });
+  const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
   const renewal = { condition: { ifMatch: ["*"] }, ttlSeconds: 9 };
   await cluster.run(n1.put("k10", VALUE, renewal));
-  expect(await cluster.errorOf(n1.put("k10", `${VALUE}+`, renewal))).toMatchObject(FULL);
-  expect(await cluster.errorOf(n1.put("k10", VALUE))).toMatchObject(FULL);
+  expect(await cluster.errorOf(n1.put("k10", `${VALUE}+`, renewal))).toMatchObject(QUOTA_EXCEEDED);
+  expect(await cluster.errorOf(n1.put("k10", VALUE))).toMatchObject(QUOTA_EXCEEDED);
 });
 
 test("a burst through 3 nodes overshoots by at most 1/16 of the quota and one value each", async () => {
@@ -125,16 +125,16 @@ test.each(["lww", "siblings", "strong"] as const)(
 );
 
 test("quota usage survives a rebalance and a crash of all members", async () => {
-  const { cluster, n1 } = await full();
+  const { cluster, n1 } = await openWithFullBucket();
   const n4 = await cluster.join();
-  expect(await cluster.errorOf(n1.put("new", VALUE))).toMatchObject(FULL);
+  expect(await cluster.errorOf(n1.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
   await cluster.untilRebalanced();
   expect((await usageOf(cluster))?.quota?.usedBytes).toBe(1_000);
   for (const node of cluster.nodes) node.kill();
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
   expect((await usageOf(cluster))?.quota?.usedBytes).toBe(1_000);
-  expect(await cluster.errorOf(n4.put("new", VALUE))).toMatchObject(FULL);
+  expect(await cluster.errorOf(n4.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
 });
 
 test.each(["lww", "siblings", "strong"] as const)(

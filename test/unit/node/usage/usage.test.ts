@@ -6,7 +6,7 @@ import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** 100 keys of 3 bytes. */
 const KEYS = Array.from({ length: 100 }, (_, i) => `k${String(i).padStart(2, "0")}`);
-const HUNDRED = { keys: 100, bytes: 800, tombstones: 0 };
+const USAGE_OF_100_KEYS = { keys: 100, bytes: 800, tombstones: 0 };
 
 async function fill(cluster: VirtualCluster): Promise<VirtualCluster> {
   await cluster.run(Promise.all(KEYS.map((key) => cluster.node(1).put(key, "12345"))));
@@ -19,7 +19,7 @@ async function usageOf(cluster: VirtualCluster, node = cluster.node(1)): Promise
   return clusterUsage([...node.clusterConfig.buckets.keys()], responses);
 }
 
-async function defaultOf(cluster: VirtualCluster): Promise<object | undefined> {
+async function defaultBucketUsage(cluster: VirtualCluster): Promise<object | undefined> {
   return (await usageOf(cluster)).buckets[0];
 }
 
@@ -33,7 +33,10 @@ test.each([
     const majority = (n + 1) / 2;
     const bucket = { n, r: majority, w: majority };
     const usage = await usageOf(await fill(await VirtualCluster.open({ nodes, bucket })));
-    expect(usage).toMatchObject({ partial: false, buckets: [{ ...HUNDRED, sampled: false }] });
+    expect(usage).toMatchObject({
+      partial: false,
+      buckets: [{ ...USAGE_OF_100_KEYS, sampled: false }],
+    });
     expect(usage.nodes.reduce((sum, { keys }) => sum + (keys ?? 0), 0)).toBe(100 * n);
   },
 );
@@ -41,15 +44,15 @@ test.each([
 test("usage reflects overwrites, deletes and expiry, and survives a restart", async () => {
   const cluster = await fill(await VirtualCluster.open());
   const n1 = cluster.node(1);
-  expect(await defaultOf(cluster)).toMatchObject(HUNDRED);
+  expect(await defaultBucketUsage(cluster)).toMatchObject(USAGE_OF_100_KEYS);
   await cluster.run(n1.put("k00", "123456789"));
   await cluster.run(n1.delete("k01"));
   await cluster.run(n1.put("k02", "12345", { ttlSeconds: 5 }));
   await cluster.time.advance(100);
-  expect(await defaultOf(cluster)).toMatchObject({ keys: 99, bytes: 796, tombstones: 1 });
+  expect(await defaultBucketUsage(cluster)).toMatchObject({ keys: 99, bytes: 796, tombstones: 1 });
   await cluster.time.advance(5_000);
   const expired = { keys: 98, bytes: 788, tombstones: 2 };
-  expect(await defaultOf(cluster)).toMatchObject(expired);
+  expect(await defaultBucketUsage(cluster)).toMatchObject(expired);
   n1.kill();
   await cluster.run(n1.start());
   await cluster.untilConnected();
@@ -61,9 +64,9 @@ test("garbage-collected tombstones no longer count", async () => {
   const cluster = await fill(await VirtualCluster.open({ options }));
   await cluster.run(cluster.node(1).delete("k00"));
   await cluster.time.advance(10);
-  expect(await defaultOf(cluster)).toMatchObject({ keys: 99, tombstones: 1 });
+  expect(await defaultBucketUsage(cluster)).toMatchObject({ keys: 99, tombstones: 1 });
   await cluster.time.advance(10_000);
-  expect(await defaultOf(cluster)).toMatchObject({ keys: 99, tombstones: 0 });
+  expect(await defaultBucketUsage(cluster)).toMatchObject({ keys: 99, tombstones: 0 });
 });
 
 test.each([
@@ -105,11 +108,11 @@ test("keys count once during and after a rebalance", async () => {
   await cluster.join();
   const { clusterConfig } = cluster.node(1);
   expect(clusterConfig.layout.transfer).toBeDefined();
-  expect(await defaultOf(cluster)).toMatchObject(HUNDRED);
+  expect(await defaultBucketUsage(cluster)).toMatchObject(USAGE_OF_100_KEYS);
   await cluster.untilRebalanced();
   await cluster.time.advance(2_000);
   const usage = await usageOf(cluster);
-  expect(usage).toMatchObject({ partial: false, buckets: [HUNDRED] });
+  expect(usage).toMatchObject({ partial: false, buckets: [USAGE_OF_100_KEYS] });
   expect(usage.nodes[3]?.keys).toBeGreaterThan(50);
 });
 
@@ -122,8 +125,8 @@ describe("usage is marked as partial", () => {
     await cluster.time.advance(100);
     expect(await usageOf(cluster, coordinator)).toMatchObject({
       partial: true,
-      buckets: [HUNDRED],
-      nodes: [HUNDRED, HUNDRED, { keys: null, reason: "it is unreachable" }],
+      buckets: [USAGE_OF_100_KEYS],
+      nodes: [USAGE_OF_100_KEYS, USAGE_OF_100_KEYS, { keys: null, reason: "it is unreachable" }],
     });
   });
 
@@ -138,7 +141,7 @@ describe("usage is marked as partial", () => {
     await cluster.untilConnected();
     await cluster.untilInSync();
     const usage = await usageOf(await fill(cluster));
-    expect(usage).toMatchObject({ partial: true, buckets: [HUNDRED] });
+    expect(usage).toMatchObject({ partial: true, buckets: [USAGE_OF_100_KEYS] });
     expect(usage.nodes[2]?.reason).toContain("release 0.5.0");
     const page = await cluster.run(cluster.node(1).list({ withMetadata: true, r: 3, limit: 1 }));
     expect(page.metadata).toMatchObject([{ valueBytes: 5 }]);

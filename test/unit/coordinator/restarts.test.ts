@@ -22,16 +22,16 @@ describe("stopping and starting", () => {
 
   test.each(["kill", "losePower"] as const)(
     "a crashed node (%s) restarts with a new actor id and assigns higher timestamps than before",
-    async (death) => {
+    async (crash) => {
       const cluster = await VirtualCluster.open();
       const node = cluster.node(1);
       const actors = [node.actor];
       let newest = 0;
-      for (let life = 0; life < 3; life++) {
-        const { version } = await cluster.run(node.put("k", `life ${life}`));
+      for (let run = 0; run < 3; run++) {
+        const { version } = await cluster.run(node.put("k", `run ${run}`));
         expect(version.timestamp).toBeGreaterThan(newest);
         newest = version.timestamp;
-        node[death]();
+        node[crash]();
         node.wallOffsetMs -= 3_600_000;
         await cluster.run(node.start());
         await cluster.untilConnected();
@@ -73,10 +73,11 @@ describe("stopping and starting", () => {
 
 describe("power loss", () => {
   test("an acknowledged sync write survives a power loss on all nodes (N=3 R=W=2)", async () => {
-    for (let keep = 0; keep < 3; keep++) {
+    for (let survivingBatches = 0; survivingBatches < 3; survivingBatches++) {
       const cluster = await VirtualCluster.open();
       const written = await cluster.run(cluster.node(1).put("k", "v"));
-      for (const node of cluster.nodes) node.losePower((unsynced) => Math.min(keep, unsynced));
+      for (const node of cluster.nodes)
+        node.losePower((unsynced) => Math.min(survivingBatches, unsynced));
       for (const node of cluster.nodes) await cluster.run(node.start());
       await cluster.untilConnected();
       const read = await cluster.run(cluster.node(3).get("k"));
@@ -86,7 +87,7 @@ describe("power loss", () => {
 
   test("an async write needs no fsync and may be lost in a power loss (N=3 R=W=2)", async () => {
     const cluster = await VirtualCluster.open();
-    await cluster.run(cluster.node(1).put("takes the lease", "v"));
+    await cluster.run(cluster.node(1).put("warm-up", "v"));
     await cluster.time.advance(20);
     const syncs = () => cluster.nodes.reduce((sum, { disk }) => sum + disk.calls.sync, 0);
     const before = syncs();

@@ -10,7 +10,7 @@ import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
-const WIDE = parseBucketName("wide");
+const FIVE_REPLICA_BUCKET = parseBucketName("wide");
 
 /** The distinct outcomes of reading the keys through the node, 5 ms apart. */
 async function readOutcomes(
@@ -32,16 +32,20 @@ async function readOutcomes(
 test("a wiped node does not count towards read quorums of a bucket that it does not know yet (N=5 W=3)", async () => {
   const cluster = await VirtualCluster.open({ nodes: 5 });
   const [n1, n2, n3, n4, n5] = cluster.nodes;
-  if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("five nodes");
+  if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
   const properties = { n: 5, r: 3, w: 3 };
-  await cluster.run(n1.change({ kind: "put", name: WIDE, properties, expect: "absent" }));
+  await cluster.run(
+    n1.change({ kind: "put", name: FIVE_REPLICA_BUCKET, properties, expect: "absent" }),
+  );
   // Pick a key in a partition that n1 does not replicate for the `default` bucket (N=3).
   const defaultPartitions = new Set(partitionsOf(cluster.clusterConfig, n1.id));
   const isWanted = (key: string): boolean =>
-    !defaultPartitions.has(partitionOfRecordKey(recordKey(WIDE, parseKey(utf8(key)))));
+    !defaultPartitions.has(
+      partitionOfRecordKey(recordKey(FIVE_REPLICA_BUCKET, parseKey(utf8(key)))),
+    );
   const key = Array.from({ length: 1_000 }, (_, i) => `k${i}`).find(isWanted) ?? "";
   cluster.cut([n1, n2, n3], [n4, n5]);
-  await cluster.run(n1.put(key, "v", { bucket: WIDE }));
+  await cluster.run(n1.put(key, "v", { bucket: FIVE_REPLICA_BUCKET }));
   cluster.heal([n1, n2, n3], [n4, n5]);
   await cluster.untilConnected();
   for (const node of [n1, n2, n3]) node.kill();
@@ -51,7 +55,9 @@ test("a wiped node does not count towards read quorums of a bucket that it does 
   await cluster.run(n1.start());
   await cluster.time.advance(60_000);
   const keys = Array.from({ length: 20 }, () => key);
-  expect([...(await readOutcomes(cluster, { node: n4, keys, bucket: WIDE }))]).toEqual(["refused"]);
+  expect([
+    ...(await readOutcomes(cluster, { node: n4, keys, bucket: FIVE_REPLICA_BUCKET })),
+  ]).toEqual(["refused"]);
 });
 
 test("a rolled-back node does not count towards read quorums until every live peer has reported its last known state", async () => {
@@ -62,13 +68,13 @@ test("a rolled-back node does not count towards read quorums until every live pe
     .filter((key) => cluster.preferenceList(key).join() === list)
     .slice(0, 100);
   await cluster.time.advance(1_000);
-  const copy = n1.disk.copy();
+  const snapshot = n1.disk.copy();
   cluster.cut([n1, n3], [n2]);
   for (const key of keys) await cluster.run(n1.put(key, "v"));
   await cluster.time.advance(6_000);
   n1.kill();
   cluster.heal([n1, n3], [n2]);
-  n1.disk = copy;
+  n1.disk = snapshot;
   // n3 is up and connected, but its messages reach n1 later than n2's.
   cluster.deliveryPolicy = ({ from, to }) => [from === n3.id && to === n1.id ? 150 : LATENCY_MS];
   await cluster.run(n1.start());

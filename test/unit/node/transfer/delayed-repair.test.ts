@@ -15,37 +15,37 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
       forgetAfterMs: 1_000,
     },
   });
-  const [one, three] = [cluster.node(1), cluster.node(3)];
-  const four = await cluster.join();
-  await cluster.time.runUntil(() => one.clusterConfig.layout.transfer?.stage === "moving");
-  const { layout } = one.clusterConfig;
+  const [n1, n3] = [cluster.node(1), cluster.node(3)];
+  const n4 = await cluster.join();
+  await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer?.stage === "moving");
+  const { layout } = n1.clusterConfig;
   const key = Array.from({ length: 1_000 }, (_, i) => `key-${i}`).find((it) => {
     const list = layout.preferenceList(partitionOfRecordKey(addressOf(it)), 3);
     // n3 is the last of the previous replicas, and is replaced by n4.
-    return list.length === 4 && list[2] === three.id;
+    return list.length === 4 && list[2] === n3.id;
   });
-  if (key === undefined) throw new Error("n3 gives some key away");
+  if (key === undefined) throw new Error("no key moves off n3");
   let deliverRepair = (): void => {};
   const repairGate = new Promise<void>((resolve) => {
     deliverRepair = resolve;
   });
   cluster.deliveryPolicy = ({ to, leg, request }) => {
-    if (leg !== "request" || to !== three.id) return [LATENCY_MS];
+    if (leg !== "request" || to !== n3.id) return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;
     // n3 misses the write, and the read repair is delayed beyond every timeout.
     return kind === "write" ? [] : [kind === "repair" ? repairGate : LATENCY_MS];
   };
-  await cluster.run(one.put(key, "deleted"));
-  await cluster.errorOf(one.get(key, { r: 3 }));
+  await cluster.run(n1.put(key, "deleted"));
+  await cluster.errorOf(n1.get(key, { r: 3 }));
   await cluster.untilRebalanced();
-  expect(three.record(key)).toBeUndefined();
+  expect(n3.record(key)).toBeUndefined();
   deliverRepair();
   await cluster.time.advance(100);
-  expect(cluster.replicaIdsOf(key)).not.toContain(three.id);
-  expect(three.record(key)).toBeDefined();
-  await cluster.run(one.delete(key));
+  expect(cluster.replicaIdsOf(key)).not.toContain(n3.id);
+  expect(n3.record(key)).toBeDefined();
+  await cluster.run(n1.delete(key));
   await cluster.time.advance(60_000);
-  await cluster.run(one.change({ kind: "remove-member", id: four.id }));
-  await cluster.time.runUntil(() => three.clusterConfig.layout.transfer?.stage === "moving");
-  expect(valueOf(await cluster.run(three.get(key)))).toBeUndefined();
+  await cluster.run(n1.change({ kind: "remove-member", id: n4.id }));
+  await cluster.time.runUntil(() => n3.clusterConfig.layout.transfer?.stage === "moving");
+  expect(valueOf(await cluster.run(n3.get(key)))).toBeUndefined();
 });

@@ -64,7 +64,7 @@ test.each(Object.keys(OPERATIONS))(
       },
       awaitLease: (_: string, at: Instant) => {
         deadlines.push(at);
-        return Promise.reject(new KvError("starting-or-draining", "nobody has confirmed it"));
+        return Promise.reject(new KvError("starting-or-draining", "no configuration lease"));
       },
     } as unknown as CoordinatorModules);
     const startedAt = clock.now();

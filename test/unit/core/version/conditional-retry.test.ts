@@ -12,10 +12,10 @@ import type { RecentWrites } from "../../../../src/core/version/recent-writes.ts
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 
 const content = { value: Uint8Array.of(1), contentType: undefined, contentEncoding: undefined };
-const BEGIN = timestampOfMs(1_800_000_000_000);
+const START = timestampOfMs(1_800_000_000_000);
 
 function write(nth: number) {
-  const timestamp = (BEGIN + nth) as HlcTimestamp;
+  const timestamp = (START + nth) as HlcTimestamp;
   const writeId = parseWriteId(`w-${nth}`);
   const identity = writeIdentity({ writeId, content, ttlSeconds: undefined });
   const version = {
@@ -29,7 +29,7 @@ function write(nth: number) {
 }
 
 /** A key's recent writes after `count` writes. */
-function after(count: number): RecentWrites {
+function recentAfter(count: number): RecentWrites {
   return Array.from({ length: count }, (_, nth) => write(nth).recent).reduce((all, one) =>
     mergeRecent(one, all),
   );
@@ -38,13 +38,13 @@ function after(count: number): RecentWrites {
 describe("a retried write whose condition fails and whose write id is not in the record", () => {
   test("is known not to have been applied if the record still lists every write since its If-Match version", () => {
     const condition = { ifMatch: [write(0).etag] };
-    expect(isRuledOut(condition, after(2))).toBe(true);
-    expect(isRuledOut(condition, after(RECENT_MAX))).toBe(true);
-    expect(isRuledOut(condition, after(RECENT_MAX + 1))).toBe(false);
+    expect(isRuledOut(condition, recentAfter(2))).toBe(true);
+    expect(isRuledOut(condition, recentAfter(RECENT_MAX))).toBe(true);
+    expect(isRuledOut(condition, recentAfter(RECENT_MAX + 1))).toBe(false);
   });
 
   test("has an unknown outcome if its condition names no version or an unknown one", () => {
-    const recent = after(3);
+    const recent = recentAfter(3);
     expect(isRuledOut(undefined, recent)).toBe(false);
     expect(isRuledOut({ ifNoneMatch: ["*"] }, recent)).toBe(false);
     expect(isRuledOut({ ifMatch: ["*"] }, recent)).toBe(false);

@@ -18,14 +18,14 @@ async function growToTwoNodes(mode: "lww" | "siblings" | "strong") {
     bucket: { mode },
     options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 },
   });
-  const one = cluster.node(1);
-  await cluster.run(Promise.all(KEYS.map((key) => one.put(key, "v"))));
-  const two = await cluster.join();
+  const n1 = cluster.node(1);
+  await cluster.run(Promise.all(KEYS.map((key) => n1.put(key, "v"))));
+  const n2 = await cluster.join();
   await cluster.untilRebalanced();
-  return { cluster, one, two };
+  return { cluster, one: n1, two: n2 };
 }
 
-async function expectAll(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
+async function expectAllKeysReadable(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
   const found = await cluster.run(Promise.all(KEYS.map((key) => node.get(key))));
   const values = found.map(({ version, siblings }) => valueOf({ version: version ?? siblings[0] }));
   expect(values).toEqual(KEYS.map(() => "v"));
@@ -34,31 +34,31 @@ async function expectAll(cluster: VirtualCluster, node: VirtualNode): Promise<vo
 test.each(["lww", "siblings", "strong"] as const)(
   "keys survive growing to two nodes, decommissioning the first and re-adding it (%s)",
   async (mode) => {
-    const { cluster, one, two } = await growToTwoNodes(mode);
-    await expectAll(cluster, two);
-    await cluster.run(two.change({ kind: "remove-member", id: one.id }));
-    await cluster.time.runUntil(() => !one.isMember);
-    one.kill();
+    const { cluster, one: n1, two: n2 } = await growToTwoNodes(mode);
+    await expectAllKeysReadable(cluster, n2);
+    await cluster.run(n2.change({ kind: "remove-member", id: n1.id }));
+    await cluster.time.runUntil(() => !n1.isMember);
+    n1.kill();
     await cluster.untilRebalanced();
-    await expectAll(cluster, two);
-    one.disk = new MemoryDisk();
-    one.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1"));
-    await cluster.run(one.start());
-    await cluster.run(two.change(additionOf(one)));
+    await expectAllKeysReadable(cluster, n2);
+    n1.disk = new MemoryDisk();
+    n1.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1"));
+    await cluster.run(n1.start());
+    await cluster.run(n2.change(additionOf(n1)));
     await cluster.untilRebalanced();
-    await expectAll(cluster, one);
+    await expectAllKeysReadable(cluster, n1);
   },
 );
 
 describe("a wiped node started with its original peer list", () => {
   test("does not form a cluster of its own", async () => {
-    const { cluster, one, two } = await growToTwoNodes("lww");
-    const key = KEYS.find((it) => two.record(it) !== undefined) ?? "";
-    one.kill();
-    one.disk = new MemoryDisk();
-    await cluster.run(one.start());
+    const { cluster, one: n1, two: n2 } = await growToTwoNodes("lww");
+    const key = KEYS.find((it) => n2.record(it) !== undefined) ?? "";
+    n1.kill();
+    n1.disk = new MemoryDisk();
+    await cluster.run(n1.start());
     await cluster.time.advance(10_000);
-    const failure = await cluster.errorOf(one.get(key));
+    const failure = await cluster.errorOf(n1.get(key));
     expect([failure.code, failure.outcome]).toEqual(["starting-or-draining", "not-applied"]);
     expect(failure.message).toContain("--peers lists none of the current members");
   });
@@ -68,24 +68,24 @@ describe("a wiped node started with its original peer list", () => {
       nodes: 2,
       options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 },
     });
-    const [one, two] = [cluster.node(1), cluster.node(2)];
-    await cluster.run(one.put("k", "v"));
+    const [n1, n2] = [cluster.node(1), cluster.node(2)];
+    await cluster.run(n1.put("k", "v"));
     await cluster.join();
     await cluster.untilRebalanced();
     const sizes = new Map([[DEFAULT_BUCKET, { n: 2 }]]);
-    await cluster.run(one.change({ ...NO_PLAN, leave: [two.id], sizes }));
-    await cluster.time.runUntil(() => !two.isMember);
+    await cluster.run(n1.change({ ...NO_PLAN, leave: [n2.id], sizes }));
+    await cluster.time.runUntil(() => !n2.isMember);
     await cluster.untilRebalanced();
-    two.kill();
-    one.kill();
-    one.disk = new MemoryDisk();
-    await cluster.run(one.start());
+    n2.kill();
+    n1.kill();
+    n1.disk = new MemoryDisk();
+    await cluster.run(n1.start());
     await cluster.time.advance(60_000);
-    expect((await cluster.errorOf(one.get("k"))).code).toBe("starting-or-draining");
-    one.kill();
-    one.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n3=n3:1"));
-    await cluster.run(one.start({ acceptDataLoss: true }));
+    expect((await cluster.errorOf(n1.get("k"))).code).toBe("starting-or-draining");
+    n1.kill();
+    n1.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n3=n3:1"));
+    await cluster.run(n1.start({ acceptDataLoss: true }));
     await cluster.time.advance(60_000);
-    expect(valueOf(await cluster.run(one.get("k")))).toBe("v");
+    expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
   });
 });

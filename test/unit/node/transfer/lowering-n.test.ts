@@ -9,7 +9,7 @@ import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/vi
 function withNDecreasing({ buckets, layout, ...others }: ClusterConfig): ClusterConfig {
   const { members } = layout;
   const bucket = buckets.get(DEFAULT_BUCKET);
-  if (bucket === undefined) throw new Error("the bucket 'default' always exists");
+  if (bucket === undefined) throw new Error("the default bucket is missing");
   return {
     ...others,
     version: 2,
@@ -24,13 +24,13 @@ test("a read repairs all replicas while N is being lowered (N=3 to 2, W=3 to 2)"
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
   await cluster.untilInSync();
-  const one = cluster.node(1);
+  const n1 = cluster.node(1);
   const isLost = (request: Uint8Array): boolean =>
     ["write", "scan"].includes(decodeRequest(request).request.kind);
   cluster.deliveryPolicy = ({ leg, request }) =>
     leg === "request" && isLost(request) ? [] : [LATENCY_MS];
-  await cluster.errorOf(one.put("key", "value", { timeoutMs: 100 }));
+  await cluster.errorOf(n1.put("key", "value", { timeoutMs: 100 }));
   expect(cluster.stored("key")).toEqual(["value", undefined, undefined]);
-  expect(valueOf(await cluster.run(one.get("key")))).toBe("value");
+  expect(valueOf(await cluster.run(n1.get("key")))).toBe("value");
   expect(cluster.stored("key")).toEqual(["value", "value", "value"]);
 });

@@ -30,7 +30,7 @@ function memberOf(number: number, zone?: string): Member {
   };
 }
 
-function completed(planned: ClusterConfig): ClusterConfig {
+function completeRebalance(planned: ClusterConfig): ClusterConfig {
   let config = planned;
   while (config.layout.transfer !== undefined) {
     config = changedConfig(config, { kind: "advance", epoch: config.layout.epoch.number });
@@ -38,7 +38,7 @@ function completed(planned: ClusterConfig): ClusterConfig {
   return config;
 }
 
-function loadsOf({ layout }: ClusterConfig): ReadonlyMap<string, number> {
+function partitionCounts({ layout }: ClusterConfig): ReadonlyMap<string, number> {
   const loads = new Map<string, number>();
   for (const id of PARTITIONS.flatMap((partition) => layout.replicaSet(partition, BUCKET).list)) {
     loads.set(id, (loads.get(id) ?? 0) + 1);
@@ -60,11 +60,13 @@ test.each([
     expect(participants(changedConfig(before, add))).toContain(DOWN[0]);
     const planned = changedConfig(before, add, DOWN);
     expect(participants(planned)).not.toContain(DOWN[0]);
-    const after = completed(planned);
+    const after = completeRebalance(planned);
     // The load stays nearly balanced, and no partition has two replicas in one zone.
-    const [loads, usual] = [after, completed(changedConfig(before, add))].map(loadsOf);
+    const [loads, loadsWithAllUp] = [after, completeRebalance(changedConfig(before, add))].map(
+      partitionCounts,
+    );
     for (const [id, load] of loads ?? []) {
-      expect(Math.abs(load - (usual?.get(id) ?? 0))).toBeLessThan(12);
+      expect(Math.abs(load - (loadsWithAllUp?.get(id) ?? 0))).toBeLessThan(12);
     }
     for (const partition of PARTITIONS) {
       const { list } = after.layout.replicaSet(partition, BUCKET);
