@@ -108,17 +108,17 @@ export function checkTouchOptions(options: unknown, parts = NONE): void {
   checkOptions(options, UNFIT_FOR_DELETE, unchecked);
 }
 
-/** @throws TypeError unless `given` is an object with only `known` fields */
-export function checkNames(given: unknown, known: readonly string[]): void {
-  checkObject(given);
-  for (const [name, value] of Object.entries(given)) {
+/** @throws TypeError unless `input` is an object with only `known` fields */
+export function checkNames(input: unknown, known: readonly string[]): void {
+  checkObject(input);
+  for (const [name, value] of Object.entries(input)) {
     if (value !== undefined && !known.includes(name)) throw unknownOption(name, known);
   }
 }
 
-function checkObject(given: unknown): asserts given is Readonly<Record<string, unknown>> {
-  if (typeof given !== "object" || given === null || Array.isArray(given)) {
-    throw new TypeError(`options must be an object, not ${shown(given)}`);
+function checkObject(input: unknown): asserts input is Readonly<Record<string, unknown>> {
+  if (typeof input !== "object" || input === null || Array.isArray(input)) {
+    throw new TypeError(`options must be an object, not ${shown(input)}`);
   }
 }
 
@@ -158,8 +158,8 @@ export function isTextOrBytes(value: unknown): boolean {
 }
 
 /** `ttl`, `ttl_seconds` and `TTLSeconds` all mean `ttlSeconds`. */
-function isAlike(known: string, given: string): boolean {
-  const [one, other] = [known.toLowerCase(), given.toLowerCase().replaceAll(/[-_]/g, "")];
+function isAlike(known: string, input: string): boolean {
+  const [one, other] = [known.toLowerCase(), input.toLowerCase().replaceAll(/[-_]/g, "")];
   return other.length > 1 && (one.startsWith(other) || other.startsWith(one));
 }
 

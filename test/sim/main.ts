@@ -97,7 +97,7 @@ if (values.help) {
 }
 
 /** Checked before anything runs: a campaign of no seeds would pass. */
-const asked = orRefused(() => ({
+const settings = orRefused(() => ({
   seeds: wholeNumber("seeds", { min: 1 }),
   from: wholeNumber("from", { min: 0 }),
   jobs: wholeNumber("jobs", { min: 1 }),
@@ -159,13 +159,13 @@ function commitText(): string {
 function scenarioOf(seed: string): Scenario | MirrorScenario {
   return values.workload === "mirrors"
     ? mirrorScenario(seed, mode())
-    : drawScenario(seed, new SeededRng(seed).fork("scenario"), asked.wanted);
+    : drawScenario(seed, new SeededRng(seed).fork("scenario"), settings.wanted);
 }
 
 function statesToReach(): readonly string[] {
   return values.workload === "mirrors"
     ? requiredMirrorStates(mode())
-    : requiredStates(asked.wanted);
+    : requiredStates(settings.wanted);
 }
 
 function run(
@@ -218,13 +218,13 @@ function unshrunk({ seed, verdict }: Failure): ReportedFailure {
 async function many(now: () => number, signal: AbortSignal): Promise<boolean> {
   const commit = commitText();
   // A fresh campaign starts at the current time in milliseconds, so its seeds are new.
-  const from = asked.from ?? freshSeed;
+  const from = settings.from ?? freshSeed;
   const caughtBy = values["caught-by"]?.split(",");
   const caught = ({ verdict }: Failure): boolean =>
     checkersOf(verdict).some((checker) => caughtBy?.includes(checker));
   const result = await campaign({
     from,
-    seeds: asked.seeds ?? SEEDS,
+    seeds: settings.seeds ?? SEEDS,
     simulate: (seed) => run(scenarioOf(seed)),
     required: statesToReach(),
     now,
@@ -266,14 +266,14 @@ async function many(now: () => number, signal: AbortSignal): Promise<boolean> {
 /** Starts runs in child processes, so this process keeps its timers and arms no tripwires. */
 async function startCampaign(name: string, signal: AbortSignal): Promise<boolean> {
   const common = {
-    from: asked.from ?? freshSeed,
-    jobs: asked.jobs,
+    from: settings.from ?? freshSeed,
+    jobs: settings.jobs,
     commit: commitText(),
     now,
     signal,
   };
   if (name === "nightly") {
-    const seeds = asked.seeds ?? SEEDS_NIGHTLY;
+    const seeds = settings.seeds ?? SEEDS_NIGHTLY;
     const args = scenarioArgs();
     const required = args.length > 0 ? statesToReach() : undefined;
     return nightly({ ...common, seeds, args, required, out: values.out });
@@ -283,7 +283,7 @@ async function startCampaign(name: string, signal: AbortSignal): Promise<boolean
   for (const mode of MODES) {
     if (signal.aborted) return false;
     const args = ["--mode", mode, "--workload", "register"];
-    const seeds = asked.seeds ?? controlSeeds(mode);
+    const seeds = settings.seeds ?? controlSeeds(mode);
     const out = `${values.out}-control-${mode}`;
     passed = (await nightly({ ...common, seeds, args, required: [], out })) && passed;
   }

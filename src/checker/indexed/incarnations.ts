@@ -78,13 +78,8 @@ function sequencersOf(write: LogicalWrite, timestamp: number | undefined): reado
 }
 
 function inDoubt(attempt: Operation): Operation {
-  return {
-    ...attempt,
-    timestamp: undefined,
-    expiresAt: undefined,
-    end: undefined,
-    outcome: "unknown",
-  };
+  const cleared = { timestamp: undefined, expiresAt: undefined, end: undefined };
+  return { ...attempt, ...cleared, outcome: "unknown" };
 }
 
 /**

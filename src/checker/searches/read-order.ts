@@ -36,10 +36,8 @@ function checkPairs({ key, byCall, byEnd }: Reads, evidence: Evidence): void {
     }
     evidence.examine();
     const timestamp = operation.timestamp ?? version.timestamp;
-    const greater = timestamps.highest({
-      reach: operation.n - operation.r + 1,
-      threshold: Infinity,
-    });
+    const reach = operation.n - operation.r + 1;
+    const greater = timestamps.highest({ reach, threshold: Infinity });
     if (greater !== undefined && timestamp !== undefined && greater.height > timestamp) {
       wentBack(key, { earlier: greater.by, later: read }, evidence);
       continue;

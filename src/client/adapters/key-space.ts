@@ -158,6 +158,6 @@ function idOf(key: unknown): string {
   return String(key);
 }
 
-function wrongOption(name: string, takes: string, given: unknown): TypeError {
-  return new TypeError(`the option ${name} takes ${takes}, not ${shown(given)}`);
+function wrongOption(name: string, takes: string, input: unknown): TypeError {
+  return new TypeError(`the option ${name} takes ${takes}, not ${shown(input)}`);
 }

@@ -23,18 +23,18 @@ type Key = string | Uint8Array;
  * @returns undefined if the call needs a request of its own
  */
 export function batchableRead(
-  given: Key,
+  input: Key,
   options: GetOptions,
   timeoutMs: number,
 ): Batchable<ReadResult> | undefined {
   if (!isIndependent(options, timeoutMs) || options.version !== undefined) return undefined;
   const { bucket, r } = options;
-  const key = typeof given === "string" ? given : undefined;
-  const key64 = typeof given === "string" ? undefined : base64url(given);
+  const key = typeof input === "string" ? input : undefined;
+  const key64 = typeof input === "string" ? undefined : base64url(input);
   return {
     group: `get ${bucket} ${r} ${timeoutMs}`,
     key: key ?? key64 ?? "",
-    bytes: given.length,
+    bytes: input.length,
     operation: () => ({ op: "get", bucket, key, key64, r }),
     valueIn: readingIn,
   };
@@ -42,7 +42,7 @@ export function batchableRead(
 
 /** Like {@link batchableRead}, for a `put` or `delete`. */
 export function batchableWrite(
-  given: Key,
+  input: Key,
   options: PutOptions,
   { method, headers, body, writeId, timeoutMs }: WriteCall,
 ): WriteCall["batchable"] {
@@ -56,14 +56,14 @@ export function batchableWrite(
   if (!isVerbatim(contentType) || !isVerbatim(contentEncoding) || !isVerbatim(context)) {
     return undefined;
   }
-  const key = typeof given === "string" ? given : undefined;
-  const key64 = typeof given === "string" ? undefined : base64url(given);
+  const key = typeof input === "string" ? input : undefined;
+  const key64 = typeof input === "string" ? undefined : base64url(input);
   const op = method === "PUT" ? "put" : "delete";
   const ttl = op === "put" ? options.ttlSeconds : undefined;
   return {
     group: `write ${bucket} ${w} ${durability} ${timeoutMs}`,
     key: key ?? key64 ?? "",
-    bytes: given.length + size + (context?.length ?? 0),
+    bytes: input.length + size + (context?.length ?? 0),
     operation: () => ({
       op,
       bucket,

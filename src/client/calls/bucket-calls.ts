@@ -59,11 +59,11 @@ export function showBucketCall(name: string): ConfigCall<Bucket> {
 
 export function putBucketCall(
   name: string,
-  given: BucketSettings,
+  properties: BucketSettings,
   expect: BucketExpectation | undefined,
 ): ConfigCall<Bucket> {
-  if (typeof given !== "object") {
-    throw new TypeError(`a bucket's properties must be an object, not ${shown(given)}`);
+  if (typeof properties !== "object") {
+    throw new TypeError(`a bucket's properties must be an object, not ${shown(properties)}`);
   }
   return {
     method: "PUT",
@@ -73,7 +73,7 @@ export function putBucketCall(
       ...(expect === "absent" && { "if-none-match": "*" }),
       ...(expect === "present" && { "if-match": "*" }),
     },
-    body: utf8(JSON.stringify(given)),
+    body: utf8(JSON.stringify(properties)),
     interpret: (response) => interpretObject(response, "mode"),
   };
 }

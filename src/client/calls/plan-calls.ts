@@ -91,16 +91,16 @@ export const SHOW_PLAN: ConfigCall<PlanStatus> = {
 
 export const CANCEL_PLAN: ConfigCall<PlanStatus> = { ...SHOW_PLAN, method: "DELETE" };
 
-export function makePlanCall(given: PlanRequest): ConfigCall<PlanStatus> {
-  if (typeof given !== "object" || given === null) {
-    throw new TypeError(`a plan must be an object, not ${shown(given)}`);
+export function makePlanCall(spec: PlanRequest): ConfigCall<PlanStatus> {
+  if (typeof spec !== "object" || spec === null) {
+    throw new TypeError(`a plan must be an object, not ${shown(spec)}`);
   }
   return {
     ...SHOW_PLAN,
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: utf8(JSON.stringify(given)),
-    changes: given.dryRun !== true,
+    body: utf8(JSON.stringify(spec)),
+    changes: spec.dryRun !== true,
   };
 }
 

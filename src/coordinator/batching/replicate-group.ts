@@ -93,10 +93,8 @@ export async function replicateGroup<W extends PlannedRecord>(
         const own = responseAt(response, at);
         return own.kind === "ok" ? [] : [{ node, failure: own.reason }];
       });
-      onEnd(
-        write,
-        replicationFailure(plan, { end, quorum, round, timestamp: record.timestamp, failed }),
-      );
+      const { timestamp } = record;
+      onEnd(write, replicationFailure(plan, { end, quorum, round, timestamp, failed }));
     });
   }
 

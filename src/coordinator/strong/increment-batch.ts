@@ -137,13 +137,8 @@ export class IncrementBatch implements OperationBatch {
         return { kind: "failed", error: incrementError(outcome, plan, expiresAt) };
       }
       const effects = { counter: outcome.value, expiresAt };
-      return {
-        kind: "written",
-        timestamp: outcome.timestamp,
-        acked,
-        context: NOTHING_SEEN,
-        effects,
-      };
+      const { timestamp } = outcome;
+      return { kind: "written", timestamp, acked, context: NOTHING_SEEN, effects };
     });
   }
 

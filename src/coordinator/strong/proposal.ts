@@ -83,10 +83,8 @@ export class Proposal {
     this.#assigned = await assignTimestamp(this.#plan, timestamps);
     const { timestamp: own } = this.#assigned;
     const { timestamp: newest } = dotOfBallot(this.#preemptedBy);
-    const ballot = ballotOf({
-      timestamp: timestampAfter({ own, newest }),
-      actor: timestamps.actor,
-    });
+    const timestamp = timestampAfter({ own, newest });
+    const ballot = ballotOf({ timestamp, actor: timestamps.actor });
     const { key, mirror } = this.#plan;
     const quorum = await this.#vote({ kind: "promise", key, ballot, purpose: this.#batch.purpose });
     const held = withoutCollectable(

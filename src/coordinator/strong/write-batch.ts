@@ -109,13 +109,8 @@ export class WriteBatch implements OperationBatch {
       if (outcome.kind === "failed") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
       const effects = plan.withEffects === true ? outcome.effects : undefined;
-      return {
-        kind: "written",
-        timestamp: outcome.timestamp,
-        acked,
-        context: NOTHING_SEEN,
-        effects,
-      };
+      const { timestamp } = outcome;
+      return { kind: "written", timestamp, acked, context: NOTHING_SEEN, effects };
     });
   }
 
@@ -158,13 +153,8 @@ function evictionOf(
     return undefined;
   const detail =
     "later writes evicted this write id from the key's history, so its outcome is unknown";
-  const error = writeFailure(plan, {
-    outcome: "unknown",
-    needed: plan.w,
-    acked: 0,
-    timestamp,
-    detail,
-  });
+  const facts = { outcome: "unknown", needed: plan.w, acked: 0, timestamp, detail } as const;
+  const error = writeFailure(plan, facts);
   return { kind: "failed", error };
 }
 

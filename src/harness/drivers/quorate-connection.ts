@@ -173,12 +173,8 @@ function observedOf(reading: ReadResult): Observed {
     case "value": {
       const { value, etag } = reading;
       const version = versionOf(value);
-      return {
-        version,
-        timestamp: timestampOf(etag),
-        hasValue: etag !== undefined,
-        revision: etag,
-      };
+      const timestamp = timestampOf(etag);
+      return { version, timestamp, hasValue: etag !== undefined, revision: etag };
     }
     case "absent":
       return { version: reading.writeId && deletedBy(reading.writeId) };

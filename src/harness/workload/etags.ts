@@ -37,11 +37,9 @@ export class Etags {
   /** @returns undefined if the writer cannot be identified. */
   presentOf(key: string, etag: string | undefined): Present | undefined {
     if (etag === undefined) return NO_VERSION;
-    const [timestamp = "", hash = ""] = etag.slice(1, -1).split("-");
+    const [digits = "", hash = ""] = etag.slice(1, -1).split("-");
     const version = this.#identities.get(`${key} ${hash}`) ?? undefined;
-    return version === undefined
-      ? undefined
-      : { version, timestamp: Number.parseInt(timestamp, 36) };
+    return version === undefined ? undefined : { version, timestamp: Number.parseInt(digits, 36) };
   }
 
   /** The precondition that holds only while the key has this version. */

@@ -71,10 +71,8 @@ export class CoordinatorHeartbeat {
     state: Pick<CoordinatorHeartbeatMessage, "isLeaving" | "oldestEpoch">,
   ): PeerRequest {
     const configVersion = this.#modules.clusterConfig().version;
-    return {
-      kind: "coordinator-heartbeat",
-      heartbeat: { from: this.#self, configVersion, ...state },
-    };
+    const heartbeat = { from: this.#self, configVersion, ...state };
+    return { kind: "coordinator-heartbeat", heartbeat };
   }
 }
 

@@ -87,12 +87,8 @@ export class StoredRecords {
     const { clock, quarantine, telemetry } = this.#modules;
     const begun = clock.now();
     let found: readonly Found[] = [];
-    for (
-      let tries = 0, released = -1;
-      tries < READS_MAX && released !== quarantine.released;
-      tries++
-    ) {
-      ({ released } = quarantine);
+    for (let tries = 0, seen = -1; tries < READS_MAX && seen !== quarantine.released; tries++) {
+      seen = quarantine.released;
       found = await this.#find(keys, read);
     }
     telemetry.metrics.readDuration.with().observe((clock.now() - begun) / 1_000);

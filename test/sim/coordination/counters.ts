@@ -103,7 +103,7 @@ export class Counters implements Clients {
     if ((at -= use.deleteShare) < 0) return this.#delete(caller, key);
     if (at >= TOUCH_SHARE) return this.#increment(caller, key, use);
     return this.#requests.write(caller, {
-      asked: { kind: "touch", key, writeId: this.#requests.nextWriteId(), ttlMs: use.ttlMs },
+      fields: { kind: "touch", key, writeId: this.#requests.nextWriteId(), ttlMs: use.ttlMs },
       request: () => ({ update: { kind: "touch" } }),
     });
   }
@@ -116,7 +116,7 @@ export class Counters implements Clients {
 
   #delete(caller: Caller, key: string): Promise<CounterAttempt> {
     return this.#requests.write(caller, {
-      asked: { kind: "delete", key, writeId: this.#requests.nextWriteId() },
+      fields: { kind: "delete", key, writeId: this.#requests.nextWriteId() },
       request: () => ({}),
       succeeded: ({ removed }) => ({ removed }),
     });
@@ -134,7 +134,7 @@ export class Counters implements Clients {
     };
     const writeId = this.#requests.nextWriteId();
     return this.#requests.write(caller, {
-      asked: { kind: "increment", key, writeId, delta, min, max, ttlMs },
+      fields: { kind: "increment", key, writeId, delta, min, max, ttlMs },
       request: (attempt) =>
         isMarked
           ? { update: update(attempt === 1 ? "first" : "retry") }

@@ -126,7 +126,7 @@ export class Locks implements Clients {
     const writeId = this.#requests.nextWriteId();
     const content = { value: utf8(writeId), contentType: undefined, contentEncoding: undefined };
     return this.#requests.write(caller, {
-      asked: { kind: "acquire", key, writeId, lease: writeId, ttlMs: this.#ttlsMs.get(key) },
+      fields: { kind: "acquire", key, writeId, lease: writeId, ttlMs: this.#ttlsMs.get(key) },
       request: (_, hasLeft) => ({
         content,
         condition: { ifNoneMatch: ["*"] },
@@ -143,7 +143,7 @@ export class Locks implements Clients {
     const etag = etagOf({ timestamp, writeId: parseWriteId(held.writeId ?? "") });
     const ttlMs = kind === "renew" ? held.ttlMs : undefined;
     return this.#requests.write(caller, {
-      asked: { kind, key, writeId: this.#requests.nextWriteId(), lease, ifMatch, ttlMs },
+      fields: { kind, key, writeId: this.#requests.nextWriteId(), lease, ifMatch, ttlMs },
       request: () => ({
         condition: { ifMatch: [etag] },
         ...(kind === "renew" && { update: { kind: "touch" } }),

@@ -33,7 +33,7 @@ type RequestFields<A extends StrongAttempt> = Omit<A, "client" | "call" | "end" 
 
 /** One write, which may take several attempts. */
 export interface Write<A extends StrongAttempt> {
-  readonly asked: RequestFields<A> & { readonly writeId: string };
+  readonly fields: RequestFields<A> & { readonly writeId: string };
   /** @param hasLeft whether the client has given up on this attempt */
   readonly request: (attempt: number, hasLeft: () => boolean) => Partial<WriteRequest>;
   readonly succeeded?: (result: WriteResult) => Partial<A>;
@@ -41,7 +41,7 @@ export interface Write<A extends StrongAttempt> {
 }
 
 interface Exchange<A extends StrongAttempt> extends Pick<Write<A>, "failed"> {
-  readonly asked: RequestFields<A>;
+  readonly fields: RequestFields<A>;
   readonly timeoutMs: number;
   /** How long the request takes to reach its node. */
   readonly delayMs?: number;
@@ -66,15 +66,15 @@ export class Requests<A extends StrongAttempt> {
 
   async get(
     caller: Caller,
-    asked: RequestFields<A>,
+    fields: RequestFields<A>,
     shown: (version: Version) => Partial<A> = () => ({}),
   ): Promise<A> {
     const timeoutMs = pickOf(caller.rng, TIMEOUTS_MS);
     const attempt = await this.#attempt(caller, await this.#someMachine(caller), {
-      asked,
+      fields,
       timeoutMs,
       perform: async (operations) => {
-        const request = { ...targetOf(asked), timeoutMs, r: undefined };
+        const request = { ...targetOf(fields), timeoutMs, r: undefined };
         const { version, expired } = await operations.read(request);
         if (expired || version?.content === undefined) return { found: "absent" } as Partial<A>;
         return { ...shown(version), found: version.timestamp };
@@ -139,14 +139,14 @@ export class Requests<A extends StrongAttempt> {
   /** Makes one attempt, and adds it to the history when it ends. */
   async #attempt(caller: Caller, machine: SupervisedMachine, exchange: Exchange<A>): Promise<A> {
     const world = this.#world;
-    const { asked, delayMs = 0 } = exchange;
+    const { fields, delayMs = 0 } = exchange;
     const call = world.instant();
-    world.trace.note(call, `client ${caller.number} ${machine.id} ${JSON.stringify(asked)}`);
+    world.trace.note(call, `client ${caller.number} ${machine.id} ${JSON.stringify(fields)}`);
     if (delayMs > 0) await world.pause(delayMs);
     const response = await this.#response(machine, exchange);
     const end = response === undefined ? undefined : world.instant();
     const facts = { client: caller.number, node: machine.id, call, end, outcome: "unknown" };
-    const attempt = { ...asked, ...facts, ...response } as A;
+    const attempt = { ...fields, ...facts, ...response } as A;
     world.trace.note(world.time.now(), `client ${caller.number} ${JSON.stringify(attempt)}`);
     this.attempts.push(attempt);
     return attempt;
@@ -155,7 +155,7 @@ export class Requests<A extends StrongAttempt> {
   /** @returns undefined if the client gets no response in time. */
   #response(machine: SupervisedMachine, exchange: Exchange<A>): Promise<Partial<A> | undefined> {
     const { bugs, liveness, sometimes, time } = this.#world;
-    const { asked, timeoutMs, perform, failed } = exchange;
+    const { fields, timeoutMs, perform, failed } = exchange;
     const { operations } = machine;
     if (operations === undefined) return Promise.resolve(undefined);
     const startedAt = time.now();
@@ -166,8 +166,8 @@ export class Requests<A extends StrongAttempt> {
         hasLeft = true;
         sometimes.note("a client got no response");
         if (machine.steadySince(startedAt)) {
-          const sentence = `${asked.kind} through ${machine.id}, called at ${startedAt}, had no response ${RESPONSE_GRACE_MS} ms after its deadline.`;
-          liveness.violation(asked.key, [], () => sentence);
+          const sentence = `${fields.kind} through ${machine.id}, called at ${startedAt}, had no response ${RESPONSE_GRACE_MS} ms after its deadline.`;
+          liveness.violation(fields.key, [], () => sentence);
         }
         resolve(undefined);
       });
@@ -208,13 +208,13 @@ function exchangeOf<A extends StrongAttempt>(
   write: Write<A>,
   { attempt, timeoutMs }: { attempt: number; timeoutMs: number },
 ): Exchange<A> {
-  const { writeId, ttlMs } = write.asked;
+  const { writeId, ttlMs } = write.fields;
   return {
     ...write,
     timeoutMs,
     perform: async (operations, hasLeft) => {
       const result = await operations.write({
-        ...targetOf(write.asked),
+        ...targetOf(write.fields),
         content: undefined,
         w: undefined,
         durability: undefined,

@@ -58,9 +58,9 @@ export class Hold {
     const which = this.#filter;
     if (which.leg !== undefined && which.leg !== leg) return false;
     if (!isAmong(from, which.from) || !isAmong(to, which.to)) return false;
-    const asked = decodeRequest(request).request;
-    const step = asked.kind === "document" ? asked.question.ask : undefined;
-    return isAmong(asked.kind, which.kind) && (which.ask === undefined || which.ask === step);
+    const decoded = decodeRequest(request).request;
+    const step = decoded.kind === "document" ? decoded.question.ask : undefined;
+    return isAmong(decoded.kind, which.kind) && (which.ask === undefined || which.ask === step);
   }
 }
 

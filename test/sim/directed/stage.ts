@@ -49,7 +49,7 @@ export interface AttemptResult {
   readonly siblings?: readonly SeenSibling[];
 }
 
-type Answered = Omit<AttemptResult, "outcome" | "code">;
+type ResponseFields = Omit<AttemptResult, "outcome" | "code">;
 
 /**
  * The cluster on which a schedule runs. Any message can be held back, and every operation is
@@ -134,8 +134,8 @@ export class Stage {
       follows: { version: value, timestamp },
     } as const;
     return this.#record(facts, async () => {
-      const asked = { ...request, condition, writeId: writeIdOf(by) };
-      const { version } = await node.put(key, by, asked);
+      const conditional = { ...request, condition, writeId: writeIdOf(by) };
+      const { version } = await node.put(key, by, conditional);
       return { timestamp: version.timestamp, version: undefined, expired: false };
     });
   }
@@ -215,7 +215,7 @@ export class Stage {
       context?: string | undefined;
       follows?: Present;
     },
-    perform: () => Promise<Answered>,
+    perform: () => Promise<ResponseFields>,
   ): Promise<AttemptResult> {
     const { kind, key, version, durability = "sync", context: sent, follows } = facts;
     this.#keys.add(key);

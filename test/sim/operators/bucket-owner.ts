@@ -16,7 +16,7 @@ const CHANGE_EVERY_MS = 1_500;
 /** Longest time between two attempts at a change whose outcome is unknown. */
 const AGAIN_MS = 500;
 /** The response timeout, needed because the node may have crashed. */
-const ANSWER_MS_MAX = 10_500;
+const RESPONSE_MS_MAX = 10_500;
 /** An attempt with an unknown outcome may still take effect for this long. */
 const LATE_MS_MAX = CHANGE_MS_MAX + 1_000;
 /** Share of the changes that concern the bucket that clients use. */
@@ -137,7 +137,7 @@ export class BucketOwner {
     if (node === undefined) return UNKNOWN_RESULT;
     // Recorded in the history at the start, because the run may end before the response arrives.
     const at = this.requestedChanges.push({ change, call, ...UNKNOWN_RESULT }) - 1;
-    const late = this.#world.pause(ANSWER_MS_MAX).then(() => UNKNOWN_RESULT);
+    const late = this.#world.pause(RESPONSE_MS_MAX).then(() => UNKNOWN_RESULT);
     const result = await Promise.race([responseTo(node.change(change)), late]);
     const { outcome, clusterConfig } = result;
     this.#world.sometimes.note(`a change of a bucket: ${result.code ?? outcome}`);

@@ -25,7 +25,7 @@ const FIRST_CHANGE_MS = 500;
 const FAULTLESS_MS_MAX = 5_000;
 const LOOK_EVERY_MS = 1_000;
 /** The response timeout, needed because the node may have crashed. */
-const ANSWER_MS_MAX = 10_000;
+const RESPONSE_MS_MAX = 10_000;
 /**
  * A change whose response is lost or whose outcome is unknown may still take effect for this long.
  */
@@ -187,7 +187,7 @@ export class MembershipOperator {
     const target = any(this.#rng, this.#ready(now.members))?.node;
     if (target === undefined || change === undefined) return;
     trace.note(time.now(), `members ${JSON.stringify(changeJson(change))}`);
-    this.#waitsUntil = time.now() + ANSWER_MS_MAX;
+    this.#waitsUntil = time.now() + RESPONSE_MS_MAX;
     const before = this.#mayChangeUntil;
     const driver = { node: target };
     // Runs with batches must be short, so they wait out the time limit only if another node may drive the change.

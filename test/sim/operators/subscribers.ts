@@ -17,7 +17,7 @@ const LIMITS = [1, 3, 1_000] as const;
 const PAUSES_MS_MAX = [2_000, 15_000] as const;
 const WAIT_MS_MAX = 300;
 /** A subscriber tries another node after this long without a response. */
-const ANSWER_MS_MAX = 3_000;
+const RESPONSE_MS_MAX = 3_000;
 /** By then the replicas have reported every expired value. */
 const EXPIRED_MS_MAX = 10_000;
 const LOOK_EVERY_MS = 1_000;
@@ -70,7 +70,7 @@ class Subscriber {
       timeoutMs: undefined,
       withValues: false,
     });
-    const late = this.#world.pause(ANSWER_MS_MAX).then(() => undefined);
+    const late = this.#world.pause(RESPONSE_MS_MAX).then(() => undefined);
     try {
       const result = await Promise.race([request, late]);
       if (result === undefined) return false;

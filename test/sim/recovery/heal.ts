@@ -61,10 +61,10 @@ export async function heal(world: World): Promise<void> {
  * agree on the GC watermark only in such a quiet period, so runs with tombstone GC get a long one.
  */
 async function rest({ machines, scenario, time }: World): Promise<void> {
-  const asked = machines.map(({ transport }) => [transport, transport?.taken ?? 0] as const);
+  const inFlight = machines.map(({ transport }) => [transport, transport?.taken ?? 0] as const);
   const until = time.now() + REST_MS_MAX;
   const haveEnded = (): boolean =>
-    asked.every(([transport, taken]) => transport?.haveEnded(taken) !== false);
+    inFlight.every(([transport, taken]) => transport?.haveEnded(taken) !== false);
   while (!haveEnded() && time.now() < until) await time.advance(LOOK_EVERY_MS);
   await time.advance(scenario.forgets === true ? REST_MS_MAX : REST_MS_MIN);
 }
