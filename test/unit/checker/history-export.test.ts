@@ -63,7 +63,13 @@ describe("an exported history, read with JSON.parse alone", () => {
     const others = LINES.filter((line) => !("process" in line));
     const expected = SAMPLE.replicas.flatMap(({ node, records }) => [
       { type: "replica", node },
-      ...Array.from(records, ([key, record]) => ({ type: "record", node, key, ...record })),
+      ...Array.from(records, ([key, { timestamp, ...record }]) => ({
+        type: "record",
+        node,
+        key,
+        stamp: timestamp,
+        ...record,
+      })),
     ]);
     expect(others).toEqual(expected);
   });

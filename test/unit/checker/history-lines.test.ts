@@ -9,7 +9,7 @@ import { add, get, put, read, refused } from "./support/operations.ts";
 import { atomicHistory } from "./support/register-histories.ts";
 
 const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 };
-const SIBLING = { version: "a", dot: "9e-2k", timestamp: 77 };
+const SIBLING = { version: "a", dot: "9e-2k", stamp: 77 };
 
 function malformed(lines: readonly string[]): readonly Pick<MalformedLine, "line" | "problem">[] {
   const parsed = parseHistory(lines);
@@ -65,7 +65,9 @@ test("round-trips a get of an expired version", () => {
 });
 
 test("round-trips siblings in a get and in a replica's record", () => {
-  const siblings = [{ ...SIBLING, expiresAt: undefined, expired: false }];
+  const siblings = [
+    { version: "a", dot: "9e-2k", timestamp: 77, expiresAt: undefined, expired: false },
+  ];
   const causality = {
     blindWrites: "overwrite",
     siblingsMax: 32,
