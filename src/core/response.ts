@@ -80,17 +80,6 @@ export type ReplicaResponse<T> =
 
 export type Failure = Exclude<ReplicaResponse<never>, { readonly kind: "ok" }>;
 
-const LEGACY_FAILURES: ReadonlyMap<Refusal | Doubt, Failure> = new Map<Refusal | Doubt, Failure>([
-  ["newer-record", { kind: "refused", reason: "damaged-record" }],
-  ["newer-message", { kind: "refused", reason: "damaged-message" }],
-  ["newer-answer", { kind: "unknown", reason: "damaged-answer" }],
-]);
-
-/** Maps the response to reasons that release 0.1.0 knows, for a peer without the feature `newer-formats`. */
-export function inLegacyFormat<T>(response: ReplicaResponse<T>): ReplicaResponse<T> {
-  return response.kind === "ok" ? response : (LEGACY_FAILURES.get(response.reason) ?? response);
-}
-
 /** Called exactly once with the response, synchronously or later. */
 export type OnResponse<T> = (response: ReplicaResponse<T>) => void;
 

@@ -75,7 +75,7 @@ export interface ProcessView {
 /** Another node's status report, or the reason why there is none. */
 export type PeerReport = { readonly node: NodeId } & (
   | { readonly report: Report }
-  | { readonly state: "ready" | "not-ready" | "unreachable"; readonly reason: string }
+  | { readonly state: "not-ready" | "unreachable"; readonly reason: string }
 );
 
 /** What a node reports to operators about itself and its view of the cluster. */

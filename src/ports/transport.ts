@@ -52,7 +52,7 @@ export interface Transport {
   open(events: TransportEvents): Promise<void>;
   send(to: NodeId, request: OutgoingRequest): void;
   peerState(peer: NodeId): PeerState;
-  /** The peer's node info; undefined if it is not connected or runs release 0.1.0. */
+  /** The peer's node info; undefined if it is not connected. */
   nodeInfoOf(peer: NodeId): NodeInfo | undefined;
   /** Connects to new members, and disconnects from nodes that are no longer members or are now rejected. */
   reach(members: readonly Member[]): void;
@@ -62,7 +62,7 @@ export interface Transport {
 
 /**
  * Responds to one peer request exactly once, during the call or later. `requester` is the peer's node info,
- * which determines the formats that the response may use; undefined if the peer runs release 0.1.0.
+ * which determines the formats that the response may use.
  */
 export type RequestHandler = (
   payload: Uint8Array,

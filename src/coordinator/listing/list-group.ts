@@ -12,7 +12,6 @@ import type { ReplicaGroup } from "../../core/listing/replica-groups.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import { ListQuorum } from "../../core/quorum/list-quorum.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Instant } from "../../ports/clock.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { queryOrder, Round } from "../rounds/round.ts";
 import type { RoundEnd, RoundModules } from "../rounds/round.ts";
@@ -98,33 +97,26 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   /**
    * Requests only live keys, then looks up the keys on which the replicas disagree.
    *
-   * @returns undefined if too few replicas support or complete this request
+   * @returns undefined if too few replicas complete this request
    */
   async #requestLiveKeys(
     entriesMax: number,
     modules: RoundModules,
   ): Promise<GroupListing | undefined> {
-    const { aliveAt, deadline, withValues } = this.#plan;
-    const { clock, replicas } = modules;
-    const isUp = (node: NodeId): boolean => replicas.isPrompt(node);
-    const able = this.#replicas.filter((node) => replicas.knows(node, "live-lists"));
-    const others = this.#replicas.filter((node) => !able.includes(node) && isUp(node));
-    // If other replicas can serve a full listing instead, keep half the time for that fallback.
-    const hasOthers = others.length > 0;
-    const queried = hasOthers ? able.filter(isUp) : able;
-    if (queried.length < this.#plan.r + this.#extra) return undefined;
-    const until = hasOthers ? (clock.now() + deadline.at) / 2 : deadline.at;
+    const { aliveAt, withValues } = this.#plan;
+    const connected = this.#replicas.filter((node) => modules.replicas.isConnected(node));
+    if (connected.length < this.#plan.r + this.#extra) return undefined;
     // Only this request asks for values, because it alone shows whether every replica of the quorum has the key.
-    const live = await this.#query(able, { entriesMax, aliveAt, withValues }, modules, until);
-    if (live.end === "deadline" && !hasOthers) throw this.#failure(live);
+    const live = await this.#query(connected, { entriesMax, aliveAt, withValues }, modules);
+    if (live.end === "deadline") throw this.#failure(live);
     if (live.end !== "met") return undefined;
     const order = orderOf(this.#plan.range);
     const merged = mergeLive(live.quorum.pages, order);
     const first = listingOf(live.quorum, merged);
     const { doubtful: keys } = merged;
     if (keys.length === 0) return first;
-    const looked = await this.#query(able, { entriesMax: keys.length, keys }, modules, until);
-    if (looked.end === "deadline" && !hasOthers) throw this.#failure(looked);
+    const looked = await this.#query(connected, { entriesMax: keys.length, keys }, modules);
+    if (looked.end === "deadline") throw this.#failure(looked);
     if (looked.end !== "met") return undefined;
     const listing = listingOf(
       looked.quorum,
@@ -137,7 +129,6 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     replicas: readonly NodeId[],
     queried: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys" | "withValues">,
     modules: RoundModules,
-    until: Instant = this.#plan.deadline.at,
   ): Promise<RoundResult> {
     const { partitions } = this;
     const order = queryOrder(modules.replicas, replicas);
@@ -158,7 +149,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
       withValues,
     };
     // Rounds run concurrently here, and a deadline can notify only one round, so each gets its own.
-    const leftMs = until - modules.clock.now();
+    const leftMs = this.#plan.deadline.at - modules.clock.now();
     const deadline = new Deadline(modules.clock, leftMs, leftMs, this.#plan.deadline.span);
     try {
       const round = new Round<ListResponse>(

@@ -97,8 +97,7 @@ export function sequencerRequestOf(
   replicas: Pick<Replicas, "knows">,
 ): SequencerRequest {
   const { key, identity, content, ttlSeconds, durability } = plan;
-  const isUsual = plan.isUsualW === true && replicas.knows(replica, "usual-w");
-  const w = isUsual ? USUAL_W : plan.w;
+  const w = plan.isUsualW === true ? USUAL_W : plan.w;
   const { intent, context, condition, update } = plan;
   const withEffects = update !== undefined || replicas.knows(replica, "write-effects");
   return {

@@ -1,7 +1,7 @@
 import type { NodeInfo } from "../releases/features.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
-import { isEarlier, SILENT_RELEASE } from "../releases/release.ts";
+import { isEarlier, PEER_RELEASE_MIN, SILENT_RELEASE } from "../releases/release.ts";
 import { refusalKindOf } from "./refusal-kind.ts";
 
 /** What a node knows when it receives a peer's node info. */
@@ -63,11 +63,14 @@ export function refusalOfPeer(
     const [its, own] = [nodeInfo.identity, finality?.identity].map((it) => it ?? "still to come");
     return `'${peer}' belongs to another cluster of the same name (its identity is ${its}, that of '${id}' is ${own}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
-  if (finality === undefined) return undefined;
-  const { release } = finality;
   const running = nodeInfo?.release ?? SILENT_RELEASE;
-  if (!isEarlier(running, release)) return undefined;
-  return `'${peer}' runs release ${running}, and this cluster's upgrade to ${release} is final: start '${peer}' with ${release} or a later release`;
+  const isFinalityStricter =
+    finality !== undefined && !isEarlier(finality.release, PEER_RELEASE_MIN);
+  const required = isFinalityStricter ? finality.release : PEER_RELEASE_MIN;
+  if (!isEarlier(running, required)) return undefined;
+  return isFinalityStricter
+    ? `'${peer}' runs release ${running}, and this cluster's upgrade to ${required} is final: start '${peer}' with ${required} or a later release`
+    : `'${peer}' runs release ${running}, and '${id}' needs peers on ${required} or later: upgrade the cluster one release at a time, or stop all nodes and start them on the new release`;
 }
 
 function isUnrecognised(host: Host, nodeInfo: NodeInfo): boolean {

@@ -28,10 +28,7 @@ export interface ListRequest {
   readonly withSizes?: boolean | undefined;
   /** With `aliveAt`: includes small records in full; see `listing/listed-values.ts`. Requires the feature `list-values`. */
   readonly withValues?: boolean | undefined;
-  /**
-   * Omits keys that are deleted or expired at this timestamp, so the page may extend far beyond its last entry. Like
-   * `keys`, this requires the replica to support the feature `live-lists`.
-   */
+  /** Omits keys that are deleted or expired at this timestamp, so the page may extend far beyond its last entry. */
   readonly aliveAt?: HlcTimestamp | undefined;
   /** Requests only these keys, whether live or not; in the range's order, exactly `entriesMax` of them. */
   readonly keys?: readonly Key[] | undefined;
@@ -88,7 +85,7 @@ export function encodeList(
   for (const key of keys ?? []) writeKey(writer, key);
 }
 
-/** Which records a listing includes. Each has its own request kind, because release 0.1.0 knows only the first. */
+/** Which records a listing includes. Each has its own request kind. */
 export type ListSelection = "all" | "alive" | "keys";
 
 export function selectionOf({ aliveAt, keys }: ListRequest): ListSelection {

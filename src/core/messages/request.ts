@@ -193,7 +193,6 @@ const REQUEST_WRITE_MANY_MIRRORED = 0xc5;
 const REQUEST_MIRROR = 0xc6;
 const REQUEST_SEQUENCE_MANY = 0x81;
 const REQUEST_VOTE_MANY = 0x82;
-/** Release 0.1.0 does not know the other two. */
 const REQUEST_LISTS = {
   all: 0x12,
   alive: 0x21,

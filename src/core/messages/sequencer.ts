@@ -65,7 +65,6 @@ export type SequencerResponse =
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
   | { readonly kind: "failed"; readonly error: KvError };
 
-/** Only for replicas with the feature `usual-w`. */
 export const USUAL_W = 0;
 
 const FLAG_NO_CONTENT = 1;

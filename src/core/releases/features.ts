@@ -3,9 +3,10 @@ import { withoutPatch } from "./release.ts";
 
 /**
  * When a feature may be used. `known`: with every peer that advertises it. `final`: only once the upgrade to its
- * release is finalised, because it persists data that a rolled-back node could not read.
+ * release is finalised, because it persists data that a rolled-back node could not read. `always`: every
+ * supported peer has it, but it must stay advertised, because releases up to 0.6.0 check for it.
  */
-type Moment = "known" | "final";
+type Moment = "always" | "known" | "final";
 
 interface FeatureFacts {
   /** The release that introduced it. */
@@ -19,13 +20,13 @@ interface FeatureFacts {
  */
 export const FEATURES = {
   /** Listings of only live keys, and lookups of specific keys: `messages/list.ts`. */
-  "live-lists": { since: "0.2.0", sent: "known" },
-  /** Failure reasons that distinguish a newer format from corruption: `inLegacyFormat` in `response.ts`. */
-  "newer-formats": { since: "0.2.0", sent: "known" },
+  "live-lists": { since: "0.2.0", sent: "always" },
+  /** Failure reasons that distinguish a newer format from corruption: `response.ts`. */
+  "newer-formats": { since: "0.2.0", sent: "always" },
   /** A forwarded write may request the bucket's W, which differs between two stages of a change of N. */
-  "usual-w": { since: "0.3.0", sent: "known" },
+  "usual-w": { since: "0.3.0", sent: "always" },
   /** Status reports that one node relays for another: `messages/report.ts`. */
-  reports: { since: "0.5.0", sent: "known" },
+  reports: { since: "0.5.0", sent: "always" },
   /** A request may start with a trace context: `Envelope` in `messages/request.ts`. */
   traces: { since: "0.6.0", sent: "known" },
   /** The trace context of a request may include a `tracestate`. */

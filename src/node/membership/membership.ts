@@ -7,7 +7,6 @@ import { isSameStatus } from "../../core/messages/heartbeat.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import type { NodeInfo } from "../../core/releases/features.ts";
-import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { MemberView } from "../../ports/node-view.ts";
 import type { Purpose } from "../../ports/replicas.ts";
@@ -249,7 +248,7 @@ export class Membership {
   #releaseOf(node: NodeId): string | undefined {
     if (node === this.#self) return VERSION;
     if (!this.isAtLeast(node, "connected")) return undefined;
-    return this.nodeInfoOf(node)?.release ?? SILENT_RELEASE;
+    return this.nodeInfoOf(node)?.release;
   }
 
   /** After each check of the peers: is this node's clock wrong, or is this node partitioned from the others? */

@@ -3,7 +3,6 @@ import { FEATURES } from "../../core/releases/features.ts";
 import type { NodeInfo } from "../../core/releases/features.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
-import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { refusalOfPeer, removalOf } from "../../core/membership/peer-rejection.ts";
@@ -20,7 +19,7 @@ interface HandshakesModules {
     ConfigManager,
     "current" | "hasClusterConfig" | "foreignDirectoryOf"
   >;
-  readonly membership: Pick<Membership, "has" | "nodeInfoOf" | "isAtLeast">;
+  readonly membership: Pick<Membership, "has" | "nodeInfoOf">;
   readonly resync: Pick<Resync, "remembered">;
   readonly store: Pick<Store, "directory">;
   /** The zone that this node was started with. */
@@ -79,12 +78,8 @@ export class Handshakes {
     const { clusterConfig, membership, self } = this.#modules;
     return clusterConfig().layout.members.map(({ id }) => {
       const nodeInfo = id === self ? this.nodeInfoFor(id) : membership.nodeInfoOf(id);
-      if (nodeInfo !== undefined) {
-        const { release, since, identity, directoryId } = nodeInfo;
-        return { id, release, since, identity, directoryId };
-      }
-      const release = membership.isAtLeast(id, "connected") ? SILENT_RELEASE : undefined;
-      return { id, release, since: undefined, identity: undefined };
+      const { release, since, identity, directoryId } = nodeInfo ?? {};
+      return { id, release, since, identity, directoryId };
     });
   }
 

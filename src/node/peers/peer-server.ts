@@ -1,10 +1,9 @@
-import { inLegacyFormat } from "../../core/response.ts";
 import type { OnGroupResponse, ReplicaResponse, Refusal } from "../../core/response.ts";
 import { DecodeError, NewerFormatError } from "../../core/encoding/codec.ts";
 import type { ByteWriter } from "../../core/encoding/codec.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
-import type { Feature, NodeInfo } from "../../core/releases/features.ts";
+import type { NodeInfo } from "../../core/releases/features.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { areCompatible, isFarFrom } from "../../core/layout/layout.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
@@ -39,7 +38,6 @@ import type {
 import { encodeTreeResponse } from "../../core/messages/tree.ts";
 import type { TreeRequest, TreeResponse } from "../../core/messages/tree.ts";
 import type { ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
-import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
@@ -88,15 +86,12 @@ type SendResponse = (encode: (writer: ByteWriter) => void) => void;
 interface Requester {
   readonly send: SendResponse;
   readonly nodeInfo: NodeInfo | undefined;
-  /** The peer understands all failure reasons of this release. */
-  readonly knowsNewer: boolean;
   /** The peer is a coordinator-only node. */
   readonly isCoordinator: boolean;
   /** This node's span for the request, if it is traced. It ends with the response. */
   span: Span | undefined;
 }
 
-const NEWER_FORMATS: Feature = "newer-formats";
 /**
  * Requests served even to a peer whose epoch is far off: it needs them to catch up, and operators to see its status.
  */
@@ -132,7 +127,6 @@ export class PeerServer {
     const to: Requester = {
       send,
       nodeInfo: requester,
-      knowsNewer: requester?.features.includes(NEWER_FORMATS) === true,
       isCoordinator: requester?.role === "coordinator",
       span: undefined,
     };
@@ -166,9 +160,8 @@ export class PeerServer {
     const { clock, telemetry } = this.#modules;
     const suppressed = this.#newerLines.take(clock.now());
     if (suppressed === undefined) return;
-    const release = requester?.release ?? SILENT_RELEASE;
     telemetry.log.warn(
-      { release, suppressed },
+      { release: requester?.release, suppressed },
       "a peer sent a request in the format of a newer release",
     );
   }
@@ -333,11 +326,11 @@ export class PeerServer {
 /** Makes the callback that encodes and sends the result of a request. */
 function encodedBy<T>(
   encode: (writer: ByteWriter, result: ReplicaResponse<T>) => void,
-  { send, knowsNewer, span }: Requester,
+  { send, span }: Requester,
 ): (result: ReplicaResponse<T>) => void {
   return (result) => {
     span?.end(result.kind === "ok" ? undefined : result.reason);
-    send((writer) => encode(writer, knowsNewer ? result : inLegacyFormat(result)));
+    send((writer) => encode(writer, result));
   };
 }
 

@@ -4,8 +4,6 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { decodeReportResponse, decodeWriteResponse } from "../../core/messages/response.ts";
 import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
-import { isKnownTo } from "../../core/releases/features.ts";
-import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { PeerReport } from "../../ports/node-view.ts";
 import { requestPeer } from "../request-peer.ts";
@@ -19,7 +17,7 @@ interface ReportsModules {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  readonly membership: Pick<Membership, "nodeInfoOf" | "transport" | "view">;
+  readonly membership: Pick<Membership, "transport" | "view">;
   /** undefined on a coordinator-only node, which does not know the other coordinator-only nodes. */
   readonly coordinators?: Pick<Coordinators, "present"> | undefined;
 }
@@ -92,15 +90,6 @@ export class Reports {
   async #requestReport(node: NodeId): Promise<PeerReport> {
     const { clock, clusterConfig, membership } = this.#modules;
     const { transport } = membership;
-    const reported = membership.nodeInfoOf(node);
-    if (membership.view(node).release !== undefined && !isKnownTo(reported, "reports")) {
-      const release = reported?.release ?? SILENT_RELEASE;
-      return {
-        node,
-        state: "ready",
-        reason: `it runs release ${release}, which does not send status reports`,
-      };
-    }
     const deadline = clock.now() + RESPONSE_MS_MAX;
     const response = await requestPeer(
       { peer: node, request: { kind: "report" }, deadline },

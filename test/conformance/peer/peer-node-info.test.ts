@@ -33,40 +33,20 @@ test("peers exchange release and features in the handshake, and handlers receive
     echo(payload, respond);
   };
   await using first = await openPeer(one, members, {
-    nodeInfo: () => nodeInfoFor("0.2.0"),
+    nodeInfo: () => nodeInfoFor("0.6.0"),
     handler,
   });
   await using second = await openPeer(two, members, {
-    nodeInfo: () => nodeInfoFor("0.3.1"),
+    nodeInfo: () => nodeInfoFor("0.7.1"),
     handler,
   });
   await connected(first.transport, TWO);
   await connected(second.transport, ONE);
-  expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.3.1"));
-  expect(second.transport.nodeInfoOf(ONE)).toEqual(nodeInfoFor("0.2.0"));
+  expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.7.1"));
+  expect(second.transport.nodeInfoOf(ONE)).toEqual(nodeInfoFor("0.6.0"));
   expect(await echoOf(first.transport, TWO)).toBe(ECHOED);
   expect(await echoOf(second.transport, ONE)).toBe(ECHOED);
-  expect(senders).toEqual([nodeInfoFor("0.2.0"), nodeInfoFor("0.3.1")]);
-});
-
-test("a 0.1.0 peer, which announces no release, connects in both directions", async () => {
-  const { members, one, two } = await pair();
-  const senders: unknown[] = [];
-  const handler: RequestHandler = (payload, respond, sender) => {
-    senders.push(sender);
-    echo(payload, respond);
-  };
-  await using old = await openPeer(one, members, { handler: echo });
-  await using current = await openPeer(two, members, {
-    nodeInfo: () => nodeInfoFor("0.2.0"),
-    handler,
-  });
-  await connected(old.transport, TWO);
-  await connected(current.transport, ONE);
-  expect(current.transport.nodeInfoOf(ONE)).toBeUndefined();
-  expect(await echoOf(old.transport, TWO)).toBe(ECHOED);
-  expect(await echoOf(current.transport, ONE)).toBe(ECHOED);
-  expect(senders).toEqual([undefined]);
+  expect(senders).toEqual([nodeInfoFor("0.6.0"), nodeInfoFor("0.7.1")]);
 });
 
 test("a peer's announced release is discarded when it disconnects", async () => {
@@ -74,10 +54,10 @@ test("a peer's announced release is discarded when it disconnects", async () => 
   await using first = await openPeer(one, members);
   {
     await using _second = await openPeer(two, members, {
-      nodeInfo: () => nodeInfoFor("0.2.0"),
+      nodeInfo: () => nodeInfoFor("0.6.0"),
     });
     await connected(first.transport, TWO);
-    expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.2.0"));
+    expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.6.0"));
   }
   await until(
     "the peer is unreachable",
@@ -90,8 +70,8 @@ test("a peer's announced release is discarded when it disconnects", async () => 
 const OWN = "aaaaaaaaaaaaaaaa";
 const FOREIGN = "bbbbbbbbbbbbbbbb";
 const finalised = (identity: string) => ({
-  finality: () => ({ release: "0.2.0", identity }),
-  nodeInfo: () => nodeInfoFor("0.2.0", identity),
+  finality: () => ({ release: "0.6.0", identity }),
+  nodeInfo: () => nodeInfoFor("0.6.0", identity),
 });
 
 test("nodes of two clusters with the same name reject each other and log it once", async () => {
@@ -114,11 +94,11 @@ test("nodes of two clusters with the same name reject each other and log it once
   }
 });
 
-test("a finalised node and a 0.1.0 node do not connect, and both report why", async () => {
+test("a 0.1.0 peer, which announces no release, is rejected, and both sides report why", async () => {
   const { members, one, two } = await pair();
   await using old = await openPeer(one, members);
-  await using current = await openPeer(two, members, finalised(OWN));
-  const earlier = "'n1' runs release 0.1.0, and this cluster's upgrade to 0.2.0 is final";
+  await using current = await openPeer(two, members, { finality: () => undefined });
+  const earlier = "'n1' runs release 0.1.0, and 'n2' needs peers on 0.5.0 or later";
   await until("n1 is refused", () => reasonOf(old.transport, TWO).includes(earlier));
   await until("n2 refuses it", () => reasonOf(current.transport, ONE).startsWith(earlier));
   expect(old.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
@@ -128,14 +108,14 @@ test("a finalised node and a 0.1.0 node do not connect, and both report why", as
 test("finalising an upgrade closes open connections to earlier releases", async () => {
   const { members, one, two } = await pair();
   let finality: Finalisation | undefined;
-  await using old = await openPeer(one, members);
+  await using old = await openPeer(one, members, { nodeInfo: () => nodeInfoFor("0.5.0") });
   await using current = await openPeer(two, members, {
-    nodeInfo: () => nodeInfoFor("0.2.0"),
+    nodeInfo: () => nodeInfoFor("0.6.0"),
     finality: () => finality,
   });
   await connected(old.transport, TWO);
   await connected(current.transport, ONE);
-  finality = { release: "0.2.0", identity: OWN };
+  finality = { release: "0.6.0", identity: OWN };
   current.transport.reach(members);
   await until("n2 refuses n1", () => /is final/.test(reasonOf(current.transport, ONE)));
   await until("n1 is refused", () => /is final/.test(reasonOf(old.transport, TWO)));

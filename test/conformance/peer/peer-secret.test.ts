@@ -5,20 +5,8 @@ import type { ClusterSecret, Secret } from "../../../src/core/access/cluster-sec
 import { parseNodeId } from "../../../src/core/ids.ts";
 import { FRESH_SESSION } from "../../../src/core/session/session.ts";
 import { SessionTokens } from "../../../src/core/session/session-tokens.ts";
-import {
-  CLUSTER,
-  connected,
-  membersOnLoopback,
-  ONE,
-  openPeer,
-  pair,
-  reasonOf,
-  withMemberAddress,
-  TWO,
-  until,
-} from "../support/peers.ts";
+import { CLUSTER, connected, membersOnLoopback, ONE, openPeer, pair, reasonOf, TWO, until } from "../support/peers.ts";
 import type { OpenPeer } from "../support/peers.ts";
-import { openFakePeer } from "../support/raw-peer.ts";
 
 type Secrets = readonly [Secret, ...Secret[]];
 
@@ -86,15 +74,16 @@ test.each<[string, Secret]>([
   },
 );
 
-test.each(["new", "old"])("connects to a 0.2.0 peer that has only the %s secret", async (knows) => {
-  const { members, one } = await pair();
-  await using former = await openFakePeer({ knows, isStrict: true, serve: (s) => s.resume() });
-  await using dialler = await openPeer(one, withMemberAddress(members, TWO, former.address), {
+test.each(["new", "old"])("connects at the first attempt to a peer that has only the %s secret", async (knows) => {
+  const { members, one, two } = await pair();
+  await using _listener = await openPeer(two, members, { secret: knows });
+  await using dialler = await openPeer(one, members, {
     secret: "new",
     former: ["old"],
   });
   await connected(dialler.transport, TWO);
   expect(dialler.secret.signer).toBe(knows === "new" ? 0 : 1);
+  expect(dialler.telemetry.count("peerConnections", TWO, "failed")).toBe(0);
 });
 
 test("signing switches to the new secret when the last member with the old one leaves", async () => {

@@ -58,7 +58,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   readonly onLaterEpoch?: () => void;
   /** The release and features that the peer announces. Release 0.1.0 announces none. */
   readonly nodeInfo?: () => NodeInfo;
-  /** The cluster's finalisation state. A change takes effect at the next `reach`. */
+  /** The finalised release. Without this option, the peer checks neither release nor cluster identity. */
   readonly finality?: () => Finalisation | undefined;
 };
 
@@ -86,7 +86,7 @@ export async function openPeer(
     epoch = FIRST_EPOCH_NUMBER,
     onLaterEpoch = () => {},
     nodeInfo,
-    finality = () => undefined,
+    finality,
     ...options
   } = others;
   const telemetry = new RecordingTelemetry();
@@ -119,6 +119,7 @@ export async function openPeer(
     handler,
     ...(nodeInfo && { nodeInfo }),
     refusalOfPeer: (peer, presented) =>
+      finality &&
       refusalOfPeer({ id: member.id, finality: finality() }, { peer, nodeInfo: presented }),
   });
   return { secret: shared, transport, telemetry, [Symbol.asyncDispose]: () => transport.close() };

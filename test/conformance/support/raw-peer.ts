@@ -176,8 +176,6 @@ export async function openFakePeer(opts: {
   readonly serve?: (socket: Socket) => void;
   readonly refusal?: string;
   readonly knows?: string;
-  /** Rejects diallers that do not prove that secret, as release 0.2.0 does. */
-  readonly isStrict?: boolean;
 }): Promise<FakePeer> {
   const sockets: Socket[] = [];
   const challenge = "00112233445566778899aabbccddeeff";
@@ -193,11 +191,6 @@ export async function openFakePeer(opts: {
     const proof = proofOf("listener", { secret: opts.knows, challenge, headers, run });
     socket.on("error", () => {});
     socket.on("end", () => socket.destroy());
-    const expected = proofOf("dialler", { secret: opts.knows, challenge, headers });
-    if (opts.isStrict === true && headers[PROOF_HEADER] !== expected) {
-      socket.end("HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
-      return;
-    }
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${UPGRADE_PROTOCOL}\r\n${RUN_HEADER}: ${run}\r\n${PROOF_HEADER}: ${proof}\r\n\r\n`,
     );

@@ -65,9 +65,7 @@ export class VirtualNode extends Machine {
    * cluster's.
    */
   initialConfig: ClusterConfig;
-  /** Imitates release 0.1.0, which sends its peers no node info. */
-  isSilent = false;
-  /** Overrides fields of the node info, to imitate a later release. */
+  /** Overrides fields of the node info, to imitate another release. */
   handshakeOverrides: Partial<NodeInfo> = {};
   readonly #collectedVersions: CollectedVersions;
   readonly #mirrorLink: MirrorLinkFactory | undefined;
@@ -105,7 +103,7 @@ export class VirtualNode extends Machine {
       const handshake = nodeInfo && {
         nodeInfo: (to: NodeId) => ({ ...nodeInfo(to), ...this.handshakeOverrides }),
       };
-      return open({ ...events, ...(!this.isSilent && handshake) });
+      return open({ ...events, ...handshake });
     };
     return transport;
   }

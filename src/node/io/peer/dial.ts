@@ -41,8 +41,6 @@ export interface DialOptions {
 }
 
 interface Attempt {
-  /** How many dials to the peer have failed. */
-  readonly failures: number;
   readonly signal: AbortSignal;
 }
 
@@ -106,7 +104,7 @@ async function shakeHands(
   peer: NodeId,
   options: DialOptions & DialModules & Attempt,
 ): Promise<Responder> {
-  const { failures, identity, nodeInfo, ownAddress, refusalOfPeer, run, signal } = options;
+  const { identity, nodeInfo, ownAddress, refusalOfPeer, run, signal } = options;
   const nonce = randomBytes(NONCE_BYTES).toString("hex");
   const { id: from, clusterId, epoch } = identity;
   const { accepted } = identity.secret;
@@ -126,7 +124,7 @@ async function shakeHands(
       method: "GET",
       path: PEER_PATH,
       protocol: UPGRADE_PROTOCOL,
-      headers: { ...headers, ...proofHeaders(accepted, { challenge, failures, headers }) },
+      headers: { ...headers, ...proofHeaders(accepted, { challenge, headers }) },
       signal,
     })
     .catch((error: unknown) => {
@@ -153,20 +151,14 @@ async function shakeHands(
   };
 }
 
-/**
- * Sends a proof for each accepted secret. A peer on release 0.2.0 reads only one proof and may have either secret, so
- * that header alternates between attempts, starting with the previous secret.
- */
+/** Sends a proof for each accepted secret, because during a rotation the peer may have either. */
 function proofHeaders(
   accepted: ClusterSecret["accepted"],
-  {
-    failures,
-    ...about
-  }: { challenge: string; failures: number; headers: Readonly<Record<string, string>> },
+  about: { challenge: string; headers: Readonly<Record<string, string>> },
 ): Readonly<Record<string, string>> {
-  const proofs = accepted.map((secret) => proofOf("dialler", { ...about, secret }));
-  const [preferred = ""] = proofs;
-  const seenByAll = proofs.at(-1 - (failures % proofs.length)) ?? preferred;
-  if (proofs.length === 1) return { [PROOF_HEADER]: preferred };
-  return { [PROOF_HEADER]: seenByAll, [PREFERRED_PROOF_HEADER]: preferred };
+  const [preferred = "", previous] = accepted.map((secret) =>
+    proofOf("dialler", { ...about, secret }),
+  );
+  if (previous === undefined) return { [PROOF_HEADER]: preferred };
+  return { [PROOF_HEADER]: previous, [PREFERRED_PROOF_HEADER]: preferred };
 }

@@ -20,16 +20,13 @@ export const PEER_PATH = "/peer";
 export const UPGRADE_PROTOCOL = "quorate-peer";
 export const CHALLENGE_HEADER = "kv-peer-challenge";
 export const PROOF_HEADER = "kv-peer-proof";
-/**
- * During a secret rotation the dialler proves both secrets, and this header has the proof for the preferred one.
- * Releases up to 0.2.0 read only the other header.
- */
+/** During a secret rotation the dialler proves both secrets, and this header has the proof for the preferred one. */
 export const PREFERRED_PROOF_HEADER = "kv-peer-preferred-proof";
 /** A random name for one process. It reveals that two processes run under one node id. */
 export const RUN_HEADER = "kv-peer-run";
 export const REFUSAL_HEADER = "kv-peer-refusal";
 /**
- * The dialler's advertised address. Older releases do not send it. The proof does not cover it, which is safe because
+ * The dialler's advertised address. The proof does not cover it, which is safe because
  * any process at that address must authenticate too.
  */
 export const ADDRESS_HEADER = "kv-peer-address";

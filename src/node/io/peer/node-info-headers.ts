@@ -1,10 +1,7 @@
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import { isRelease } from "../../../core/releases/release.ts";
 
-/**
- * Optional handshake headers, sent in both directions. Release 0.1.0 neither sends nor reads them. The proof does not
- * cover them, because it must stay compatible with that release.
- */
+/** Handshake headers, sent in both directions. The proof does not cover them, because released nodes omit them from it. */
 const RELEASE = "kv-peer-release";
 const FEATURES = "kv-peer-features";
 const SINCE = "kv-peer-since";

@@ -3,7 +3,6 @@ import type { Address } from "../../../core/address.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { InFlight } from "../../../core/limits/in-flight.ts";
-import { SILENT_RELEASE } from "../../../core/releases/release.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
 import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
@@ -68,7 +67,6 @@ export class PeerLink {
   #redialDelayMs: number;
   #dialling: AbortController | undefined;
   /** Dials that failed. */
-  #failures = 0;
   readonly #addressBook: AddressBook;
   /** Where the peer was reached last. */
   #reachedAt: Address | undefined;
@@ -198,8 +196,8 @@ export class PeerLink {
     );
     const at = this.#addressBook.next;
     try {
-      const attempt = { failures: this.#failures, signal: dialling.signal };
-      const responder = await dial(peer.id, at, { ...this.#options, ...this.#modules, ...attempt });
+      const { signal } = dialling;
+      const responder = await dial(peer.id, at, { ...this.#options, ...this.#modules, signal });
       if (this.#closed) {
         responder.socket.destroy();
         return;
@@ -213,7 +211,6 @@ export class PeerLink {
       this.#use(responder.socket);
       this.#modules.onAddresses(responder.others);
     } catch (error) {
-      this.#failures += 1;
       telemetry.metrics.peerConnections.with(peer.id, "failed").add();
       const isUnreachable = GONE.some((code) => hasErrno(error, code));
       this.#addressBook.missed(at, { isUnreachable });
@@ -240,7 +237,7 @@ export class PeerLink {
     });
     this.#connectedGauge().set(1);
     telemetry.metrics.peerConnections.with(peer.id, "connected").add();
-    const release = this.#nodeInfo?.release ?? SILENT_RELEASE;
+    const release = this.#nodeInfo?.release;
     telemetry.log.info({ peer: peer.id, release }, "peer connected");
     this.#modules.onConnected?.(peer.id);
   }

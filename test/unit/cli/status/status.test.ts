@@ -209,7 +209,7 @@ describe("the health assessment", () => {
   });
 
   test("reports a member rejected for its release once, although both sides report it", () => {
-    const finality = { release: "0.2.0", identity: "aaaaaaaaaaaaaaaa" };
+    const finality = { release: "0.5.0", identity: "aaaaaaaaaaaaaaaa" };
     const peer = parseNodeId("n3");
     const reason = refusalOfPeer(
       { id: parseNodeId("n1"), finality },
@@ -226,8 +226,8 @@ describe("the health assessment", () => {
     ]);
     expect(problems).toEqual([
       {
-        what: "n1 cannot reach n3 at 10.0.0.3:7180: 'n3' runs release 0.1.0, and this cluster's upgrade to 0.2.0 is final",
-        advice: "Start 'n3' with 0.2.0 or a later release.",
+        what: "n1 cannot reach n3 at 10.0.0.3:7180: 'n3' runs release 0.1.0, and this cluster's upgrade to 0.5.0 is final",
+        advice: "Start 'n3' with 0.5.0 or a later release.",
       },
     ]);
   });

@@ -22,31 +22,44 @@ function rejectionReason(
 }
 
 test.each([
-  ["an unfinalised cluster accepts release 0.1.0", undefined, {}],
-  ["an unfinalised cluster accepts any cluster identity", "0.2.0", { identity: FOREIGN_IDENTITY }],
+  ["an unfinalised cluster accepts release 0.5.0", "0.5.0", {}],
+  ["an unfinalised cluster accepts any cluster identity", "0.5.0", { identity: FOREIGN_IDENTITY }],
   [
     "a finalised cluster accepts its own members",
-    "0.2.0",
-    { final: "0.2.0", identity: OWN_IDENTITY },
+    "0.5.0",
+    { final: "0.5.0", identity: OWN_IDENTITY },
   ],
-  ["a finalised cluster accepts a peer with no identity yet", "0.2.0", { final: "0.2.0" }],
+  ["a finalised cluster accepts a peer with no identity yet", "0.5.0", { final: "0.5.0" }],
   [
     "a finalised cluster accepts a later release",
     "0.10.0",
-    { final: "0.2.0", identity: OWN_IDENTITY },
+    { final: "0.5.0", identity: OWN_IDENTITY },
   ],
-  ["a finalised cluster accepts the same release", "0.2.0", { final: "0.2.0" }],
+  ["a finalised cluster accepts the same release", "0.5.0", { final: "0.5.0" }],
 ])("%s", (_name, release, cluster) => {
   expect(rejectionReason(release, cluster)).toBeUndefined();
 });
 
 test("a finalised cluster rejects an earlier release and advises upgrading it", () => {
-  expect(rejectionReason(undefined, { final: "0.2.0" })).toBe(
-    "'n2' runs release 0.1.0, and this cluster's upgrade to 0.2.0 is final: start 'n2' with 0.2.0 or a later release",
+  expect(rejectionReason(undefined, { final: "0.5.0" })).toBe(
+    "'n2' runs release 0.1.0, and this cluster's upgrade to 0.5.0 is final: start 'n2' with 0.5.0 or a later release",
   );
-  expect(rejectionReason("0.2.7", { final: "0.3.0", identity: OWN_IDENTITY })).toMatch(
-    /^'n2' runs release 0\.2\.7/,
+  expect(rejectionReason("0.5.7", { final: "0.6.0", identity: OWN_IDENTITY })).toMatch(
+    /^'n2' runs release 0\.5\.7/,
   );
+});
+
+test.each([
+  [undefined, {}],
+  ["0.4.9", {}],
+  ["0.4.0", { final: "0.4.0" }],
+  ["0.2.0", { final: "0.3.0" }],
+])("rejects a peer older than 0.5.0 and names both upgrade paths (%s, %o)", (release, cluster) => {
+  expect(partsOfRefusal(rejectionReason(release, cluster) ?? "")).toEqual({
+    what: `'n2' runs release ${release ?? "0.1.0"}, and 'n1' needs peers on 0.5.0 or later`,
+    advice:
+      "upgrade the cluster one release at a time, or stop all nodes and start them on the new release",
+  });
 });
 
 describe("a finalised node and an unfinalised node", () => {
@@ -62,7 +75,7 @@ describe("a finalised node and an unfinalised node", () => {
       { id: SELF, finality: undefined, ...host },
       {
         peer: PEER,
-        nodeInfo: { release: "0.2.0", features: [], since: 0, identity: OWN_IDENTITY, ...peer },
+        nodeInfo: { release: "0.5.0", features: [], since: 0, identity: OWN_IDENTITY, ...peer },
       },
     );
 
@@ -87,7 +100,7 @@ describe("a finalised node and an unfinalised node", () => {
   ])("accept each other when %s", (_name, host, peer) => {
     expect(refusalBetween(host, peer)).toBeUndefined();
     expect(
-      refusalBetween({ ...peer, finality: { release: "0.2.0", identity: OWN_IDENTITY } }, host),
+      refusalBetween({ ...peer, finality: { release: "0.5.0", identity: OWN_IDENTITY } }, host),
     ).toBe(undefined);
   });
 
@@ -102,9 +115,9 @@ describe("a finalised node and an unfinalised node", () => {
 
 test.each([
   ["another cluster", { identity: FOREIGN_IDENTITY }, "correct --peers, and give each"],
-  ["an earlier release", {}, "start 'n2' with 0.3.0"],
+  ["an earlier release", {}, "start 'n2' with 0.6.0"],
 ])("a rejection reason splits into problem and advice: %s", (_name, nodeInfo, advice) => {
-  const reason = rejectionReason("0.2.0", { final: "0.3.0", ...nodeInfo }) ?? "";
+  const reason = rejectionReason("0.5.0", { final: "0.6.0", ...nodeInfo }) ?? "";
   const parts = partsOfRefusal(reason);
   expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
   expect(parts?.advice.startsWith(advice)).toBe(true);
@@ -113,7 +126,7 @@ test.each([
 });
 
 test("a finalised cluster rejects a member of another cluster, even on a later release", () => {
-  const reason = rejectionReason("0.3.0", { final: "0.2.0", identity: FOREIGN_IDENTITY });
+  const reason = rejectionReason("0.6.0", { final: "0.5.0", identity: FOREIGN_IDENTITY });
   expect(reason).toContain("'n2' belongs to another cluster of the same name");
   for (const part of [OWN_IDENTITY, FOREIGN_IDENTITY, "--peers", "--cluster-id", "--secret"]) {
     expect(reason).toContain(part);

@@ -216,7 +216,7 @@ function encoded(
 }
 
 const NEWER_PEER: NodeInfo = {
-  release: "0.3.0",
+  release: "9.0.0",
   features: ["newer-formats"],
   since: 0,
   identity: undefined,
@@ -363,18 +363,13 @@ describe("a valid request", () => {
   });
 });
 
-test.each([
-  ["newer-record", "damaged-record"],
-  ["newer-message", "damaged-message"],
-] as const)("the reason %s is sent as %s to a peer on release 0.1.0", (reason, legacyReason) => {
+test.each(["newer-record", "newer-message"] as const)("sends the reason %s unchanged", (reason) => {
   const { handle, responses } = setUp({
     read: (_key, _deadline, onResponse) => onResponse({ kind: "refused", reason }),
   });
-  handle(encoded({ kind: "read", key: KEY }), NEWER_PEER);
   handle(encoded({ kind: "read", key: KEY }));
   expect(responses.map((response) => decodeWriteResponse(response))).toEqual([
     { kind: "refused", reason },
-    { kind: "refused", reason: legacyReason },
   ]);
 });
 
@@ -496,16 +491,11 @@ describe("an invalid request", () => {
     for (const payload of [later, unknown]) {
       const { handle, responses, calls, telemetry } = setUp();
       handle(payload, NEWER_PEER);
-      handle(payload, { ...NEWER_PEER, features: [] });
-      handle(payload);
+      handle(payload, NEWER_PEER);
       expect(calls).toEqual([]);
       const newer = { kind: "refused", reason: "newer-message" };
-      expect(responses.map((response) => decodeWriteResponse(response))).toEqual([
-        newer,
-        damaged,
-        damaged,
-      ]);
-      expect(telemetry.lines).toMatchObject([{ level: "warn", fields: { release: "0.3.0" } }]);
+      expect(responses.map((response) => decodeWriteResponse(response))).toEqual([newer, newer]);
+      expect(telemetry.lines).toMatchObject([{ level: "warn", fields: { release: "9.0.0" } }]);
     }
   });
 

@@ -3,6 +3,7 @@ import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import type { PeerReport } from "../../../../src/ports/node-view.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { FEATURES } from "../../../../src/core/releases/features.ts";
 
 /** Makes each node report "<id>'s report". */
 function enableReports(...nodes: readonly VirtualNode[]): void {
@@ -44,21 +45,20 @@ test("a node collects each peer's status report, or the reason why it is missing
   expect(cluster.time.now() - startedAt).toBeLessThan(1_250);
 });
 
-test("a peer on a release without status reports is not sent the request", async () => {
+test("a peer older than 0.5.0 is reported as unreachable, with the reason for its rejection", async () => {
   const cluster = VirtualCluster.stopped();
-  const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  n2.handshakeOverrides = {
-    release: "0.4.0",
-    features: ["live-lists", "newer-formats", "usual-w"],
-  };
-  n3.isSilent = true;
+  cluster.node(2).handshakeOverrides = { release: "0.4.0" };
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.untilConnected();
-  expect(await collectReports(cluster, n1)).toEqual({
-    n2: "ready: it runs release 0.4.0, which does not send status reports",
-    n3: "ready: it runs release 0.1.0, which does not send status reports",
+  await cluster.time.advance(1_000);
+  expect(await collectReports(cluster, cluster.node(1))).toMatchObject({
+    n2: expect.stringMatching(/^unreachable: 'n2' runs release 0.4.0, and 'n1' needs peers on 0.5.0/),
   });
-  expect(cluster.requests.filter(({ kind }) => kind === "report")).toEqual([]);
+});
+
+test("a node still advertises the features that 0.5.0 and 0.6.0 check before they use them", () => {
+  expect(Object.keys(FEATURES)).toEqual(
+    expect.arrayContaining(["live-lists", "newer-formats", "usual-w", "reports"]),
+  );
 });
 
 test("concurrent callers share one report request per peer", async () => {

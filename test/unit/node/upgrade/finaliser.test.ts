@@ -28,19 +28,17 @@ function readIdentityEntry({ disk }: VirtualNode) {
   return { key, fields: decodeMeta(key, value) as Readonly<Record<string, unknown>> };
 }
 
-/** Kills a node that simulates release 0.1.0, and removes the identity fields that 0.1.0 would drop. */
+/** Kills a node that simulates release 0.5.0, and marks its data directory as last used by that release. */
 function killOldRelease(node: VirtualNode): void {
   node.kill();
   const { key, fields } = readIdentityEntry(node);
-  const { release: _, since: __, ...oldFields } = fields;
-  node.disk.overwrite(key, encodeMeta(key, oldFields));
-  node.isSilent = false;
+  node.disk.overwrite(key, encodeMeta(key, { ...fields, release: "0.5.0" }));
+  node.handshakeOverrides = {};
 }
 
-/** Starts three nodes, of which n3 runs release 0.1.0. */
+/** Starts three nodes, of which n3 runs release 0.5.0. */
 async function startMixed(cluster: VirtualCluster): Promise<void> {
-  // Like release 0.1.0, the node announces no release in its handshake.
-  cluster.node(3).isSilent = true;
+  cluster.node(3).handshakeOverrides = { release: "0.5.0" };
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
   await cluster.untilInSync();
@@ -93,14 +91,14 @@ describe("a new cluster", () => {
   });
 });
 
-describe("while a member runs release 0.1.0", () => {
+describe("while a member runs release 0.5.0", () => {
   test("neither automatic nor manual finalisation happens, and the configuration keeps the 0.1.0 format", async () => {
     const cluster = await openMixedCluster({ options: { finaliseAfterMs: 1_000 } });
     await cluster.time.advance(10_000);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
     for (const node of [cluster.node(1), cluster.node(2)]) {
       const refused = await failureOf(cluster.run(node.change(FINALISE)));
-      expect(refused).toMatchObject({ code: "upgrade-incomplete", message: "n3 runs 0.1.0" });
+      expect(refused).toMatchObject({ code: "upgrade-incomplete", message: "n3 runs 0.5.0" });
       expect(Object.keys(clusterConfigJson(node.clusterConfig))).toEqual([
         "version",
         "buckets",
@@ -157,7 +155,7 @@ describe("an upgrade", () => {
     const n3 = cluster.node(3);
     await cluster.time.advance(FINALISE_AFTER_MS / 2);
     n3.kill();
-    n3.isSilent = true;
+    n3.handshakeOverrides = { release: "0.5.0" };
     await cluster.run(n3.start());
     await cluster.time.advance(FINALISE_AFTER_MS);
     killOldRelease(n3);
@@ -290,11 +288,11 @@ describe("in a finalised cluster", () => {
     expect(readIdentityEntry(n2).fields).toMatchObject({ format: 2, startEpoch: 1 });
   });
 
-  test("a member that is rolled back to release 0.1.0 is rejected by its peers", async () => {
+  test("a member that is rolled back to release 0.5.0 is rejected by its peers", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     n3.kill();
-    n3.isSilent = true;
+    n3.handshakeOverrides = { release: "0.5.0" };
     await cluster.run(n3.start());
     await cluster.time.advance(3_000);
     for (const node of [n1, n2]) expect(node.isConnectedTo(n3)).toBe(false);

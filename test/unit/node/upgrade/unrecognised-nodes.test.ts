@@ -13,7 +13,7 @@ const FOREIGN_CLUSTER_ERROR =
 /** An unfinalised cluster with the same name and node ids, but its own data and buckets. */
 async function unfinalisedCluster({ buckets }: { buckets: number }): Promise<VirtualCluster> {
   const cluster = VirtualCluster.stopped({ seed: "another", options: { finaliseAfterMs: 0 } });
-  cluster.node(3).isSilent = true;
+  cluster.node(3).handshakeOverrides = { release: "0.5.0" };
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
   await cluster.untilInSync();
