@@ -1,29 +1,14 @@
 import { CHECKSUM_BYTES, isSound } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
-import {
-  decodeLww,
-  FORMAT_WITHOUT_RECENT,
-  isTombstone,
-  LWW_OVERHEAD_BYTES_MAX,
-  MODE_LWW,
-} from "./lww/lww-record.ts";
+import { decodeLww, isTombstone, LWW_OVERHEAD_BYTES_MAX } from "./lww/lww-record.ts";
 import type { LwwRecord } from "./lww/lww-record.ts";
-import {
-  decodeSiblings,
-  FORMAT,
-  MODE_SIBLINGS,
-  siblingsDigest,
-} from "./siblings/siblings-record.ts";
+import { decodeSiblings, siblingsDigest } from "./siblings/siblings-record.ts";
 import type { SiblingsRecord } from "./siblings/siblings-record.ts";
 import { INCREMENT_WINDOW_BYTES_MAX } from "./strong/increment-window.ts";
-import {
-  decodeStrong,
-  MODE_COUNTER,
-  MODE_STRONG,
-  STRONG_OVERHEAD_BYTES,
-} from "./strong/strong-record.ts";
+import { decodeStrong, STRONG_OVERHEAD_BYTES } from "./strong/strong-record.ts";
 import type { StrongRecord } from "./strong/strong-record.ts";
+import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_COUNTER, MODE_LWW, MODE_SIBLINGS, MODE_STRONG } from "./record-format.ts";
 
 /** What a replica stores for a key; the bucket's mode decides which of the three it is. */
 export type KvRecord = LwwRecord | SiblingsRecord | StrongRecord;

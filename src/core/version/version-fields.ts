@@ -16,6 +16,7 @@ export const FLAG_EXPIRY = 8;
 const FLAG_LEASE = 32;
 export const FLAGS_WITHOUT_EXPIRY = FLAG_TOMBSTONE | FLAG_CONTENT_TYPE | FLAG_CONTENT_ENCODING;
 export const FLAGS_KNOWN = FLAGS_WITHOUT_EXPIRY | FLAG_EXPIRY | FLAG_LEASE;
+export const FIELDS_BYTES_MAX = 8 + LEASE_BYTES + 3 * 256;
 
 export interface VersionFields {
   readonly expiresAt: number | undefined;

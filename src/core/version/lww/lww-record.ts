@@ -7,9 +7,7 @@ import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../recent-writes.ts";
 import type { RecentWrites } from "../recent-writes.ts";
-import { FORMAT } from "../siblings/siblings-record.ts";
-import { LEASE_BYTES } from "../strong/lease.ts";
-import {
+import { FIELDS_BYTES_MAX,
   fieldsBytes,
   FLAG_EXPIRY,
   FLAG_TOMBSTONE,
@@ -21,6 +19,7 @@ import {
   writeFields,
 } from "../version-fields.ts";
 import type { Version } from "../version.ts";
+import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_LWW } from "../record-format.ts";
 
 /**
  * The record of a key in an `lww` bucket: one version, and the key's recent writes. `bytes` is its encoding,
@@ -86,8 +85,6 @@ export class LwwRecord {
   }
 }
 
-export const FORMAT_WITHOUT_RECENT = 1;
-export const MODE_LWW = 1;
 const FLAGS_OFFSET = 2;
 /** The end of the flags, timestamp and actor. */
 const IDENTITY_END = FLAGS_OFFSET + 1 + 8 + ACTOR_BYTES;
@@ -95,7 +92,7 @@ const FIXED_BYTES = IDENTITY_END + 1 + CHECKSUM_BYTES;
 
 /** The most bytes that a record adds to its value: fixed fields, three short texts, expiry, lease, recent writes. */
 export const LWW_OVERHEAD_BYTES_MAX =
-  FIXED_BYTES + 3 * 256 + 8 + LEASE_BYTES + RECENT_MAX * RECENT_ENTRY_BYTES;
+  FIXED_BYTES + FIELDS_BYTES_MAX + RECENT_MAX * RECENT_ENTRY_BYTES;
 
 export function encodeRecord(key: RecordKey, version: Version, recent: RecentWrites): LwwRecord {
   const { content } = version;

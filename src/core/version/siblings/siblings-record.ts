@@ -12,9 +12,8 @@ import { RECENT_ENTRY_BYTES } from "../recent-writes.ts";
 import type { RecentWrites } from "../recent-writes.ts";
 import { Sibling } from "./sibling.ts";
 import type { Version } from "../version.ts";
+import { FORMAT, MODE_SIBLINGS } from "../record-format.ts";
 
-export const FORMAT = 2;
-export const MODE_SIBLINGS = 2;
 
 /** What a record knows of one actor: a row of its dotted version vector. */
 export interface ActorEntry {

@@ -6,15 +6,12 @@ import type { HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { ballotAfter, BALLOT_BYTES, NO_BALLOT, readBallot, writeBallot } from "./ballot.ts";
 import type { Ballot } from "./ballot.ts";
-import { decodeLww, MODE_LWW } from "../lww/lww-record.ts";
+import { decodeLww } from "../lww/lww-record.ts";
 import type { LwwRecord } from "../lww/lww-record.ts";
 import type { RecentWrites } from "../recent-writes.ts";
-import { FORMAT } from "../siblings/siblings-record.ts";
 import type { Version } from "../version.ts";
+import { FORMAT, MODE_COUNTER, MODE_LWW, MODE_STRONG } from "../record-format.ts";
 
-export const MODE_STRONG = 3;
-/** A register with a write-id window of increments. Written only with the feature `updates`. */
-export const MODE_COUNTER = 4;
 /** Bytes that a register (a {@link StrongRecord}) adds to the record that it holds and to its window. */
 export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + 2 + CHECKSUM_BYTES;
 

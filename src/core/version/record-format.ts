@@ -1,0 +1,11 @@
+/** The first byte of an encoded record. */
+export const FORMAT = 2;
+/** An `lww` record without recent writes. It is read, but no longer written. */
+export const FORMAT_WITHOUT_RECENT = 1;
+
+/** The second byte of an encoded record. */
+export const MODE_LWW = 1;
+export const MODE_SIBLINGS = 2;
+export const MODE_STRONG = 3;
+/** A register with a write-id window of increments. Written only with the feature `updates`. */
+export const MODE_COUNTER = 4;
