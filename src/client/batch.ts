@@ -32,6 +32,7 @@ import { touchTtlOf } from "./calls/touch-call.ts";
 import { unsupported } from "./responses/update-refusal.ts";
 import { keyBytes } from "./calls/target.ts";
 import { textBytes } from "./text-bytes.ts";
+import type { KeyOperation } from "../core/key-operations.ts";
 
 interface Keyed {
   readonly key: string | Uint8Array;
@@ -167,7 +168,7 @@ const PARTS = ["op", "key", "value"];
 const UNFIT = ["wait", "lease", ...INCREMENT_ONLY];
 
 /** @throws TypeError for an unknown operation or option */
-function checkOperation(operation: Operation): void {
+function checkOperation(operation: { readonly op: KeyOperation }): void {
   const { op } = operation;
   switch (op) {
     case "get":
@@ -181,7 +182,7 @@ function checkOperation(operation: Operation): void {
       return checkOptions(operation, PUT_ONLY, PARTS);
     default:
       throw new TypeError(
-        `an operation's op must be get, put, delete, touch or increment, not ${shown(op)}`,
+        `an operation's op must be get, put, delete, touch or increment, not ${shown(op satisfies never)}`,
       );
   }
 }

@@ -60,6 +60,7 @@ import { WriteIds } from "./write-ids.ts";
 import { checkWritable } from "../core/mirror/mirror.ts";
 import { RecordFeed } from "./mirror/record-feed.ts";
 import type { RecordFeedModules } from "./mirror/record-feed.ts";
+import { labelOfWrite } from "../core/key-operations.ts";
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
@@ -205,7 +206,7 @@ export class Coordinator implements Operations {
     const refused = refusedOutcome(request);
     const begun = this.#modules.clock.now();
     const until = this.#admission.endOf(begun, timeoutMs);
-    const op = content === undefined && request.update === undefined ? "delete" : "write";
+    const op = labelOfWrite(content, request.update);
     const wanted = { op, bucket: request.bucket } as const;
     const configWait = this.#admission.caughtUp(refused, until, wanted);
     if (configWait !== undefined) await configWait;

@@ -12,6 +12,7 @@ import { FEATURES } from "../core/releases/features.ts";
 import type { Placement, QuorumChoice } from "../ports/operations.ts";
 import { checkReadable } from "../core/mirror/mirror.ts";
 import type { Mirror } from "../core/mirror/mirror.ts";
+import { KEY_OPERATIONS } from "../core/key-operations.ts";
 
 /** A key's bucket and replicas, resolved from the cluster configuration. */
 export interface Target {
@@ -65,8 +66,9 @@ export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket
   const properties = propertiesOf(config, request.bucket);
   checkReadable(config, request.bucket);
   checkModeCompatibility(request.bucket, properties.mode, request);
-  if (request.update !== undefined && !isFinal(config, FEATURES.updates.since)) {
-    throw notFinal("touches and increments are available", "updates");
+  const feature = request.update && KEY_OPERATIONS[request.update.kind].update.feature;
+  if (feature !== undefined && !isFinal(config, FEATURES[feature].since)) {
+    throw notFinal("touches and increments are available", feature);
   }
   if (request.wait !== undefined && !isFinal(config, FEATURES["wait-queues"].since)) {
     throw notFinal("writes can wait", "wait-queues");

@@ -1,5 +1,6 @@
 import { FAILURE_REPLIES, rejection } from "./haproxy-problem.ts";
 import type { ProxySettings } from "./settings.ts";
+import { WRITE_METHODS } from "../../core/key-operations.ts";
 
 /** The side that faces clients: ids, routes, limits and HAProxy's own errors. */
 export function haproxyFrontend({ certificate }: ProxySettings): string {
@@ -12,7 +13,7 @@ frontend public from front
     http-request wait-for-body time 60s
 
     acl read method GET HEAD
-    acl write method PUT DELETE PATCH POST
+    acl write method ${WRITE_METHODS.join(" ")}
     acl post method POST
     acl batch path /v1/batch
     acl replication path_reg ^/v1/mirrors/[a-z0-9][a-z0-9._-]*/replication$

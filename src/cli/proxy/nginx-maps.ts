@@ -1,6 +1,7 @@
 import { ERROR_DOCS } from "../../core/error-docs.ts";
 import { ERRORS } from "../../core/errors.ts";
 import type { ErrorCode } from "../../core/errors.ts";
+import { alternatives, KEY_METHODS, WRITE_METHODS } from "../../core/key-operations.ts";
 
 /** The errors that nginx reports itself, with their `detail`. */
 const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
@@ -9,7 +10,7 @@ const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
     "route-not-found",
     "nginx proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch and /v1/errors/{code}",
   ],
-  ["method-not-allowed", "use GET, HEAD, PUT, DELETE, PATCH or POST for a key"],
+  ["method-not-allowed", `use ${alternatives(KEY_METHODS)} for a key`],
   ["value-too-large", "a value is limited to 1 MiB and a batch to 4 MiB"],
   ["uri-too-long", "the request line must stay within 8 KiB"],
   ["headers-too-large", "each header must stay within 8 KiB, all together within 32 KiB"],
@@ -44,7 +45,7 @@ export const NGINX_MAPS = String.raw`    # ---- request classification ---------
     map "$kv_method $request_uri" $kv_op {
         "~^POST /v1/batch(\?|$)" batch;
         "~^POST /v1/mirrors/" read;
-        "~^(PUT|DELETE|PATCH|POST) " write;
+        "~^(${WRITE_METHODS.join("|")}) " write;
         default read;
     }
     map $request_uri $kv_replication {
@@ -81,7 +82,7 @@ export const NGINX_MAPS = String.raw`    # ---- request classification ---------
     # An increment or a batch that says it is a retry gets no id: a new one would make an increment count twice.
     map "$kv_method $http_kv_attempt|$http_kv_write_id" $kv_write_id {
         "~^POST 1?\|$" $request_id;
-        "~^(PUT|DELETE|PATCH) [^|]*\|$" $request_id;
+        "~^(${WRITE_METHODS.filter((method) => method !== "POST").join("|")}) [^|]*\|$" $request_id;
         default $http_kv_write_id;
     }
     # KV-Attempt: 1 tells the node that the id is new.
@@ -116,7 +117,7 @@ export const NGINX_MAPS = String.raw`    # ---- request classification ---------
         default '"writeId":"$problem_write_id",';
     }
     map $status $problem_allow {
-        405 "GET, HEAD, PUT, DELETE, PATCH, POST";
+        405 "${KEY_METHODS.join(", ")}";
     }
     map "$kv_method $kv_stream $status" $problem_is_event {
         "~^GET stream 50[24]$" 1;

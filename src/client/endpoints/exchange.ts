@@ -3,9 +3,10 @@ import { concatBytes } from "../../core/encoding/bytes.ts";
 import type { HttpResponse } from "../responses/response.ts";
 import { onAbort } from "../shared-signal.ts";
 import { TIMER_MS_MAX } from "./timer.ts";
+import type { KeyMethod } from "../../core/key-operations.ts";
 
 export interface HttpRequest {
-  readonly method: "GET" | "PUT" | "DELETE" | "POST" | "PATCH";
+  readonly method: KeyMethod;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string | undefined;

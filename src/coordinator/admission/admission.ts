@@ -15,6 +15,7 @@ import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import type { RunningOperations } from "./running-operations.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { BatchPacer } from "./batch-pacer.ts";
+import type { OperationLabel } from "../../core/key-operations.ts";
 
 export interface AdmissionOptions extends OperationLogOptions {
   readonly requestTimeoutMs: number;
@@ -47,7 +48,7 @@ export interface AdmissionModules {
 
 /** Identifies a request before its bucket has been looked up. */
 export interface AdmissionRequest {
-  readonly op: "read" | "write" | "delete" | "explain" | "list" | "changes";
+  readonly op: OperationLabel | "explain" | "list" | "changes";
   readonly bucket: BucketName;
 }
 

@@ -9,6 +9,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Traced } from "../../ports/operations.ts";
 import type { LogFields, Telemetry } from "../../ports/telemetry.ts";
 import type { Deadline, Phase } from "../rounds/deadline.ts";
+import type { OperationLabel } from "../../core/key-operations.ts";
 
 const LINES_PER_SECOND = 10;
 const LINES_AT_ONCE = 50;
@@ -22,7 +23,7 @@ export interface OperationLogOptions {
 }
 
 export interface EndedOperation {
-  readonly op: "read" | "write" | "delete" | "explain" | "list" | "changes" | "mint";
+  readonly op: OperationLabel | "explain" | "list" | "changes" | "mint";
   readonly mode: Mode | undefined;
   /** undefined: the operation concerned many keys. */
   readonly key: RecordKey | undefined;

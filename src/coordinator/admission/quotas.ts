@@ -159,7 +159,7 @@ export class Quotas {
   #bytesOf({ bucket, key, update }: Write, content: Received["content"]): number {
     if (this.#quotaOf(bucket) === undefined) return 0;
     if (content !== undefined) return key.length + content.value.length;
-    return update?.kind === "increment" ? key.length + COUNTER_BYTES : 0;
+    return { delete: 0, touch: 0, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
   }
 
   #quotaOf(bucket: BucketName): number | undefined {

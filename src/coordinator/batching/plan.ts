@@ -8,6 +8,8 @@ import type { BatchItem } from "../../ports/operations.ts";
 import { quorumOf, targetOf } from "../target.ts";
 import type { Target } from "../target.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
+import type { OperationLabel } from "../../core/key-operations.ts";
+import { labelOfWrite } from "../../core/key-operations.ts";
 
 export type ReadItem = Extract<BatchItem, { kind: "read" }>;
 export type WriteItem = Extract<BatchItem, { kind: "write" }>;
@@ -27,7 +29,7 @@ export type Subgroup<I extends BatchItem> = [GroupedKey<I>, ...GroupedKey<I>[]];
 
 /** Items that go through their rounds together, because they share their bucket and quorum settings. */
 export interface Group<I extends BatchItem = BatchItem> {
-  readonly op: "read" | "write" | "delete";
+  readonly op: OperationLabel;
   /** Represents the group. */
   readonly first: GroupedKey<I>;
   /** In the order of the batch, including `first`. */
@@ -77,7 +79,7 @@ export class Planner {
     const { target } = key;
     const item: BatchItem = key.item;
     const isRead = item.kind === "read";
-    const op = isRead ? "read" : item.content === undefined ? "delete" : "write";
+    const op = isRead ? "read" : labelOfWrite(item.content, item.update);
     const quorumSize = isRead ? quorumOf("r", item.r, target) : quorumOf("w", item.w, target);
     const durability = isRead ? undefined : (item.durability ?? target.properties.durability);
     const valueBytes = isRead ? 0 : (item.content?.value.length ?? 0);

@@ -29,9 +29,10 @@ export function planOver(plan: ForwardPlan, present: Version | undefined): Write
     const renews = held !== "plain" && plan.condition !== undefined && plan.leasing !== "requested";
     return renews ? { ...plan, leasing: held } : plan;
   }
-  if (plan.update.kind !== "touch" || present === undefined) {
+  if (plan.update.kind === "increment" || present === undefined) {
     throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
   }
+  plan.update.kind satisfies "touch";
   // A conditional touch is how the HTTP recipe renews a lock, which tells it from a token that 0.6.0 wrote.
   const renewed = plan.condition === undefined ? held : "requested";
   const leasing = held === "plain" ? plan.leasing : renewed;

@@ -3,6 +3,7 @@ import { KvError } from "../errors.ts";
 import type { BucketName } from "../ids.ts";
 import type { Condition } from "../version/strong/condition.ts";
 import type { Update } from "../version/strong/update.ts";
+import { KEY_OPERATIONS } from "../key-operations.ts";
 
 /** Request options that not every mode supports. */
 export interface ModeChoices {
@@ -27,10 +28,7 @@ export function checkModeCompatibility(bucket: BucketName, mode: Mode, choices: 
   }
   if (mode !== "strong") {
     if (choices.update !== undefined) {
-      const risk =
-        choices.update.kind === "touch"
-          ? "a touch could bring back an overwritten or deleted value"
-          : "concurrent increments would be lost";
+      const { risk } = KEY_OPERATIONS[choices.update.kind].update;
       const detail = `bucket '${bucket}' has mode ${mode}, in which ${risk}; use a strong bucket: kv bucket create NAME --mode strong`;
       throw new KvError("bucket-mode-unfit", detail);
     }

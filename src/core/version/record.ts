@@ -8,7 +8,14 @@ import type { SiblingsRecord } from "./siblings/siblings-record.ts";
 import { INCREMENT_WINDOW_BYTES_MAX } from "./strong/increment-window.ts";
 import { decodeStrong, STRONG_OVERHEAD_BYTES } from "./strong/strong-record.ts";
 import type { StrongRecord } from "./strong/strong-record.ts";
-import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_COUNTER, MODE_LWW, MODE_SIBLINGS, MODE_STRONG } from "./record-format.ts";
+import {
+  FORMAT,
+  FORMAT_WITHOUT_RECENT,
+  MODE_COUNTER,
+  MODE_LWW,
+  MODE_SIBLINGS,
+  MODE_STRONG,
+} from "./record-format.ts";
 
 /** What a replica stores for a key; the bucket's mode decides which of the three it is. */
 export type KvRecord = LwwRecord | SiblingsRecord | StrongRecord;

@@ -5,7 +5,17 @@ import type { ClusterSecret, Secret } from "../../../src/core/access/cluster-sec
 import { parseNodeId } from "../../../src/core/ids.ts";
 import { FRESH_SESSION } from "../../../src/core/session/session.ts";
 import { SessionTokens } from "../../../src/core/session/session-tokens.ts";
-import { CLUSTER, connected, membersOnLoopback, ONE, openPeer, pair, reasonOf, TWO, until } from "../support/peers.ts";
+import {
+  CLUSTER,
+  connected,
+  membersOnLoopback,
+  ONE,
+  openPeer,
+  pair,
+  reasonOf,
+  TWO,
+  until,
+} from "../support/peers.ts";
 import type { OpenPeer } from "../support/peers.ts";
 
 type Secrets = readonly [Secret, ...Secret[]];
@@ -74,17 +84,20 @@ test.each<[string, Secret]>([
   },
 );
 
-test.each(["new", "old"])("connects at the first attempt to a peer that has only the %s secret", async (knows) => {
-  const { members, one, two } = await pair();
-  await using _listener = await openPeer(two, members, { secret: knows });
-  await using dialler = await openPeer(one, members, {
-    secret: "new",
-    former: ["old"],
-  });
-  await connected(dialler.transport, TWO);
-  expect(dialler.secret.signer).toBe(knows === "new" ? 0 : 1);
-  expect(dialler.telemetry.count("peerConnections", TWO, "failed")).toBe(0);
-});
+test.each(["new", "old"])(
+  "connects at the first attempt to a peer that has only the %s secret",
+  async (knows) => {
+    const { members, one, two } = await pair();
+    await using _listener = await openPeer(two, members, { secret: knows });
+    await using dialler = await openPeer(one, members, {
+      secret: "new",
+      former: ["old"],
+    });
+    await connected(dialler.transport, TWO);
+    expect(dialler.secret.signer).toBe(knows === "new" ? 0 : 1);
+    expect(dialler.telemetry.count("peerConnections", TWO, "failed")).toBe(0);
+  },
+);
 
 test("signing switches to the new secret when the last member with the old one leaves", async () => {
   const { members, one, two } = await pair();
@@ -100,7 +113,9 @@ test("a node with neither secret is rejected, and the rejection is logged withou
   const { members, one, two } = await pair();
   await using listener = await openPeer(two, members, { secret: "new", former: ["old"] });
   await using dialler = await openPeer(one, members, { secret: "s3cret" });
-  await until("the handshake is rejected", () => reasonOf(dialler.transport, TWO).includes("refused"));
+  await until("the handshake is rejected", () =>
+    reasonOf(dialler.transport, TWO).includes("refused"),
+  );
   expect(reasonOf(dialler.transport, TWO)).toBe(
     "refused: the peer does not accept this node's secret",
   );

@@ -7,7 +7,8 @@ import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../recent-writes.ts";
 import type { RecentWrites } from "../recent-writes.ts";
-import { FIELDS_BYTES_MAX,
+import {
+  FIELDS_BYTES_MAX,
   fieldsBytes,
   FLAG_EXPIRY,
   FLAG_TOMBSTONE,

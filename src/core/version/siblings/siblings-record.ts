@@ -14,7 +14,6 @@ import { Sibling } from "./sibling.ts";
 import type { Version } from "../version.ts";
 import { FORMAT, MODE_SIBLINGS } from "../record-format.ts";
 
-
 /** What a record knows of one actor: a row of its dotted version vector. */
 export interface ActorEntry {
   readonly actor: ActorId;

@@ -51,7 +51,9 @@ test("a peer older than 0.5.0 is reported as unreachable, with the reason for it
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.time.advance(1_000);
   expect(await collectReports(cluster, cluster.node(1))).toMatchObject({
-    n2: expect.stringMatching(/^unreachable: 'n2' runs release 0.4.0, and 'n1' needs peers on 0.5.0/),
+    n2: expect.stringMatching(
+      /^unreachable: 'n2' runs release 0.4.0, and 'n1' needs peers on 0.5.0/,
+    ),
   });
 });
 

@@ -4,6 +4,7 @@ import { UNCOUNTED_BYTES_MAX } from "../request/client-bytes.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import { knownHeaders } from "./known-headers.ts";
 import type { KnownHeaders } from "./known-headers.ts";
+import { WRITE_METHODS } from "../../../../core/key-operations.ts";
 
 /** Limit on the request line and headers together. */
 const HEAD_LENGTH_MAX = 4 * 1024;
@@ -11,8 +12,9 @@ const HEAD_LENGTH_MAX = 4 * 1024;
  * Matches requests for a key, a listing or a batch. Excludes `wait`: a long poll must notice when its client
  * disconnects, and a paused socket hides that.
  */
-const REQUEST_LINE =
-  /^(GET|PUT|DELETE|PATCH|POST) (\/v1\/(?:batch|kv(?:64)?\/[\w.~%!$&'()*+,;=:@/-]+)(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP\/1\.1$/;
+const REQUEST_LINE = new RegExp(
+  String.raw`^(GET|${WRITE_METHODS.join("|")}) (/v1/(?:batch|kv(?:64)?/[\w.~%!$&'()*+,;=:@/-]+)(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP/1\.1$`,
+);
 const EMPTY_LINE = "\r\n\r\n";
 
 interface Parts {

@@ -11,6 +11,8 @@ import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
 import type { QuorumChoice } from "../../../../ports/operations.ts";
 import { queryBytes } from "./percent.ts";
 import type { RequestHead } from "./request-head.ts";
+import { isKeyOperation, KEY_OPERATIONS } from "../../../../core/key-operations.ts";
+import type { KeyOperation } from "../../../../core/key-operations.ts";
 
 export interface Parameters {
   readonly r: QuorumChoice | undefined;
@@ -87,29 +89,8 @@ const NONE: Parameters = {
   acceptDataLoss: false,
   seconds: undefined,
 };
-/** The kind of request, which determines the allowed parameters. */
-type RequestKind =
-  | "read"
-  | "put"
-  | "delete"
-  | "touch"
-  | "increment"
-  | "explain"
-  | "changes"
-  | "stream"
-  | "document"
-  | "removal"
-  | "list"
-  | "batch"
-  | "measurement"
-  | "differences"
-  | "plain";
-const ALLOWED: Readonly<Record<RequestKind, readonly string[]>> = {
-  read: ["r", "timeout", "version", "wait"],
-  put: ["w", "timeout", "durability", "ttl", "wait", "lease"],
-  delete: ["w", "timeout", "durability"],
-  touch: ["ttl", "timeout"],
-  increment: ["increment", "min", "max", "ttl", "timeout"],
+/** The query parameters of the requests that are not key operations. */
+const ALLOWED = {
   explain: ["explain", "timeout"],
   changes: ["prefix", "since", "limit", "values", "wait", "timeout"],
   stream: ["prefix", "since", "values"],
@@ -132,7 +113,7 @@ const ALLOWED: Readonly<Record<RequestKind, readonly string[]>> = {
   ],
   differences: ["after", "timeout"],
   plain: [],
-};
+} as const;
 /**
  * The known KV headers; any other is rejected, never ignored. A client may send the same set with every request, and
  * they have no effect where they do not apply. A batch is the exception: it has no session and takes contexts per
@@ -160,9 +141,11 @@ const DOT = /^[0-9a-f]{24}-[0-9a-z]{1,11}$/;
 const HEADER_TEXT = /^[\x20-\x7e]*$/;
 
 /** @throws KvError `parameter-invalid` naming the parameter */
-export function parseQuery(query: string, kind: RequestKind): Parameters {
+export function parseQuery(query: string, kind: KeyOperation | keyof typeof ALLOWED): Parameters {
   if (query === "") return NONE;
-  const allowed = ALLOWED[kind];
+  const allowed: readonly string[] = isKeyOperation(kind)
+    ? KEY_OPERATIONS[kind].query
+    : ALLOWED[kind];
   const values = new Map<string, string>();
   for (const pair of query.split("&")) {
     const [name = "", value = "", ...rest] = pair.split("=");

@@ -4,7 +4,7 @@ import type { Increment, Touch } from "../../../../core/version/strong/update.ts
 import type { Parameters } from "./parameters.ts";
 
 /** What the client says about earlier attempts of an increment. */
-interface Attempts {
+export interface Attempts {
   readonly writeId: string | undefined;
   /** undefined if the request does not number its attempt. */
   readonly attempt: number | undefined;

@@ -21,23 +21,25 @@ import {
 } from "../request/parameters.ts";
 import type { Parameters } from "../request/parameters.ts";
 import { touchOf, incrementOf } from "../request/updates.ts";
+import type { Attempts } from "../request/updates.ts";
+import {
+  alternatives,
+  isKeyOperation,
+  KEY_OPERATION_NAMES,
+  KEY_OPERATIONS,
+} from "../../../../core/key-operations.ts";
+import type { KeyOperation } from "../../../../core/key-operations.ts";
+import type { Update } from "../../../../core/version/strong/update.ts";
 
 const PUT_FIELDS = ["value", "value64", "contentType", "contentEncoding"] as const;
 const WRITE_FIELDS = ["writeId", "attempt", "context", "ifMatch", "ifNoneMatch"] as const;
 /** The fields of an operation that a single request does not have in its query. */
-const FIELDS: Readonly<Record<Op, readonly string[]>> = {
+const FIELDS: Readonly<Record<KeyOperation, readonly string[]>> = {
   get: ["op", "bucket", "key", "key64"],
   put: ["op", "bucket", "key", "key64", ...WRITE_FIELDS, ...PUT_FIELDS],
   delete: ["op", "bucket", "key", "key64", ...WRITE_FIELDS],
   touch: ["op", "bucket", "key", "key64", ...WRITE_FIELDS],
   increment: ["op", "bucket", "key", "key64", ...WRITE_FIELDS, "by", "after"],
-};
-const QUERY_FIELDS: Readonly<Record<Op, readonly string[]>> = {
-  get: ["r"],
-  put: ["w", "durability", "ttl"],
-  delete: ["w", "durability"],
-  touch: ["ttl"],
-  increment: ["min", "max", "ttl"],
 };
 const KEY = { name: "key", encoding: "unpadded base64url", decode: fromBase64url };
 const VALUE = { name: "value", encoding: "base64", decode: fromBase64 };
@@ -51,7 +53,6 @@ const QUERY_FORMS: Readonly<Record<string, string>> = {
   min: "an integer",
   max: "an integer",
 };
-type Op = "get" | "put" | "delete" | "touch" | "increment";
 /** An object from `JSON.parse`. No known field has the name of an inherited property. */
 type Fields = Readonly<Record<string, unknown> & Partial<Record<FieldName, unknown>>>;
 type FieldName =
@@ -80,7 +81,7 @@ export class BatchItemParser {
   readonly #attempt: number | undefined;
   readonly #idPrefix: string | undefined;
   /** The previous operation's options, which the next one usually repeats. */
-  #last: { op: Op; query: string; parameters: Parameters } | undefined;
+  #last: { op: KeyOperation; query: string; parameters: Parameters } | undefined;
 
   constructor({ writeId, attempt }: BatchHeaders, traced: Traced) {
     this.#traced = traced;
@@ -115,16 +116,7 @@ export class BatchItemParser {
       bucket,
       key,
       content: op === "put" ? contentOf(operation) : undefined,
-      update:
-        op === "increment"
-          ? incrementOf(operandsOf(operation, parameters), {
-              writeId,
-              attempt,
-              after: textOf("after", operation.after),
-            })
-          : op === "touch"
-            ? touchOf(parameters)
-            : undefined,
+      update: updateOf(op, operation, parameters, { writeId, attempt }),
       w: parameters.w,
       durability: parameters.durability,
       ttlSeconds: parameters.ttlSeconds,
@@ -142,10 +134,10 @@ export class BatchItemParser {
     };
   }
 
-  #parametersOf(fields: Fields, op: Op): Parameters {
+  #parametersOf(fields: Fields, op: KeyOperation): Parameters {
     const query = queryOf(fields, op);
     if (this.#last?.op !== op || this.#last.query !== query) {
-      this.#last = { op, query, parameters: parseQuery(query, op === "get" ? "read" : op) };
+      this.#last = { op, query, parameters: parseQuery(query, op) };
     }
     return this.#last.parameters;
   }
@@ -168,13 +160,11 @@ function isObject(json: unknown): json is Fields {
   return typeof json === "object" && json !== null && !Array.isArray(json);
 }
 
-function opOf({ op }: Fields): Op {
-  if (op === "get" || op === "put" || op === "delete" || op === "touch" || op === "increment") {
-    return op;
-  }
+function opOf({ op }: Fields): KeyOperation {
+  if (isKeyOperation(op)) return op;
   throw new KvError(
     "request-invalid",
-    "the field 'op' of an operation must be get, put, delete, touch or increment",
+    `the field 'op' of an operation must be ${alternatives(KEY_OPERATION_NAMES)}`,
   );
 }
 
@@ -183,11 +173,18 @@ function attemptOf({ attempt }: Fields): number | undefined {
   return parseAttempt("attempt", typeof attempt === "number" ? String(attempt) : "");
 }
 
-function operandsOf(
-  { by = 1 }: Fields,
-  { min, max }: Parameters,
-): Pick<Parameters, "increment" | "min" | "max"> {
-  return { increment: parseInteger("by", wordOf("by", by)), min, max };
+function updateOf(
+  op: Exclude<KeyOperation, "get">,
+  { by = 1, after }: Fields,
+  parameters: Parameters,
+  { writeId, attempt }: Omit<Attempts, "after">,
+): Update | undefined {
+  if (op === "put" || op === "delete") return undefined;
+  if (op === "touch") return touchOf(parameters);
+  op satisfies "increment";
+  const { min, max } = parameters;
+  const increment = parseInteger("by", wordOf("by", by));
+  return incrementOf({ increment, min, max }, { writeId, attempt, after: textOf("after", after) });
 }
 
 /** A field's value as the text of a query parameter. */
@@ -201,15 +198,16 @@ function wordOf(name: string, value: unknown): string {
 }
 
 /** The query string of the equivalent single request. Every field is checked, so that none is ignored. */
-function queryOf(fields: Fields, op: Op): string {
-  const [known, ofQuery] = [FIELDS[op], QUERY_FIELDS[op]];
+function queryOf(fields: Fields, op: KeyOperation): string {
+  const known = FIELDS[op];
+  const ofQuery: readonly string[] = KEY_OPERATIONS[op].batchQuery;
   let query = "";
   for (const name of Object.keys(fields)) {
     if (known.includes(name)) continue;
     if (!ofQuery.includes(name)) {
       throw new KvError(
         "parameter-invalid",
-        `the field ${excerpt(name)} is not accepted: ${op === "increment" ? "an" : "a"} ${op} takes ${[...known, ...ofQuery].join(", ")}`,
+        `the field ${excerpt(name)} is not accepted: ${/^[aeiou]/.test(op) ? "an" : "a"} ${op} takes ${[...known, ...ofQuery].join(", ")}`,
       );
     }
     const value = fields[name];

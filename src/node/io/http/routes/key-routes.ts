@@ -39,6 +39,8 @@ import {
 import { parseKeyTarget } from "../request/target.ts";
 import type { KeyTarget } from "../request/target.ts";
 import type { RequestHead } from "../request/request-head.ts";
+import { KEY_OPERATION_NAMES, KEY_OPERATIONS } from "../../../../core/key-operations.ts";
+import type { KeyOperation } from "../../../../core/key-operations.ts";
 
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /**
@@ -54,6 +56,14 @@ export interface KeyRouteModules {
   readonly diagnostics: Pick<Diagnostics, "hotKeys">;
 }
 
+const HANDLERS: Readonly<Record<KeyOperation, typeof getKey>> = {
+  get: getKey,
+  put: putKey,
+  delete: deleteKey,
+  touch: touchKey,
+  increment: incrementKey,
+};
+
 /** `/v1/kv/{bucket}/{key}` and `/v1/kv64/{bucket}/{base64url}`. */
 export function handleKey(exchange: Exchange, modules: KeyRouteModules): Promise<void> {
   const { method, url = "" } = exchange.request;
@@ -63,11 +73,8 @@ export function handleKey(exchange: Exchange, modules: KeyRouteModules): Promise
   exchange.access.authorize({ role: isWrite ? "writer" : "reader", bucket, key });
   exchange.access.charge(1, renewsOrReleases(exchange.request, target) ? "leases" : "general");
   modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
-  if (method === "PUT") return putKey(exchange, target, modules);
-  if (method === "DELETE") return deleteKey(exchange, target, modules);
-  if (method === "PATCH") return touchKey(exchange, target, modules);
-  if (method === "POST") return incrementKey(exchange, target, modules);
-  return getKey(exchange, target, modules);
+  const op = KEY_OPERATION_NAMES.find((name) => KEY_OPERATIONS[name].method === method);
+  return HANDLERS[op ?? "get"](exchange, target, modules);
 }
 
 /** Whether the request has the form of a lease's renewal or release. */
@@ -88,7 +95,7 @@ async function getKey(
   const { operations, view, dates } = modules;
   checkKvHeaders(request);
   checkConditionals(request, "read");
-  const { r, timeoutMs, version: dot, wait } = parseQuery(query, "read");
+  const { r, timeoutMs, version: dot, wait } = parseQuery(query, "get");
   if (wait && dot !== undefined) {
     throw new KvError(
       "parameter-invalid",

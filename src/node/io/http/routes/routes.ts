@@ -23,6 +23,7 @@ import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import { handleRepair } from "./repair-route.ts";
 import { showRouting } from "./routing-route.ts";
 import { handleUpgrade } from "./upgrade-route.ts";
+import { KEY_METHODS } from "../../../../core/key-operations.ts";
 
 export type RouteModules = ChangesRouteModules &
   DebugRouteModules &
@@ -33,7 +34,7 @@ export type RouteModules = ChangesRouteModules &
   NodeRouteModules &
   NodesRouteModules;
 
-type Method = "GET" | "HEAD" | "PUT" | "DELETE" | "POST" | "PATCH";
+type Method = (typeof KEY_METHODS)[number];
 
 export interface Route {
   /** The path as in docs/openapi.yaml. Requests are matched by the text before the first "{" and after the last "}". */
@@ -48,7 +49,6 @@ export interface Route {
 
 const READ = ["GET", "HEAD"] as const;
 const ALL = ["GET", "HEAD", "PUT", "DELETE"] as const;
-const KEY = [...ALL, "PATCH", "POST"] as const;
 
 /** Keys cannot be empty, so the path of the empty key lists the bucket. */
 const LIST: Route = { path: "/v1/kv/{bucket}/", methods: READ, handle: handleList };
@@ -56,8 +56,8 @@ const LIST: Route = { path: "/v1/kv/{bucket}/", methods: READ, handle: handleLis
 /** The one table of routes; docs/openapi.yaml describes these and no others. */
 export const ROUTES: readonly Route[] = [
   LIST,
-  { path: "/v1/kv/{bucket}/{key}", methods: KEY, handle: handleKey },
-  { path: "/v1/kv64/{bucket}/{key}", methods: KEY, handle: handleKey },
+  { path: "/v1/kv/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey },
+  { path: "/v1/kv64/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey },
   { path: "/v1/changes/{bucket}", methods: READ, handle: handleChanges },
   { path: "/v1/routing/{bucket}", methods: ["GET"], handle: showRouting },
   { path: "/v1/buckets/{bucket}", methods: ALL, handle: handleBucket },

@@ -40,7 +40,7 @@ const WELL_FORMED: Readonly<Record<string, RegExp>> = {
   wait: /^$/,
 };
 const ALLOWED_PARAMETERS = {
-  read: ["r", "timeout", "version", "wait"],
+  get: ["r", "timeout", "version", "wait"],
   put: ["w", "timeout", "durability", "ttl", "wait"],
   delete: ["w", "timeout", "durability"],
 } as const;
@@ -53,12 +53,12 @@ describe("the query string", () => {
     },
   );
 
-  test.each(["read", "put", "delete"] as const)("may be empty on a %s", (kind) => {
+  test.each(["get", "put", "delete"] as const)("may be empty on a %s", (kind) => {
     expect(parseQuery("", kind)).toEqual(DEFAULTS);
   });
 
   test("accepts r and timeout on a read; w, timeout and durability on a write; and ttl on a put", () => {
-    expect(parseQuery("r=2&timeout=500", "read")).toEqual({ ...DEFAULTS, r: 2, timeoutMs: 500 });
+    expect(parseQuery("r=2&timeout=500", "get")).toEqual({ ...DEFAULTS, r: 2, timeoutMs: 500 });
     expect(parseQuery("durability=async&w=all&timeout=1", "delete")).toEqual({
       ...DEFAULTS,
       w: "all",
@@ -69,21 +69,21 @@ describe("the query string", () => {
   });
 
   test.each([
-    ["read", "w=1", "takes r, timeout, version"],
-    ["read", "durability=sync", "takes r, timeout, version"],
+    ["get", "w=1", "takes r, timeout, version"],
+    ["get", "durability=sync", "takes r, timeout, version"],
     ["put", "r=1", "takes w, timeout, durability, ttl"],
     ["put", "sloppy", "takes w, timeout, durability, ttl"],
     ["delete", "ttl=1", "takes w, timeout, durability"],
-    ["read", "R=1", "takes r, timeout, version"],
-    ["read", "%72=1", "takes r, timeout, version"],
-    ["read", "__proto__=1", "takes r, timeout, version"],
-    ["read", "r=1&", "takes r, timeout, version"],
-    ["read", "&r=1", "takes r, timeout, version"],
-    ["read", "?r=1", "takes r, timeout, version"],
-    ["read", "r=1;timeout=5", "takes r, timeout, version"],
-    ["read", "r=1,2", "r must be"],
-    ["read", "r==1", "takes r, timeout, version"],
-    ["read", "=1", "takes r, timeout, version"],
+    ["get", "R=1", "takes r, timeout, version"],
+    ["get", "%72=1", "takes r, timeout, version"],
+    ["get", "__proto__=1", "takes r, timeout, version"],
+    ["get", "r=1&", "takes r, timeout, version"],
+    ["get", "&r=1", "takes r, timeout, version"],
+    ["get", "?r=1", "takes r, timeout, version"],
+    ["get", "r=1;timeout=5", "takes r, timeout, version"],
+    ["get", "r=1,2", "r must be"],
+    ["get", "r==1", "takes r, timeout, version"],
+    ["get", "=1", "takes r, timeout, version"],
   ] as const)("on a %s, rejects '%s' and says what is valid", (kind, query, detail) => {
     const error = thrownBy(() => parseQuery(query, kind));
     expect(error).toMatchObject(REFUSED);
@@ -91,7 +91,7 @@ describe("the query string", () => {
   });
 
   test.each([
-    ["read", "r=1&r=1", "'r' is given twice"],
+    ["get", "r=1&r=1", "'r' is given twice"],
     ["delete", "timeout=5&w=1&timeout=6", "'timeout' is given twice"],
   ] as const)("on a %s, rejects the duplicate parameter in '%s'", (kind, query, detail) => {
     expect(String(thrownBy(() => parseQuery(query, kind)))).toContain(detail);
@@ -115,7 +115,7 @@ describe("the query string", () => {
       ["", "0", "-1", "0.0009", ".5", "1.", "60s", "316224001", "1e3"],
     ],
   ] as const)("'%s' accepts %j and rejects %j", (name, accepted, refused) => {
-    const kind = name === "r" ? "read" : "put";
+    const kind = name === "r" ? "get" : "put";
     for (const text of accepted) {
       const value = /^[\d.]+$/.test(text) ? Number(text) : text;
       expect(Object.values(parseQuery(`${name}=${text}`, kind))).toContain(value);
@@ -136,7 +136,7 @@ describe("the query string", () => {
       .map(([name, value]) => name + value);
     const query = fc.array(pair, { minLength: 1, maxLength: 3 });
     forAll(
-      [query, fc.constantFrom("read" as const, "put" as const, "delete" as const)],
+      [query, fc.constantFrom("get" as const, "put" as const, "delete" as const)],
       (pairs, kind) => {
         fc.pre(pairs.join("&") !== "");
         const known: readonly string[] = ALLOWED_PARAMETERS[kind];
@@ -234,7 +234,7 @@ test.for([
   ["values", "list", ""],
   ["metadata", "list", ""],
   ["reverse", "list", ""],
-  ["wait", "read", ""],
+  ["wait", "get", ""],
   ["lease", "put", "&ttl=5"],
 ] as const)("the boolean parameter %s accepts true and false", ([name, kind, rest]) => {
   const parsed = (value: string): boolean => parseQuery(name + value + rest, kind)[name];

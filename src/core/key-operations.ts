@@ -1,0 +1,81 @@
+import type { Feature } from "./releases/features.ts";
+import type { Update } from "./version/strong/update.ts";
+import type { Content } from "./version/version.ts";
+
+interface Definition {
+  /** The HTTP method that selects the operation. */
+  readonly method: string;
+  /** Its `op` label in metrics and logs. */
+  readonly label: string;
+  /** The query parameters of a single request. */
+  readonly query: readonly string[];
+  /** The query parameters that a batch item takes as fields. */
+  readonly batchQuery: readonly string[];
+  /** For an {@link Update}: the feature that it needs, and what would go wrong outside a `strong` bucket. */
+  readonly update?: { readonly feature: Feature; readonly risk: string };
+}
+
+/** The operations on one key, by their names in a batch. docs/contribute/architecture.md explains how to add one. */
+export const KEY_OPERATIONS = {
+  get: {
+    method: "GET",
+    label: "read",
+    query: ["r", "timeout", "version", "wait"],
+    batchQuery: ["r"],
+  },
+  put: {
+    method: "PUT",
+    label: "write",
+    query: ["w", "timeout", "durability", "ttl", "wait", "lease"],
+    batchQuery: ["w", "durability", "ttl"],
+  },
+  delete: {
+    method: "DELETE",
+    label: "delete",
+    query: ["w", "timeout", "durability"],
+    batchQuery: ["w", "durability"],
+  },
+  touch: {
+    method: "PATCH",
+    label: "write",
+    query: ["ttl", "timeout"],
+    batchQuery: ["ttl"],
+    update: {
+      feature: "updates",
+      risk: "a touch could bring back an overwritten or deleted value",
+    },
+  },
+  increment: {
+    method: "POST",
+    label: "write",
+    query: ["increment", "min", "max", "ttl", "timeout"],
+    batchQuery: ["min", "max", "ttl"],
+    update: { feature: "updates", risk: "concurrent increments would be lost" },
+  },
+} as const satisfies Record<string, Definition>;
+
+export type KeyOperation = keyof typeof KEY_OPERATIONS;
+export type KeyMethod = (typeof KEY_OPERATIONS)[KeyOperation]["method"];
+export type OperationLabel = (typeof KEY_OPERATIONS)[KeyOperation]["label"];
+
+export const KEY_OPERATION_NAMES = Object.keys(KEY_OPERATIONS).filter(isKeyOperation);
+export const WRITE_METHODS = [
+  ...new Set(Object.values(KEY_OPERATIONS).map(({ method }) => method)),
+].filter((method) => method !== "GET");
+export const KEY_METHODS = ["GET", "HEAD", ...WRITE_METHODS] as const;
+
+export function isKeyOperation(name: unknown): name is KeyOperation {
+  return typeof name === "string" && Object.hasOwn(KEY_OPERATIONS, name);
+}
+
+export function labelOfWrite(
+  content: Content | undefined,
+  update: Update | undefined,
+): Exclude<OperationLabel, "read"> {
+  return KEY_OPERATIONS[update?.kind ?? (content === undefined ? "delete" : "put")].label;
+}
+
+/** Lists operations or methods in an error message: "get, put or delete". */
+export function alternatives(names: readonly string[]): string {
+  return `${names.slice(0, -1).join(", ")} or ${names.at(-1)}`;
+}
