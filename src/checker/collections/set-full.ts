@@ -5,7 +5,6 @@ import type { AnyOperation, Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 import { elementsOf, firstStale, lastAbsence, staleFor } from "./set-element.ts";
 import type { Absence, SetElement } from "./set-element.ts";
-import { SetTally } from "./set-tally.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**
@@ -97,4 +96,37 @@ function brokenBy({ name }: SetElement, { read, observedBy }: Absence, how: stri
     sentence: () =>
       `${quoted(name)} ${how}: ${wording(observedBy)} proves that it was stored, but ${wording(read)} does not show it.`,
   };
+}
+
+/** Counts stable, lost and never-read set elements, as Jepsen does. */
+class SetTally {
+  lost = 0;
+  neverRead = 0;
+  /** For each stable element: how long reads still missed it after it was known. */
+  readonly #staleFor: number[] = [];
+
+  stable(staleFor: number): void {
+    this.#staleFor.push(staleFor);
+  }
+
+  get isEmpty(): boolean {
+    return this.decided === 0 && this.neverRead === 0;
+  }
+
+  /** Elements that are stable or lost. */
+  get decided(): number {
+    return this.#staleFor.length + this.lost;
+  }
+
+  /** undefined if there were no elements. */
+  get text(): string | undefined {
+    if (this.isEmpty) return undefined;
+    const stale = this.#staleFor.filter((it) => it > 0).sort((a, b) => a - b);
+    const at = (share: number): number => stale[Math.floor(share * (stale.length - 1))] ?? 0;
+    const howLong = stale.length === 0 ? "" : ` (stale time: median ${at(0.5)}, max ${at(1)})`;
+    return (
+      `stable ${this.#staleFor.length}, of which initially stale ${stale.length}${howLong}; ` +
+      `lost ${this.lost}, never read ${this.neverRead}`
+    );
+  }
 }

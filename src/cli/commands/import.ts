@@ -8,7 +8,6 @@ import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
 import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
-import { DryWriter } from "../rows/dry-writer.ts";
 import { exitCodeAfter, importRows } from "../rows/import-rows.ts";
 import type { ImportTally } from "../rows/import-rows.ts";
 import { Progress } from "../rows/progress.ts";
@@ -18,9 +17,15 @@ import { RowBuckets } from "../rows/row-buckets.ts";
 import { ROW_TIMEOUT_MS, RowClient } from "../rows/row-client.ts";
 import { RowErrors } from "../rows/row-errors.ts";
 import { openRowFile } from "../rows/row-file.ts";
-import { RowWriter } from "../rows/row-writer.ts";
+import { RowWriter, unexpiredOf } from "../rows/row-writer.ts";
 import type { Shell } from "../shell.ts";
 import type { Concurrency } from "../rows/concurrency.ts";
+import { NodeClock } from "../rows/node-clock.ts";
+import type { BucketRow, RowResult } from "../rows/row-writer.ts";
+import { rowText } from "../rows/row.ts";
+
+/** Enough rows to show whether the file was parsed as intended. */
+const SHOWN_MAX = 3;
 
 interface ImportFlags extends WriteFlags, Choice {
   readonly concurrency: Concurrency;
@@ -165,4 +170,23 @@ async function report(
 
 function isUntouched({ imported, expired, refused, inDoubt }: ImportTally): boolean {
   return imported + expired + refused + inDoubt === 0;
+}
+
+/** Stores nothing, and shows what the first rows would store. */
+class DryWriter {
+  readonly #show: (text: string) => Promise<void>;
+  /** The local clock, because a dry run contacts no node. */
+  readonly #clock = new NodeClock(undefined);
+  #shown = 0;
+
+  constructor(show: (text: string) => Promise<void>) {
+    this.#show = show;
+  }
+
+  async write(row: BucketRow): Promise<RowResult> {
+    const expired = unexpiredOf(row, this.#clock.now()).length === 0;
+    this.#shown += 1;
+    if (this.#shown <= SHOWN_MAX) await this.#show(rowText(row));
+    return { retried: false, expired };
+  }
 }

@@ -10,11 +10,11 @@ import { addBucketOptions, addReadQuorum, keyOf, wholeNumber } from "../key-opti
 import type { KeyFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { ListPrinter } from "../listing/list-printer.ts";
-import { metadataColumns } from "../listing/metadata-columns.ts";
 import { PlainNames } from "../listing/plain-names.ts";
 import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { BULK_OPTIONS } from "../rows/row-client.ts";
+import { bytesText, ttlText, typeText } from "../../health/usage-text.ts";
 
 interface LsFlags extends KeyFlags {
   readonly prefix?: string;
@@ -116,4 +116,14 @@ function optionsOf(flags: LsFlags): ListOptions {
     text === undefined ? undefined : keyOf(text, keyEncoding),
   );
   return { start, end, reverse, r, metadata: long, timeoutMs: timeout };
+}
+
+/** A value's size, TTL and type. The widths are fixed, because a listing is printed page by page. */
+function metadataColumns(metadata: KeyMetadata, nowMs: number): string {
+  const { expiresAt, size } = metadata;
+  return [
+    (size === undefined ? "?" : bytesText(size)).padStart(10),
+    (expiresAt === undefined ? "-" : ttlText(expiresAt, nowMs)).padStart(7),
+    (typeText(metadata) ?? "-").padEnd(24),
+  ].join("  ");
 }

@@ -1,11 +1,16 @@
-import type { KeyExplanation, KeyPlacement } from "../../client/responses/key-explanation.ts";
+import type {
+  ExplainedRead,
+  KeyExplanation,
+  KeyPlacement,
+} from "../../client/responses/key-explanation.ts";
 import { hasProperty } from "../../core/buckets/bucket-properties.ts";
 import type { Output } from "../output/output.ts";
 import { escapeInline } from "../output/terminal-text.ts";
-import { READ_HEAD, readRows } from "./read-rows.ts";
 import { PLACEMENT_HEAD, placementRows, REPLICA_HEAD, replicaRows } from "./replica-rows.ts";
 import { VersionLabels } from "../../health/key/version-labels.ts";
 import { versionLines } from "./version-lines.ts";
+
+const READ_HEAD = ["READ", "RETURNS", "WHEN THESE RESPOND", ""];
 
 /** `'greeting' in bucket default: partition 17, …` */
 export function printTitle(output: Output, name: string, placement: KeyPlacement): Promise<void> {
@@ -41,4 +46,41 @@ export async function printExplanation(output: Output, explained: KeyExplanation
   if (explained.reads === null) return;
   await output.data("\n");
   await output.table(READ_HEAD, readRows(explained, labels));
+}
+
+/** What reads would return now: one row for each R and result. */
+function readRows(
+  { n, reads, replicas }: KeyExplanation,
+  labels: VersionLabels,
+): readonly (readonly string[])[] {
+  const allRespond = replicas.every(({ answer }) => answer === "ok");
+  return (reads ?? []).flatMap(({ r, results }) =>
+    results.map((result, index) => [
+      index === 0 ? `R=${r}` : "",
+      returnsText(result, labels),
+      allRespond && results.length === 1 ? `${r === n ? "all" : "any"} ${r}` : fromText(result),
+      result.repairs ? "writes back" : "",
+    ]),
+  );
+}
+
+function returnsText({ outcome, versions }: ExplainedRead, labels: VersionLabels): string {
+  const named = labels.of(versions);
+  switch (outcome) {
+    case "found":
+      return named;
+    case "siblings":
+      return `300, all of ${named}`;
+    case "deleted":
+    case "expired":
+      return `404, ${named} is ${outcome === "deleted" ? "a delete" : "expired"}`;
+    case "absent":
+      return "404, no version is stored";
+    default:
+      return `error ${outcome}`;
+  }
+}
+
+function fromText({ from }: ExplainedRead): string {
+  return from.length === 0 ? "too few respond" : from.map((set) => set.join("+")).join(", ");
 }

@@ -11,7 +11,6 @@ import type { EndpointFlags } from "../settings/global-flags.ts";
 import { Groups } from "./groups.ts";
 import { NodeClock } from "./node-clock.ts";
 import type { Concurrency } from "./concurrency.ts";
-import { TimeoutClock } from "./timeout-clock.ts";
 
 /** Long enough to outlast the restart of a node. */
 export const ROW_TIMEOUT_MS = 30_000;
@@ -208,4 +207,20 @@ export class RowClient implements AsyncDisposable {
 function valueBytesOf(result: BatchResult | undefined): number {
   if (result === undefined || result.kind === "failed" || result.kind === "written") return 0;
   return contentsOf(result).reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+}
+
+/** The clock of the rows' timeouts. It stops while a rate limit pauses any call, so a limit slows rows but fails none. */
+class TimeoutClock {
+  #pausedMs = 0;
+  #resumesAt = 0;
+
+  now(): number {
+    return Math.max(performance.now(), this.#resumesAt) - this.#pausedMs;
+  }
+
+  pause(ms: number): void {
+    const now = performance.now();
+    this.#pausedMs += Math.max(0, now + ms - Math.max(now, this.#resumesAt));
+    this.#resumesAt = Math.max(this.#resumesAt, now + ms);
+  }
 }

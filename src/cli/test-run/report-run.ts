@@ -1,5 +1,5 @@
 import { join, resolve } from "node:path";
-import type { Verdict } from "../../checker/history.ts";
+import type { Finding, Verdict } from "../../checker/history.ts";
 import { messageOf } from "../../core/errors.ts";
 import { REPORT_FILE, writeReport } from "../../harness/report/write-report.ts";
 import { checkRun, readRun } from "../../harness/run/check-run.ts";
@@ -7,7 +7,13 @@ import type { RunRecord } from "../../harness/run/check-run.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Output } from "../output/output.ts";
-import { verdictText } from "./verdict-text.ts";
+import { onOneLine, quoted } from "../../checker/wording.ts";
+import { clearestFirst, meaningOf } from "../../harness/report/meanings.ts";
+import { countsLines } from "../../harness/report/operation-counts.ts";
+import { countsOf, doubtsOf, verdictOf } from "../../harness/report/report.ts";
+import type { Report } from "../../harness/report/report.ts";
+
+const ERRORS_SHOWN_MAX = 5;
 
 interface ReportOptions {
   readonly junit: string | undefined;
@@ -59,4 +65,53 @@ function fromFiles<T>(folder: string, read: () => T): T {
   } catch (error) {
     throw new CliError(EXIT.usage, `cannot read the run in ${folder}: ${messageOf(error)}`);
   }
+}
+
+/** The result of a run for people. The report has the evidence. */
+function verdictText(report: Report): string {
+  const { findings, anomalies = [], faults, warnings = [], errors = {} } = report;
+  const { ok, fail, info } = countsOf(report.history);
+  const verdict = verdictOf(report);
+  const allowed = verdict === "false" ? [] : described(anomalies, faults);
+  const injected = faults.length === 1 ? "1 fault" : `${faults.length || "no"} faults`;
+  const headlines = {
+    true: `PASSED: every guarantee ${allowed.length > 0 ? "of these settings " : ""}held.`,
+    false: "FAILED: the test found",
+    unknown: "UNDECIDED: no violation was found, but the test is not conclusive.",
+  };
+  const firstErrors = Object.entries(errors).slice(0, ERRORS_SHOWN_MAX);
+  return [
+    ...countsLines(report.history),
+    `${ok} operations succeeded, ${fail} were rejected and ${info} have an unknown outcome; ${injected}.`,
+    headlines[verdict],
+    ...described(findings, faults),
+    ...(allowed.length === 0
+      ? []
+      : [
+          "These quorums allow anomalies (--as-if-strict fails on them). The test found",
+          ...allowed,
+        ]),
+    ...doubtsOf(report),
+    ...warnings.map((text) => `Warning: ${text}.`),
+    ...(verdict === "unknown" ? firstErrors : []).map(([code, message]) =>
+      onOneLine(`  error ${code}: ${message}`),
+    ),
+  ].join("\n");
+}
+
+/** A line for each violated checker, with an example that happened during a fault if there is one. */
+function described(findings: readonly Finding[], faults: Report["faults"]): readonly string[] {
+  return clearestFirst(findings).flatMap(({ checker, violations }) => {
+    const examples = violations.map(({ key, operations }) => {
+      const at = operations.reduce((latest, { call }) => Math.max(latest, call), 0);
+      const fault = faults.find(({ begin, end }) => begin <= at && at <= (end ?? Infinity));
+      return { key, at, fault };
+    });
+    const example = examples.find(({ fault }) => fault !== undefined) ?? examples[0];
+    if (example === undefined) return [];
+    const { key, at, fault } = example;
+    const during = fault === undefined ? "" : `, during ${fault.fault} ${fault.what}`;
+    const where = `${quoted(key)} at ${(at / 1e9).toFixed(1)} s${during}`;
+    return onOneLine(`  - ${meaningOf(checker)} (${checker}), e.g. ${where}`);
+  });
 }

@@ -6,7 +6,6 @@ import type { Store } from "../../harness/driver/driver.ts";
 import { saveRun } from "../../harness/run/check-run.ts";
 import { runTest, TIMEOUT_MS } from "../../harness/run/run-test.ts";
 import type { TestEnding } from "../../harness/run/run-test.ts";
-import { withinSeconds } from "../../harness/run/time-limit.ts";
 import { requireSupport } from "../../harness/workload/workloads.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
@@ -166,4 +165,17 @@ async function cleanUp(
   // The process is about to exit, which closes every connection anyway.
   await withinSeconds(CLOSE_SECONDS_MAX, () => store.close()).catch(() => undefined);
   if (keep) await output.note(`kept ${namespace}. To remove it: ${removal}`);
+}
+
+/** For calls into a driver, which may hang. The call itself is not cancelled. */
+async function withinSeconds<T>(seconds: number, call: () => Promise<T>): Promise<T> {
+  let timer: NodeJS.Timeout | undefined;
+  const expired = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error(`no result within ${seconds} s`)), seconds * 1_000);
+  });
+  try {
+    return await Promise.race([call(), expired]);
+  } finally {
+    clearTimeout(timer);
+  }
 }

@@ -5,10 +5,11 @@ import { lastObserver } from "../../checker/linearizable/linearizable-register.t
 import { observedBy } from "../../checker/linearizable/subhistories.ts";
 import { operationLine } from "../../checker/lines/operation-line.ts";
 import { paragraph, table } from "./markup.ts";
-import { operationLabel } from "./operation-label.ts";
 import type { Report, ReportedFault } from "./report.ts";
 import { timeline } from "./timeline.ts";
 import type { Row } from "./timeline.ts";
+
+const VALUE_LETTERS_MAX = 24;
 
 const OPERATIONS_MAX = 40;
 const OUTCOMES = { ok: "", "not-applied": "failed", unknown: "outcome unknown" } as const;
@@ -109,4 +110,41 @@ function finalRecords(key: string, replicas: readonly ReplicaState[]): string {
     return record === undefined ? [] : [[node, JSON.stringify(record)]];
   });
   return rows.length === 0 ? "" : table(["node", "final record"], rows);
+}
+
+/** A few words for an operation's bar, such as `get → a7` or `put b if a`. */
+function operationLabel(operation: AnyOperation): string {
+  if (!isOfCollection(operation)) return registerLabel(operation);
+  const { kind, value } = operation;
+  if (value === undefined) return kind;
+  const text = typeof value === "object" ? `${value.length} elements` : short(String(value));
+  if (kind === "read") return `read → ${text}`;
+  const result =
+    "result" in operation && operation.result !== undefined ? ` → ${operation.result}` : "";
+  const token =
+    "token" in operation && operation.token !== undefined ? `, token ${operation.token}` : "";
+  return `${kind} ${text}${result}${token}`;
+}
+
+function registerLabel({
+  kind,
+  outcome,
+  version,
+  causality,
+  condition,
+  found,
+  expired,
+}: Operation): string {
+  if (kind === "get") {
+    if (outcome !== "ok") return "get";
+    const siblings = causality?.siblings.map((it) => it.version) ?? [];
+    return `get → ${short(siblings.length > 0 ? siblings.join(", ") : version)}${expired ? " (expired)" : ""}`;
+  }
+  const written = version === undefined ? kind : `${kind} ${short(version)}`;
+  const required = condition === undefined ? "" : ` if ${short(condition.version)}`;
+  return `${written}${required}${found === undefined ? "" : `, found ${short(found.version)}`}`;
+}
+
+function short(value = "nothing"): string {
+  return value.length > VALUE_LETTERS_MAX ? `${value.slice(0, VALUE_LETTERS_MAX)}…` : value;
 }

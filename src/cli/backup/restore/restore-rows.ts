@@ -8,7 +8,6 @@ import type { RowClient } from "../../rows/row-client.ts";
 import { RowErrors } from "../../rows/row-errors.ts";
 import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BackupEntry, LatestRows } from "../latest-rows.ts";
-import { ResumePoint } from "./places.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { RestoreWriter } from "./restore-writer.ts";
 import type { Existing } from "./restore-writer.ts";
@@ -91,5 +90,37 @@ async function* taken(
   for await (const entry of entries) {
     resumePoint.taken(entry.part);
     yield entry;
+  }
+}
+
+/** Tracks the part at which an interrupted restore must resume. */
+class ResumePoint {
+  readonly #inFlight = new Map<number, number>();
+  readonly #failed = new Set<number>();
+  /** The last part from which a row was taken. */
+  #last: number;
+
+  constructor(from: number) {
+    this.#last = from;
+  }
+
+  taken(part: number): void {
+    this.#last = part;
+    this.#inFlight.set(part, (this.#inFlight.get(part) ?? 0) + 1);
+  }
+
+  done(part: number): void {
+    const left = (this.#inFlight.get(part) ?? 0) - 1;
+    if (left > 0) this.#inFlight.set(part, left);
+    else this.#inFlight.delete(part);
+  }
+
+  failed(part: number): void {
+    this.#failed.add(part);
+  }
+
+  /** All parts before it are restored. */
+  get next(): number {
+    return Math.min(this.#last, ...this.#inFlight.keys(), ...this.#failed);
   }
 }

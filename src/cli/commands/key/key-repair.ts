@@ -9,11 +9,16 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { queryNode } from "../../key-view/query-node.ts";
 import { inspectKey } from "../../key-view/inspect.ts";
 import { printTitle } from "../../key-view/print.ts";
-import { printRepair } from "../../key-view/repair.ts";
 import { printProblems } from "../../output/problems.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
+import { VersionLabels } from "../../../health/key/version-labels.ts";
+import type { Output } from "../../output/output.ts";
+import { holdsText, relationText } from "../../key-view/replica-rows.ts";
+import { versionLines } from "../../key-view/version-lines.ts";
+
+const HEAD = ["REPLICA", "HELD", "HOLDS", "RELATION"];
 
 /** How many times, and at what interval, the command polls for the end of a background repair. */
 const POLLS_MAX = 20;
@@ -87,5 +92,38 @@ async function waitForRepair(
     const after = await queryNode(client.explain(key, options));
     if (!isRepairing(after) || polls === POLLS_MAX) return after;
     await sleep(POLL_INTERVAL_MS, undefined, { signal: options.signal });
+  }
+}
+
+async function printRepair(
+  output: Output,
+  before: KeyExplanation,
+  after: KeyExplanation,
+): Promise<void> {
+  const { green, red, yellow } = output.colors;
+  const replicas = [...before.replicas, ...after.replicas];
+  const labels = new VersionLabels({ replicas, newest: after.newest });
+  const previous = new Map(before.replicas.map((replica) => [replica.node, replica]));
+  const changed = changedReplicas(before, after);
+  const rows = after.replicas.map((replica) => {
+    const earlier = previous.get(replica.node);
+    return [
+      replica.node,
+      earlier === undefined ? "?" : holdsText(earlier, labels),
+      holdsText(replica, labels),
+      `${relationText(replica, after.mode)}${changed.includes(replica.node) ? ", repaired" : ""}`,
+    ];
+  });
+  await output.table(HEAD, rows, (line, row) => {
+    const replica = after.replicas[row];
+    if (replica?.answer !== "ok") return red(line);
+    if (!replica.inSync) return yellow(line);
+    return changed.includes(replica.node) ? green(line) : line;
+  });
+  if (labels.versions.length > 0) {
+    await output.data(`\n${versionLines(after, labels).join("\n")}\n`);
+  }
+  if (changed.length === 0 && after.replicas.every(({ inSync }) => inSync)) {
+    await output.note("the replicas were already in sync");
   }
 }

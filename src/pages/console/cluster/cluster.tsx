@@ -4,7 +4,12 @@ import { linkTo, place } from "../frame/place.ts";
 import { isOperator } from "../node/user.ts";
 import { Buckets } from "./buckets/buckets.tsx";
 import { newest } from "./known.ts";
-import { MembersTab } from "./members-tab.tsx";
+import { Empty } from "../../parts/notice.tsx";
+import { Members } from "./members/members.tsx";
+import { drafted } from "./plan/drafted.ts";
+import { PlanEditor } from "./plan/editor.tsx";
+import { InProgress } from "./plan/in-progress.tsx";
+import { RingCard } from "./ring/ring-card.tsx";
 import { planVersion, refreshPlan } from "./plan/current.ts";
 
 /** The Cluster view: members, partition map and buckets. */
@@ -33,5 +38,34 @@ export function Cluster() {
       </nav>
       {part === "buckets" ? <Buckets chosen={name} /> : <MembersTab />}
     </>
+  );
+}
+
+/** The Members tab: the partition map, the member table and the rebalance editor. */
+function MembersTab() {
+  if (newest.value === undefined) {
+    return <Empty>No cluster member responded. See the Health page for details.</Empty>;
+  }
+  return (
+    <div class="places">
+      <div class="change">
+        <InProgress />
+      </div>
+      <RingCard />
+      <div class="stack side">
+        {isOperator.value && drafted.value !== undefined && <PlanEditor />}
+        <Members aside={<PlanButton />} />
+      </div>
+    </div>
+  );
+}
+
+function PlanButton() {
+  if (drafted.value !== undefined) return null;
+  if (!isOperator.value) return <span class="small soft">Only operators can change members</span>;
+  return (
+    <button type="button" onClick={() => (drafted.value = [])}>
+      Plan rebalance
+    </button>
   );
 }

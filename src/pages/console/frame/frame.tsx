@@ -2,7 +2,7 @@ import "./frame.css";
 import { useLayoutEffect } from "preact/hooks";
 import type { ComponentType } from "preact";
 import { NoResponse, Refusal, token } from "../../parts/request.ts";
-import { ErrorNotice } from "../../parts/notice.tsx";
+import { ErrorNotice, Notice } from "../../parts/notice.tsx";
 import { verdict } from "../health/verdict/current.ts";
 import { Mark } from "../health/verdict/mark.tsx";
 import type { Verdict } from "../health/verdict/verdict.ts";
@@ -10,7 +10,6 @@ import type { Nodes } from "../node/nodes-response.ts";
 import { nodes, nodesError } from "../node/nodes.ts";
 import { CurrentUser, LogIn, LogOut } from "./log-in.tsx";
 import { linkTo, place } from "./place.ts";
-import { ServingNodeDown } from "./serving-node-down.tsx";
 import { hasUnsaved } from "./unsaved.ts";
 
 export interface View {
@@ -105,5 +104,35 @@ function Where({ node, nodes: all }: Nodes) {
     <span class="where" title={`Cluster ${cluster}, this page is served by ${node}`}>
       {cluster} <span class="soft">via {node}</span>
     </span>
+  );
+}
+
+/** Shown when the node that served this page stops responding. It points to the console on other nodes. */
+function ServingNodeDown() {
+  const known = nodes.value;
+  const others = known?.dev?.filter(
+    ({ node, state }) => node !== known.node && state === "running",
+  );
+  return (
+    <Notice tone="bad">
+      <p>
+        <strong>{known?.node ?? location.host} is not responding.</strong> It serves this page, so
+        the data shown may be out of date.
+      </p>
+      {others === undefined || others.length === 0 ? (
+        <p>Every node serves this console. Open it on another node.</p>
+      ) : (
+        <p>
+          Open the console on{" "}
+          {others.map(({ node, url }, index) => (
+            <span key={node}>
+              {index > 0 && ", "}
+              <a href={`${url}/${location.hash}`}>{node}</a>
+            </span>
+          ))}
+          , where you can also restart {known?.node}.
+        </p>
+      )}
+    </Notice>
   );
 }

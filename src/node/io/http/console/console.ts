@@ -1,12 +1,24 @@
-import { join } from "node:path";
+import { readdir, readFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { dirname, extname, join } from "node:path";
 import type { Logger } from "../../../../ports/telemetry.ts";
-import { codingFor } from "../response/coding.ts";
+import { codingFor, compressed } from "../response/coding.ts";
 import { readerHas } from "../request/conditions.ts";
 import { splitTarget } from "../request/target.ts";
 import type { Exchange } from "../exchange.ts";
 import type { Route } from "../routes/routes.ts";
-import { builtFolder, readConsoleFiles } from "./console-files.ts";
-import type { ConsoleFile } from "./console-files.ts";
+import type { Coding } from "../response/coding.ts";
+
+const TYPES: ReadonlyMap<string, string> = new Map([
+  [".css", "text/css; charset=utf-8"],
+  [".html", "text/html; charset=utf-8"],
+  [".js", "text/javascript; charset=utf-8"],
+  [".svg", "image/svg+xml"],
+  [".txt", "text/plain; charset=utf-8"],
+]);
+/** The pattern of the hashed names that esbuild produces in scripts/bundle-pages.mjs. */
+const NAMED_BY_CONTENT = /-[0-9A-Z]{8}\.\w+$/;
 
 const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
@@ -93,4 +105,52 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
   // All responses share the same cached bytes, so they need no budget.
   exchange.respondOverBudget();
   exchange.respond(200, headers, body);
+}
+
+/** A static file of the console or the playground. */
+interface ConsoleFile {
+  readonly type: string;
+  /** A hash of the uncompressed content. */
+  readonly etag: string;
+  /** The file name contains a content hash, so browsers can cache the file indefinitely. */
+  readonly isImmutable: boolean;
+  readonly content: Uint8Array;
+  /** The compressed content, computed on first use and then cached. */
+  coded(coding: Coding): Promise<Uint8Array>;
+}
+
+/**
+ * Reads all files in a directory, by name.
+ * @throws if the directory does not exist
+ */
+async function readConsoleFiles(folder: string): Promise<ReadonlyMap<string, ConsoleFile>> {
+  const names = await readdir(folder);
+  const files = names.map(
+    async (name) => [name, fileOf(name, await readFile(join(folder, name)))] as const,
+  );
+  return new Map(await Promise.all(files));
+}
+
+function fileOf(name: string, content: Uint8Array): ConsoleFile {
+  const codings = new Map<Coding, Promise<Uint8Array>>();
+  return {
+    type: TYPES.get(extname(name)) ?? "application/octet-stream",
+    etag: `"${createHash("sha256").update(content).digest("hex").slice(0, 16)}"`,
+    isImmutable: NAMED_BY_CONTENT.test(name),
+    content,
+    coded(coding) {
+      const made = codings.get(coding) ?? compressed(content, coding);
+      codings.set(coding, made);
+      return made;
+    },
+  };
+}
+
+/** The output directory of `npm run build`, whether this code runs from dist/kv, dist/src or the sources. */
+function builtFolder(): string {
+  let folder = import.meta.dirname;
+  while (!existsSync(join(folder, "package.json")) && dirname(folder) !== folder) {
+    folder = dirname(folder);
+  }
+  return join(folder, "dist");
 }

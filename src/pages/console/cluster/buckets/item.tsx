@@ -8,7 +8,8 @@ import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { isOperator } from "../../node/user.ts";
 import { BucketForm } from "./form.tsx";
 import { guaranteesOf } from "./guarantees.ts";
-import { RemoveBucket } from "./remove.tsx";
+import { Dialog } from "../../../parts/dialog.tsx";
+import { removeBucket } from "./bucket-list.ts";
 
 /** One bucket with its main guarantees. When expanded, it also shows the other guarantees and all properties. */
 export function BucketItem({
@@ -89,5 +90,36 @@ function Details({ bucket }: { readonly bucket: Bucket }) {
         <RemoveBucket name={bucket.name} onClose={() => setDialog(undefined)} />
       )}
     </div>
+  );
+}
+
+/** Confirms the removal of a bucket. Removal is irreversible, so the user must type the name. */
+function RemoveBucket({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+  const [typed, setTyped] = useState("");
+  return (
+    <Dialog
+      title={`Permanently remove bucket '${name}'?`}
+      action="Remove bucket and keys"
+      isDangerous
+      onAct={() => removeBucket(name)}
+      onClose={onClose}
+    >
+      <p>
+        This removes the bucket and all its keys, and cannot be undone. The name can be reused once
+        the keys are purged from all nodes, after an hour or two.
+      </p>
+      <label>
+        <span>Type the bucket's name to confirm</span>
+        <input
+          required
+          autocomplete="off"
+          spellcheck={false}
+          pattern={name.replaceAll(".", "\\.")}
+          title={`Bucket name: ${name}`}
+          value={typed}
+          onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+        />
+      </label>
+    </Dialog>
   );
 }

@@ -1,5 +1,5 @@
 import "./plan.css";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { plannedText } from "../../../../health/plans/planned-text.ts";
 import { unevenNotes } from "../../../../health/plans/uneven.ts";
 import { Card } from "../../../parts/card.tsx";
@@ -14,8 +14,13 @@ import { Ownership } from "./ownership.tsx";
 import { copyingText } from "./shares.ts";
 import { StepFields } from "./step-fields.tsx";
 import { planFrom } from "./steps.ts";
+import type { PlanRequest } from "../../../../client/calls/plan-calls.ts";
+import { previewOf } from "./plan-requests.ts";
+import { previewed } from "./previewed.ts";
 import type { Step } from "./steps.ts";
-import { usePreview } from "./use-preview.ts";
+
+/** The debounce delay while the user types. */
+const DEBOUNCE_MS = 250;
 
 const STEPS: readonly (readonly [label: string, step: Step])[] = [
   ["Add node", { kind: "join", id: "", address: "", zone: "", weight: "" }],
@@ -131,4 +136,42 @@ function Outcome({
       </div>
     </>
   );
+}
+
+interface Found {
+  readonly preview?: Preview;
+  readonly error?: unknown;
+  /** The request that this result belongs to. Only a plan that was previewed can be confirmed. */
+  readonly request?: string;
+}
+
+/**
+ * Requests a new preview after each edit, and shows it in the partition map.
+ *
+ * @returns an empty object while the latest request is in flight
+ */
+function usePreview(spec: PlanRequest | undefined): Pick<Found, "error" | "preview"> {
+  const [found, setFound] = useState<Found>({});
+  const request = JSON.stringify(spec);
+  useEffect(() => {
+    const abort = new AbortController();
+    const show = (next: Found): void => {
+      if (abort.signal.aborted) return;
+      setFound({ ...next, request });
+      previewed.value = next.preview?.plan ?? undefined;
+    };
+    const timer = setTimeout(() => {
+      if (spec === undefined) return show({});
+      previewOf(spec, abort.signal).then(
+        (preview) => show({ preview }),
+        (error: unknown) => show({ error }),
+      );
+    }, DEBOUNCE_MS);
+    return () => {
+      clearTimeout(timer);
+      abort.abort();
+    };
+  }, [request, newest.value?.documentVersion]);
+  useEffect(() => () => (previewed.value = undefined), []);
+  return found.request === request ? found : {};
 }

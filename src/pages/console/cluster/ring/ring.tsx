@@ -1,5 +1,5 @@
 import type { TargetedMouseEvent } from "preact";
-import { useMemo } from "preact/hooks";
+import { useId, useMemo } from "preact/hooks";
 import type { PartitionAvailability } from "../../../../health/effects.ts";
 import { Arc } from "./arc.tsx";
 import { pin, pinned, pointed } from "./focus.ts";
@@ -8,10 +8,9 @@ import { BackgroundLinks, MemberLinks, PartitionLinks } from "./links.tsx";
 import { Middle } from "./middle.tsx";
 import { focusAt } from "./model/at-point.ts";
 import { cellsPath, gainsPath, partitionSector, RADIUS } from "./model/drawing.ts";
-import { sectorPath } from "./model/geometry.ts";
-import type { Ring } from "./model/owners.ts";
+import { pointAt, sectorPath } from "./model/geometry.ts";
+import type { Owner, Ring } from "./model/owners.ts";
 import { tintStyle } from "./tint-style.ts";
-import { Zones } from "./zones.tsx";
 import "./ring.css";
 
 interface RingProps {
@@ -168,4 +167,37 @@ function Marks({ availabilities }: { readonly availabilities: readonly Partition
       <path class="unreadable" d={pathOf(({ isReadable }) => !isReadable)} />
     </g>
   );
+}
+
+/** The zone names, drawn inside the member arcs. */
+function Zones({ owners }: { readonly owners: readonly Owner[] }) {
+  const id = useId();
+  const zones = [...new Set(owners.map(({ zone }) => zone))];
+  if (zones.length < 2) return null;
+  return (
+    <g class="zones">
+      {zones.map((zone, index) => {
+        const members = owners.filter((owner) => owner.zone === zone);
+        const middle = ((members[0]?.from ?? 0) + (members.at(-1)?.to ?? 0)) / 2;
+        return (
+          <g key={zone ?? ""}>
+            <path id={`${id}-${index}`} d={baseline(middle)} />
+            <text>
+              <textPath href={`#${id}-${index}`} startOffset="50%">
+                {zone === undefined ? "no zone" : zone.length > 4 ? zone : `zone ${zone}`}
+              </textPath>
+            </text>
+          </g>
+        );
+      })}
+    </g>
+  );
+}
+
+/** A half circle centred on the text. In the lower half it runs backwards, so that the text is not upside down. */
+function baseline(middle: number): string {
+  const isBelow = middle > 0.25 && middle < 0.75;
+  const by = isBelow ? -0.25 : 0.25;
+  const [from, to] = [pointAt(RADIUS.zones, middle - by), pointAt(RADIUS.zones, middle + by)];
+  return `M${from.x} ${from.y}A${RADIUS.zones} ${RADIUS.zones} 0 0 ${isBelow ? 0 : 1} ${to.x} ${to.y}`;
 }

@@ -3,10 +3,9 @@ import { Card } from "../../../parts/card.tsx";
 import { linkTo } from "../../frame/place.ts";
 import { nodes } from "../../node/nodes.ts";
 import { canWrite } from "../../node/user.ts";
-import { FirstKey } from "./first-key.tsx";
-import { ReadAgain } from "./read-again.tsx";
-import { BUCKET, hasNoKeys, pathOf } from "./store.ts";
+import { BUCKET, hasNoKeys, pathOf, read, store } from "./store.ts";
 import type { Stored } from "./store.ts";
+import { ErrorNotice } from "../../../parts/notice.tsx";
 
 /** Invites the user of a new, empty cluster to store a first key. Other clusters never show it. */
 export function FirstSteps() {
@@ -56,5 +55,79 @@ function StoredKey({ stored: { key, n, replicas } }: { stored: Stored }) {
         <pre>curl {new URL(pathOf(key), document.baseURI).href}</pre>
       </div>
     </div>
+  );
+}
+
+/** Reads the first key again, so that a user who has killed a node sees that no data is lost. */
+function ReadAgain({ bucketKey }: { bucketKey: string }) {
+  const [response, setResponse] = useState<string>();
+  const [error, setError] = useState<unknown>();
+  const again = async (): Promise<void> => {
+    const begun = performance.now();
+    setError(undefined);
+    try {
+      const value = await read(bucketKey);
+      setResponse(`“${value}” in ${Math.round(performance.now() - begun)} ms`);
+    } catch (raised) {
+      setResponse(undefined);
+      setError(raised);
+    }
+  };
+  return (
+    <>
+      <div class="row">
+        <button type="button" class="primary" onClick={() => void again()}>
+          Read key
+        </button>
+        <output>{response}</output>
+      </div>
+      {error !== undefined && <ErrorNotice error={error} />}
+    </>
+  );
+}
+
+function FirstKey({ onStored }: { onStored: (stored: Stored) => void }) {
+  const [key, setKey] = useState("greeting");
+  const [value, setValue] = useState("Hello, world");
+  const [isBusy, setBusy] = useState(false);
+  const [error, setError] = useState<unknown>();
+  const send = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    setBusy(true);
+    setError(undefined);
+    try {
+      onStored(await store(key, value));
+    } catch (raised) {
+      setError(raised);
+      setBusy(false);
+    }
+  };
+  return (
+    <form class="stack" onSubmit={(event) => void send(event)}>
+      <p class="soft">
+        Quorate replicates each key to several nodes. If one node fails, the others keep serving it.
+      </p>
+      <label>
+        <span>Key</span>
+        <input
+          required
+          autocomplete="off"
+          value={key}
+          onInput={({ currentTarget }) => setKey(currentTarget.value)}
+        />
+      </label>
+      <label>
+        <span>Value</span>
+        <input
+          autocomplete="off"
+          value={value}
+          onInput={({ currentTarget }) => setValue(currentTarget.value)}
+        />
+      </label>
+      {error !== undefined && <ErrorNotice error={error} />}
+      <button class="primary" type="submit" disabled={isBusy}>
+        Save
+      </button>
+    </form>
   );
 }

@@ -3,8 +3,11 @@ import { readOnlyCaveat } from "../../../../health/convergence/mirrors.ts";
 import { mirrors } from "../../node/mirrors.ts";
 import { nodes } from "../../node/nodes.ts";
 import { abilitiesText } from "./abilities.ts";
+import type { Trouble } from "./abilities.ts";
 import { abilities } from "./current.ts";
-import { Troubles } from "./troubles.tsx";
+
+/** The maximum number of bucket names in a row. */
+const NAMED_MAX = 6;
 
 /** Shows the current read and write availability. */
 export function Clients() {
@@ -61,4 +64,36 @@ function Ring({ title, share }: { title: string; share: number }) {
 function percentText(share: number): string {
   const percent = share === 1 || share === 0 ? 100 * share : Math.min(99, Math.max(1, 100 * share));
   return `${Math.round(percent)}%`;
+}
+
+/** A table of the unavailable partitions, by bucket. */
+function Troubles({ troubles }: { troubles: readonly Trouble[] }) {
+  return (
+    <table class="small">
+      <thead>
+        <tr>
+          <th scope="col">Unavailable partitions</th>
+          <th scope="col">Read</th>
+          <th scope="col">Write</th>
+        </tr>
+      </thead>
+      <tbody>
+        {troubles.map(({ buckets, partitions, unreadable, unwritable }) => (
+          <tr key={buckets[0]}>
+            <th scope="row">
+              {buckets.slice(0, NAMED_MAX).join(", ")}
+              {buckets.length > NAMED_MAX && ` and ${buckets.length - NAMED_MAX} more buckets`}
+            </th>
+            <td>{shareText(unreadable, partitions)}</td>
+            <td>{shareText(unwritable, partitions)}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function shareText(missing: number, partitions: number): string {
+  if (missing === 0) return "none";
+  return missing === partitions ? "all" : `${missing} of ${partitions}`;
 }

@@ -15,10 +15,15 @@ import { NewKey } from "../write/new-key.tsx";
 import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { canWrite } from "../../node/user.ts";
 import { folderFor } from "./folder-for.ts";
-import { Folder } from "./folder.tsx";
 import { Found } from "./found.tsx";
 import { listChanged, listChanges } from "./list-changed.ts";
-import { foldersOf, separatorOf } from "./separator.ts";
+import { foldersOf, separatorOf, SEPARATORS } from "./separator.ts";
+import type { Row } from "./folding.ts";
+import { inFolder } from "./collectors.ts";
+import { pagesOf } from "./read-page.ts";
+import { Rows } from "./rows.tsx";
+import type { Separator } from "./separator.ts";
+import { useListing } from "./use-listing.ts";
 import "./browser.css";
 
 interface BrowserProps {
@@ -121,4 +126,53 @@ function Pane({ bucket, place: { key, pane }, folder }: PaneProps) {
     return <NewKey key={folder} bucket={bucket} folder={folder} />;
   if (key === undefined) return <AboutBucket bucket={bucket} />;
   return <KeyView key={key} bucket={bucket} keyName={key} pane={pane} />;
+}
+
+interface FolderProps {
+  readonly bucket: string;
+  readonly folder: ByteText;
+  readonly open: ByteText | undefined;
+}
+
+/** The folders and keys directly in a folder. */
+function Folder({ bucket, folder, open }: FolderProps) {
+  const [separator, setSeparator] = useState<Separator>();
+  const listing = useListing(
+    () => [pagesOf(bucket, folder), inFolder(folder, separator)],
+    [bucket, folder, separator],
+  );
+  return (
+    <>
+      <Rows
+        bucket={bucket}
+        folder={folder}
+        open={open}
+        listing={listing}
+        nothing={folder === "" ? "This bucket has no keys yet." : "This folder is empty."}
+        isEndless
+      />
+      {(separator !== undefined || hasBoth(listing.listed.value.rows, folder)) && (
+        <label class="separator small">
+          <span>Folder separator</span>
+          <select
+            value={separator ?? ""}
+            onChange={({ currentTarget: { value } }) =>
+              setSeparator(SEPARATORS.find((sign) => sign === value))
+            }
+          >
+            <option value="">/ or :</option>
+            {SEPARATORS.map((sign) => (
+              <option key={sign}>{sign}</option>
+            ))}
+          </select>
+        </label>
+      )}
+    </>
+  );
+}
+
+/** Whether the names contain both separators, so that the choice of separator matters. */
+function hasBoth(rows: readonly Row[], folder: ByteText): boolean {
+  const names = rows.map((row) => (row.kind === "key" ? row.key : row.prefix));
+  return SEPARATORS.every((sign) => names.some((name) => name.includes(sign, folder.length)));
 }

@@ -7,10 +7,22 @@ import { Empty, ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { useVisible } from "../use-visible.ts";
-import { ChangeRow } from "./change-row.tsx";
 import { CHANGES_MAX } from "./subscriber.ts";
-import { EnableChangeFeed } from "./enable-change-feed.tsx";
+import type { Tone } from "../../../parts/badge.tsx";
+import { linkToKey } from "../names/place.ts";
+import type { Change } from "./change.ts";
+import { requestJson } from "../../../parts/request.ts";
+import { refreshBuckets } from "../buckets/buckets.ts";
+import { spanText } from "../value/format.ts";
+import { isOperator } from "../../node/user.ts";
 import { useSubscriber } from "./use-subscriber.ts";
+
+const TONES: Readonly<Record<Change["what"], Tone>> = {
+  written: "good",
+  siblings: "warn",
+  deleted: "bad",
+  expired: "quiet",
+};
 
 interface ChangesProps {
   readonly bucket: Bucket;
@@ -68,6 +80,73 @@ function LiveChanges({ bucket: { name }, prefix }: ChangesProps) {
         )}
         {changes.length === CHANGES_MAX && (
           <p class="soft small">Showing the latest {CHANGES_MAX} changes.</p>
+        )}
+      </div>
+    </Card>
+  );
+}
+
+interface ChangeRowProps {
+  readonly bucket: string;
+  readonly folder: ByteText;
+  readonly change: Change;
+}
+
+function ChangeRow({ bucket, folder, change }: ChangeRowProps) {
+  const { key, what, preview, at } = change;
+  return (
+    <li>
+      <time class="soft small" dateTime={at}>
+        {at === undefined ? "" : new Date(at).toLocaleTimeString()}
+      </time>
+      <Badge tone={TONES[what]}>{what}</Badge>
+      <a class="mono" href={linkToKey(bucket, key)}>
+        {labelOf(key.slice(folder.length)) || labelOf(key)}
+      </a>
+      <span class="preview mono soft">{preview}</span>
+    </li>
+  );
+}
+
+/** Offers to enable the change feed, which is optional because it makes writes more expensive. */
+function EnableChangeFeed({ bucket: { name, deletesKeptSeconds } }: { bucket: Bucket }) {
+  const [isBusy, setBusy] = useState(false);
+  const [error, setError] = useState<unknown>();
+  const enable = async (): Promise<void> => {
+    setBusy(true);
+    setError(undefined);
+    try {
+      await requestJson(`v1/buckets/${name}`, {
+        method: "PUT",
+        body: JSON.stringify({ changes: "on" }),
+        headers: { "If-Match": "*" },
+      });
+      await refreshBuckets();
+    } catch (raised) {
+      setError(raised);
+    }
+    setBusy(false);
+  };
+  return (
+    <Card title={`Change feed: ${name}`}>
+      <div class="stack">
+        <p>
+          <strong>The change feed is off for this bucket.</strong> Enable it to watch changes here
+          and to let clients subscribe.
+        </p>
+        <p class="soft">
+          It makes writes more expensive, because each write also logs its key. Tombstones are kept
+          for {spanText(deletesKeptSeconds * 1_000)}. You can disable it again.
+        </p>
+        {error !== undefined && <ErrorNotice error={error} />}
+        {isOperator.value ? (
+          <div>
+            <button type="button" class="primary" disabled={isBusy} onClick={() => void enable()}>
+              Enable change feed
+            </button>
+          </div>
+        ) : (
+          <Notice tone="quiet">Only operators can edit buckets.</Notice>
         )}
       </div>
     </Card>

@@ -1,15 +1,18 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { ReadResult } from "../../../../client/responses/reading.ts";
+import type { Absent, ReadResult } from "../../../../client/responses/reading.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { Failed } from "../failed.tsx";
 import { Siblings } from "../siblings/siblings.tsx";
 import { isSame } from "../write/guard.ts";
 import type { AboutValue, Action } from "./about-value.ts";
-import { NoValue } from "./no-value.tsx";
 import { SingleValue } from "./single-value.tsx";
 import { useReading } from "./use-reading.ts";
+import { listChanged } from "../browse/list-changed.ts";
+import { ReplaceValue } from "../write/replace-value.tsx";
+import { canWrite } from "../../node/user.ts";
+import { absenceText } from "./format.ts";
 
 interface KeyValueProps {
   readonly bucket: Bucket;
@@ -58,4 +61,36 @@ function Shown({ reading, ...about }: AboutValue & { readonly reading: ReadResul
     case "siblings":
       return <Siblings {...about} conflict={reading} />;
   }
+}
+
+/** Shown for a key without a value, with a button to set one. */
+function NoValue(props: AboutValue & { readonly absent: Absent }) {
+  const { bucket, keyName, absent, action, onAction, onChanged } = props;
+  return (
+    <>
+      <Notice tone="quiet">
+        <strong>This key has no value.</strong> {absenceText(absent)}
+      </Notice>
+      {action === undefined ? (
+        canWrite(bucket.name) && (
+          <div>
+            <button type="button" onClick={() => onAction("replace")}>
+              Set value
+            </button>
+          </div>
+        )
+      ) : (
+        <ReplaceValue
+          bucket={bucket}
+          keyName={keyName}
+          seen={absent}
+          onDone={() => {
+            listChanged();
+            onChanged();
+          }}
+          onCancel={() => onAction(undefined)}
+        />
+      )}
+    </>
+  );
 }

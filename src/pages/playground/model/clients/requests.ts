@@ -1,11 +1,16 @@
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
 import { utf8 } from "../../../../core/encoding/bytes.ts";
 import type { Condition } from "../../../../core/version/strong/condition.ts";
-import type { ReadResult, WriteResult } from "../../../../ports/operations.ts";
+import type { Operations, ReadResult, WriteResult } from "../../../../ports/operations.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { KEY, valuesOf } from "../cluster/stored-values.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
-import { call, TIMEOUT_MS } from "./call.ts";
+import { KvError } from "../../../../core/errors.ts";
+import type { MessageSummary } from "../cluster/message-summary.ts";
+
+/** The request timeout on the node, and the extra time that the client waits for the response. */
+const TIMEOUT_MS = 1_000;
+const GRACE_MS = 100;
 
 /** The read and write quorums that clients request. */
 export interface Sizes {
@@ -71,4 +76,68 @@ export function put(
 /** The values that a read returned: several if there are siblings. */
 export function shown({ siblings, version }: ReadResult): readonly string[] {
   return valuesOf(siblings.length > 0 ? siblings : version === undefined ? [] : [version]);
+}
+
+interface Call<T> {
+  /** The client's name, as used in `Flight`. */
+  readonly client: string;
+  readonly machine: PlayingMachine;
+  readonly summary: MessageSummary;
+  readonly perform: (operations: Operations) => Promise<T>;
+  /** Describes the response message. */
+  readonly response: (result: T) => MessageSummary;
+}
+
+/**
+ * Sends a client request to one node, with simulated latency in both directions.
+ *
+ * @throws KvError from the node, or `unreachable` if it does not respond
+ */
+function call<T>(cluster: Cluster, request: Call<T>): Promise<T> {
+  const { client, machine, summary, perform, response } = request;
+  const { time } = cluster;
+  return new Promise((resolve, reject) => {
+    let isOver = false;
+    const end = (settle: () => void): void => {
+      if (isOver) return;
+      isOver = true;
+      late.cancel();
+      unsubscribe();
+      settle();
+    };
+    const fail = (detail: string, outcome: "not-applied" | "unknown"): void =>
+      end(() => reject(new KvError("unreachable", `${machine.id} ${detail}`, { outcome })));
+    const reply = (summary: MessageSummary, settle: () => void): void => {
+      if (!isOver)
+        travel(cluster, { from: machine.id, to: client, summary: summary }, () => end(settle));
+    };
+    const late = time.after(TIMEOUT_MS + GRACE_MS, () =>
+      fail("did not respond in time", "unknown"),
+    );
+    let unsubscribe = (): void => {};
+    travel(cluster, { from: client, to: machine.id, summary }, () => {
+      if (machine.node === undefined) return fail("is down", "not-applied");
+      unsubscribe = machine.onDeath(() => fail("crashed before it responded", "unknown"));
+      // Run on the machine's clock, so that the request waits while the process is paused.
+      machine.clock.soon(() => {
+        if (machine.node === undefined) return;
+        perform(machine.node.operations).then(
+          (result) => reply(response(result), () => resolve(result)),
+          (error: unknown) => reply({ kind: "refuses" }, () => reject(error)),
+        );
+      });
+    });
+  });
+}
+
+function travel(
+  cluster: Cluster,
+  way: { readonly from: string; readonly to: string; readonly summary: MessageSummary },
+  arrive: () => void,
+): void {
+  const { time, traffic } = cluster;
+  const sentAt = cluster.nowMs;
+  const ms = cluster.latencyMs();
+  traffic.note({ ...way, sentAt, arrivesAt: sentAt + ms });
+  time.after(ms, arrive);
 }

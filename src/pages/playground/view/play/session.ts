@@ -9,7 +9,6 @@ import { Script } from "../../model/run/script.ts";
 import type { Step } from "../../model/run/step.ts";
 import { STORIES } from "../../model/stories/stories.ts";
 import type { Story } from "../../model/stories/story.ts";
-import { drain } from "./drain.ts";
 import { Player } from "./player.ts";
 import { isLastChapter, isIdle } from "./scene.ts";
 import type { Scene } from "./scene.ts";
@@ -192,4 +191,18 @@ export class Session {
     this.isOpening.value = false;
     this.trouble.value = `The playground hit an internal error (${String(error)}). Please report it with a link to this run.`;
   }
+}
+
+const { port1, port2 } = new MessageChannel();
+/** There can be several waiters when a run starts before the previous one has stopped. */
+const waiting: (() => void)[] = [];
+
+port1.onmessage = () => waiting.shift()?.();
+
+/** Resolves in a new macrotask, after all pending promise callbacks have run. */
+function drain(): Promise<void> {
+  return new Promise((resolve) => {
+    waiting.push(resolve);
+    port2.postMessage(undefined);
+  });
 }
