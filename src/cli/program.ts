@@ -40,11 +40,11 @@ import { EXIT, EXIT_DOC, exitCodeOf } from "./exit-code.ts";
 import { FORMATS } from "./output/formats.ts";
 import type { GlobalFlags } from "./settings/global-flags.ts";
 import { KvCommand } from "./kv-command.ts";
+import type { ActionWrapper } from "./kv-command.ts";
 import { Output } from "./output/output.ts";
 import { applySettings } from "./settings/apply.ts";
 import { ineffectiveFlags } from "./settings/ineffective-flags.ts";
 import { SETTINGS, docOf, fileOf } from "./settings/table.ts";
-import type { ActionWrapper } from "./action-wrapper.ts";
 import type { Shell } from "./shell.ts";
 import { escapeControls } from "./output/terminal-text.ts";
 
@@ -90,13 +90,13 @@ function asFlag(argv: readonly string[], program: Command): readonly string[] {
   return [...path, "--help"];
 }
 
-/** Builds all commands. Whether their actions run is up to `exits`: tests and docs run none. */
+/** Builds all commands. Whether their actions run is up to `wrapAction`: tests and docs run none. */
 export function buildProgram(shell: Shell, wrapAction: ActionWrapper): KvCommand {
-  const program = new KvCommand("kv");
+  const program = new KvCommand("kv", wrapAction);
   describeProgram(program, shell);
   for (const [title, commands] of GROUPS) {
     program.commandsGroup(title);
-    for (const add of commands) add(program, shell, wrapAction);
+    for (const add of commands) add(program, shell);
   }
   // Added last, so that it appears in the last group.
   return program.helpCommand("help [command]", "explain a command");

@@ -9,10 +9,9 @@ import { CliError, EXIT } from "../exit-code.ts";
 import type { CheckModules } from "../check/history-file.ts";
 import { refuseOverwrite, writeOutputs } from "../check/outputs.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
-export function addCheck(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addCheck(program: KvCommand, shell: Shell): void {
   const command = program
     .command("check")
     .argument("<FILE...>", "histories, as JSON Lines or Jepsen's EDN, JSON or log; - for stdin")
@@ -34,19 +33,17 @@ export function addCheck(program: KvCommand, shell: Shell, wrapAction: ActionWra
       "kv check history.jsonl history.edn --junit junit.xml",
       "kv check history.jsonl --only-key k1 --edn k1.edn",
     );
-  command.action(
-    wrapAction(async (output, files: [string, ...string[]], _flags: unknown, self: Command) => {
-      const flags = self.opts<CheckFlags>();
-      const inputs = flags.replicas === undefined ? files : [...files, flags.replicas];
-      if (inputs.indexOf("-") !== inputs.lastIndexOf("-")) {
-        throw new CliError(EXIT.usage, "two files cannot both come from stdin");
-      }
-      await refuseOverwrite(inputs, flags);
-      return files.length === 1
-        ? checkOne(files[0], flags, { output, shell })
-        : checkMany(files, flags, { output, shell });
-    }),
-  );
+  command.run(async (output, files: [string, ...string[]], _flags: unknown, self: Command) => {
+    const flags = self.opts<CheckFlags>();
+    const inputs = flags.replicas === undefined ? files : [...files, flags.replicas];
+    if (inputs.indexOf("-") !== inputs.lastIndexOf("-")) {
+      throw new CliError(EXIT.usage, "two files cannot both come from stdin");
+    }
+    await refuseOverwrite(inputs, flags);
+    return files.length === 1
+      ? checkOne(files[0], flags, { output, shell })
+      : checkMany(files, flags, { output, shell });
+  });
 }
 
 async function checkOne(file: string, flags: CheckFlags, modules: CheckModules): Promise<number> {

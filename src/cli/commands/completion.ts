@@ -5,13 +5,11 @@ import { specOf } from "../completion/spec.ts";
 import { zshScript } from "../completion/zsh.ts";
 import { EXIT } from "../exit-code.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
-import type { Shell } from "../shell.ts";
 
 const SCRIPTS = { bash: bashScript, zsh: zshScript, fish: fishScript } as const;
 type ShellName = keyof typeof SCRIPTS;
 
-export function addCompletion(program: KvCommand, _shell: Shell, wrapAction: ActionWrapper): void {
+export function addCompletion(program: KvCommand): void {
   program
     .command("completion")
     .addArgument(new Argument("<SHELL>", "your shell").choices(Object.keys(SCRIPTS)))
@@ -25,10 +23,8 @@ export function addCompletion(program: KvCommand, _shell: Shell, wrapAction: Act
       "source <(kv completion zsh)                                  # in ~/.zshrc, after compinit",
       "kv completion fish > ~/.config/fish/completions/kv.fish",
     )
-    .action(
-      wrapAction(async (output, shell: ShellName) => {
-        await output.data(SCRIPTS[shell](specOf(program)));
-        return EXIT.ok;
-      }),
-    );
+    .run(async (output, shell: ShellName) => {
+      await output.data(SCRIPTS[shell](specOf(program)));
+      return EXIT.ok;
+    });
 }

@@ -7,14 +7,9 @@ import type { Effective, Profile } from "../settings/effective.ts";
 import { SETTINGS } from "../settings/table.ts";
 import type { SettingSpec } from "../settings/table.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
-export function addConfigCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addConfigCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("config")
     .summary("see which settings apply, and why")
@@ -35,14 +30,12 @@ export function addConfigCommands(
     "kv config show --origin                     # and where each comes from",
     "kv config show --profile staging -o json",
   );
-  command.action(
-    wrapAction(async (output, _flags: unknown, self: Command) => {
-      const { origin } = self.opts<{ origin?: boolean }>();
-      const { profile, settings } = await settingsOf(self, shell.env);
-      await print(output, { profile, settings, withOrigin: origin === true });
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, _flags: unknown, self: Command) => {
+    const { origin } = self.opts<{ origin?: boolean }>();
+    const { profile, settings } = await settingsOf(self, shell.env);
+    await print(output, { profile, settings, withOrigin: origin === true });
+    return EXIT.ok;
+  });
 }
 
 async function print(

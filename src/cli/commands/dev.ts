@@ -9,7 +9,6 @@ import { EXIT } from "../exit-code.ts";
 import { wholeNumber } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 /** Fewer than the distance between the two port ranges, and about as many as one machine can run. */
@@ -19,7 +18,7 @@ interface DevFlags extends SiteOptions {
   readonly sites: number;
 }
 
-export function addDev(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addDev(program: KvCommand, shell: Shell): void {
   program
     .command("dev")
     .summary("run a cluster on this machine")
@@ -57,7 +56,7 @@ export function addDev(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       "KV_LOG_LEVEL=debug kv dev --verbose",
       "kv dev -o jsonl                            # prints one line for scripts when all nodes are ready",
     )
-    .action(wrapAction((output, flags: DevFlags) => runSites(flags, output, shell)));
+    .run((output, flags: DevFlags) => runSites(flags, output, shell));
 }
 
 async function runSites(flags: DevFlags, output: Output, shell: Shell): Promise<number> {

@@ -7,7 +7,6 @@ import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exportRows } from "../rows/export-rows.ts";
 import type { ExportTally } from "../rows/export-rows.ts";
@@ -29,7 +28,7 @@ interface ExportFlags extends KeyFlags, Choice {
   readonly concurrency: Concurrency;
 }
 
-export function addExport(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addExport(program: KvCommand, shell: Shell): void {
   const command = program
     .command("export")
     .argument("<FILE>", "file to write, - for stdout")
@@ -43,10 +42,8 @@ export function addExport(program: KvCommand, shell: Shell, wrapAction: ActionWr
       "kv export copy.jsonl --keys cities.jsonl",
       'printf \'{"key":"greeting"}\' | kv export - --keys -',
     );
-  command.action(
-    wrapAction((output, file: string, _flags: unknown, self: Command) =>
-      exportTo(file, self, { output, shell }),
-    ),
+  command.run((output, file: string, _flags: unknown, self: Command) =>
+    exportTo(file, self, { output, shell }),
   );
 }
 

@@ -6,7 +6,6 @@ import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exitCodeAfter, importRows } from "../rows/import-rows.ts";
 import type { ImportTally } from "../rows/import-rows.ts";
@@ -32,7 +31,7 @@ interface ImportFlags extends WriteFlags, Choice {
   readonly dryRun?: boolean;
 }
 
-export function addImport(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addImport(program: KvCommand, shell: Shell): void {
   const command = program
     .command("import")
     .argument("<FILE>", "file of rows, - for stdin")
@@ -53,10 +52,8 @@ export function addImport(program: KvCommand, shell: Shell, wrapAction: ActionWr
       "kv import people.csv --key-column id --value-column name --dry-run",
       "etcdctl get --prefix '' -w json | kv import -",
     );
-  command.action(
-    wrapAction((output, file: string, _flags: unknown, self: Command) =>
-      importFrom(file, self, { output, shell }),
-    ),
+  command.run((output, file: string, _flags: unknown, self: Command) =>
+    importFrom(file, self, { output, shell }),
   );
 }
 

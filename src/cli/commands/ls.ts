@@ -11,7 +11,6 @@ import type { KeyFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { ListPrinter } from "../listing/list-printer.ts";
 import { PlainNames } from "../listing/plain-names.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { BULK_OPTIONS } from "../rows/row-client.ts";
 import { bytesText, ttlText, typeText } from "../../health/usage-text.ts";
@@ -31,7 +30,7 @@ interface Listed {
   readonly metadata: KeyMetadata | undefined;
 }
 
-export function addLs(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addLs(program: KvCommand, shell: Shell): void {
   const command = program
     .command("ls")
     .argument("[PREFIX]", "same as --prefix")
@@ -61,53 +60,49 @@ or deleted meanwhile, nothing is guaranteed. After an error, the list is incompl
       "kv ls --long",
       "kv ls -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
     );
-  command.action(
-    wrapAction(async (output, argument: string | undefined, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<LsFlags>();
-      if (argument !== undefined && flags.prefix !== undefined) {
-        throw new CliError(EXIT.usage, "give the prefix once, as PREFIX or as --prefix");
-      }
-      const isEncoded = self.getOptionValueSource("keyEncoding") === "cli";
-      if (isEncoded && (argument ?? flags.prefix ?? flags.start ?? flags.end) === undefined) {
-        await output.warn(
-          "--key-encoding has no effect: it applies to a prefix, and none is given",
-        );
-      }
-      const prefix = keyOf(argument ?? flags.prefix ?? "", flags.keyEncoding);
-      const { bucket } = flags;
-      const names = new PlainNames();
-      const printer = new ListPrinter<Listed>(output, {
-        line: ({ key, metadata }) =>
-          metadata === undefined
-            ? names.of(key)
-            : `${output.plain(metadataColumns(metadata, Date.now()))}  ${names.of(key)}`,
-        // Names the bucket even if it is 'default': a command that reads the line may use another one, by -b or a profile.
-        json: ({ key, metadata }) => ({
-          bucket,
-          ...(typeof key === "string" ? { key } : { key64: base64url(key) }),
-          ...metadata,
-        }),
-      });
-      let left = flags.limit ?? Infinity;
-      await using client = await openClient(flags, BULK_OPTIONS);
-      const pages: AsyncIterable<ListPage & Partial<MetadataPage>> = client.list({
+  command.run(async (output, argument: string | undefined, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<LsFlags>();
+    if (argument !== undefined && flags.prefix !== undefined) {
+      throw new CliError(EXIT.usage, "give the prefix once, as PREFIX or as --prefix");
+    }
+    const isEncoded = self.getOptionValueSource("keyEncoding") === "cli";
+    if (isEncoded && (argument ?? flags.prefix ?? flags.start ?? flags.end) === undefined) {
+      await output.warn("--key-encoding has no effect: it applies to a prefix, and none is given");
+    }
+    const prefix = keyOf(argument ?? flags.prefix ?? "", flags.keyEncoding);
+    const { bucket } = flags;
+    const names = new PlainNames();
+    const printer = new ListPrinter<Listed>(output, {
+      line: ({ key, metadata }) =>
+        metadata === undefined
+          ? names.of(key)
+          : `${output.plain(metadataColumns(metadata, Date.now()))}  ${names.of(key)}`,
+      // Names the bucket even if it is 'default': a command that reads the line may use another one, by -b or a profile.
+      json: ({ key, metadata }) => ({
         bucket,
-        prefix,
-        ...optionsOf(flags),
-        pageLimit: Math.min(left, LIST_LIMIT_MAX),
-        signal: shell.signal,
-      });
-      for await (const { keys, metadata } of pages) {
-        const some = keys.slice(0, left);
-        await printer.print(some.map((key, at) => ({ key, metadata: metadata?.[at] })));
-        left -= some.length;
-        if (left === 0) break;
-      }
-      await printer.end();
-      await names.report(output);
-      return EXIT.ok;
-    }),
-  );
+        ...(typeof key === "string" ? { key } : { key64: base64url(key) }),
+        ...metadata,
+      }),
+    });
+    let left = flags.limit ?? Infinity;
+    await using client = await openClient(flags, BULK_OPTIONS);
+    const pages: AsyncIterable<ListPage & Partial<MetadataPage>> = client.list({
+      bucket,
+      prefix,
+      ...optionsOf(flags),
+      pageLimit: Math.min(left, LIST_LIMIT_MAX),
+      signal: shell.signal,
+    });
+    for await (const { keys, metadata } of pages) {
+      const some = keys.slice(0, left);
+      await printer.print(some.map((key, at) => ({ key, metadata: metadata?.[at] })));
+      left -= some.length;
+      if (left === 0) break;
+    }
+    await printer.end();
+    await names.report(output);
+    return EXIT.ok;
+  });
 }
 
 function optionsOf(flags: LsFlags): ListOptions {

@@ -10,7 +10,6 @@ import type { ChangeFlags } from "../member/change.ts";
 import { okToStop, STOP_WAIT_MS } from "../member/ok-to-stop.ts";
 import type { StopFlags } from "../member/ok-to-stop.ts";
 import { showMembers } from "../member/show.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { explicitTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
 import { makePlan } from "../plan/make.ts";
@@ -27,11 +26,7 @@ interface SetFlags extends PlanFlags {
   readonly weight?: number;
 }
 
-export function addMemberCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addMemberCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("member")
     .summary("list, add, move and remove the nodes of the cluster")
@@ -40,32 +35,30 @@ export function addMemberCommands(
         "several changes in one rebalance.",
     )
     .examples("kv member ls", "kv member add n4=10.0.0.4:7180 --wait");
-  addList(group, shell, wrapAction);
-  addAdd(group, shell, wrapAction);
-  addSet(group, shell, wrapAction);
-  addRemove(group, shell, wrapAction);
-  addOkToStop(group, shell, wrapAction);
+  addList(group, shell);
+  addAdd(group, shell);
+  addSet(group, shell);
+  addRemove(group, shell);
+  addOkToStop(group, shell);
 }
 
-function addList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addList(group: KvCommand, shell: Shell): void {
   const command = group
     .command("ls")
     .summary("list all members")
     .description("Lists all members, including those that are joining or leaving.")
     .examples("kv member ls", "kv member ls -o jsonl              # one line of JSON per member");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<ChangeFlags>();
-      await using client = await openClient(flags);
-      const list = await client.admin.members({ timeoutMs: flags.timeout, signal: shell.signal });
-      await showMembers(output, list);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<ChangeFlags>();
+    await using client = await openClient(flags);
+    const list = await client.admin.members({ timeoutMs: flags.timeout, signal: shell.signal });
+    await showMembers(output, list);
+    return EXIT.ok;
+  });
 }
 
-function addAdd(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addAdd(group: KvCommand, shell: Shell): void {
   const command = group
     .command("add")
     .argument("<ID[@ZONE]=HOST:PORT>", "the node and its peer port, as in --peers", peer)
@@ -85,16 +78,14 @@ function addAdd(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void
       "kv member add n4@b=10.0.0.4:7180 --weight 2 --wait",
     );
   addChangeOptions(command);
-  command.action(
-    wrapAction((output, spec: Member, _flags: unknown, self: Command) => {
-      const flags = changeFlags<ChangeFlags & { readonly weight?: number }>(self);
-      const member = { ...spec, weight: flags.weight };
-      return changeMembers({ kind: "add-member", member }, { flags, output, shell });
-    }),
-  );
+  command.run((output, spec: Member, _flags: unknown, self: Command) => {
+    const flags = changeFlags<ChangeFlags & { readonly weight?: number }>(self);
+    const member = { ...spec, weight: flags.weight };
+    return changeMembers({ kind: "add-member", member }, { flags, output, shell });
+  });
 }
 
-function addSet(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addSet(group: KvCommand, shell: Shell): void {
   const command = group
     .command("set")
     .argument("<ID>", "the node", nodeId)
@@ -107,19 +98,17 @@ function addSet(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void
     .option("--weight <NUMBER>", "its share of the keys, relative to the other members", weight)
     .examples("kv member set n3 --zone b --weight 2 --dry-run", "kv member set n3 --zone none");
   addChangeOptions(command);
-  command.action(
-    wrapAction((output, id: Member["id"], _flags: unknown, self: Command) => {
-      const flags = planFlags<SetFlags>(self);
-      if (flags.zone === undefined && flags.weight === undefined) {
-        throw new CliError(EXIT.usage, "nothing to change", "Give --zone, --weight or both.");
-      }
-      const adjust = [{ id, zone: flags.zone, weight: flags.weight }];
-      return makePlan({ adjust }, { flags, output, shell });
-    }),
-  );
+  command.run((output, id: Member["id"], _flags: unknown, self: Command) => {
+    const flags = planFlags<SetFlags>(self);
+    if (flags.zone === undefined && flags.weight === undefined) {
+      throw new CliError(EXIT.usage, "nothing to change", "Give --zone, --weight or both.");
+    }
+    const adjust = [{ id, zone: flags.zone, weight: flags.weight }];
+    return makePlan({ adjust }, { flags, output, shell });
+  });
 }
 
-function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addRemove(group: KvCommand, shell: Shell): void {
   const command = group
     .command("rm")
     .argument("<ID...>", "the node, or several", nodeIds)
@@ -139,32 +128,30 @@ function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
       "kv member rm n4 n5 --dead --yes",
     );
   addPlanOptions(command);
-  command.action(
-    wrapAction((output, ids: readonly Member["id"][], _flags: unknown, self: Command) => {
-      const flags = planFlags<RemoveFlags>(self);
-      const { acceptDataLoss, dead = false } = flags;
-      if (acceptDataLoss === true && !dead) {
-        throw new CliError(
-          EXIT.usage,
-          "--accept-data-loss is for nodes that are dead",
-          "Add --dead.",
-        );
-      }
-      const [id, ...others] = ids;
-      if (dead || id === undefined || others.length > 0) {
-        const spec = dead ? { dead: ids, acceptDataLoss } : { leave: ids };
-        return makePlan(spec, { flags, output, shell });
-      }
-      if (flags.yes !== true && flags.dryRun !== true) {
-        const advice = "To confirm, add --yes; --dry-run shows what would move.";
-        throw new CliError(EXIT.usage, `this removes ${id} from the cluster`, advice);
-      }
-      return changeMembers({ kind: "remove-member", id }, { flags, output, shell });
-    }),
-  );
+  command.run((output, ids: readonly Member["id"][], _flags: unknown, self: Command) => {
+    const flags = planFlags<RemoveFlags>(self);
+    const { acceptDataLoss, dead = false } = flags;
+    if (acceptDataLoss === true && !dead) {
+      throw new CliError(
+        EXIT.usage,
+        "--accept-data-loss is for nodes that are dead",
+        "Add --dead.",
+      );
+    }
+    const [id, ...others] = ids;
+    if (dead || id === undefined || others.length > 0) {
+      const spec = dead ? { dead: ids, acceptDataLoss } : { leave: ids };
+      return makePlan(spec, { flags, output, shell });
+    }
+    if (flags.yes !== true && flags.dryRun !== true) {
+      const advice = "To confirm, add --yes; --dry-run shows what would move.";
+      throw new CliError(EXIT.usage, `this removes ${id} from the cluster`, advice);
+    }
+    return changeMembers({ kind: "remove-member", id }, { flags, output, shell });
+  });
 }
 
-function addOkToStop(group: KvCommand, { signal }: Shell, wrapAction: ActionWrapper): void {
+function addOkToStop(group: KvCommand, { signal }: Shell): void {
   group
     .command("ok-to-stop")
     .argument("<ID...>", "the node, or several that would be down together", nodeIds)
@@ -185,10 +172,8 @@ function addOkToStop(group: KvCommand, { signal }: Shell, wrapAction: ActionWrap
       "kv member ok-to-stop n3 --wait && systemctl restart quorate",
       "kv member ok-to-stop n1 n4         # a whole zone",
     )
-    .action(
-      wrapAction((output, ids: readonly string[], _flags: unknown, self: Command) =>
-        okToStop([...new Set(ids)], { flags: changeFlags<StopFlags>(self), output, signal }),
-      ),
+    .run((output, ids: readonly string[], _flags: unknown, self: Command) =>
+      okToStop([...new Set(ids)], { flags: changeFlags<StopFlags>(self), output, signal }),
     );
 }
 

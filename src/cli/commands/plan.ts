@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import type { PlanRequest } from "../../client/client.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { nodeIds, peers, replicaCounts, weights, zones } from "../member/arguments.ts";
@@ -29,7 +28,7 @@ interface MakeFlags extends PlanFlags {
   readonly acceptDataLoss?: boolean;
 }
 
-export function addPlanCommands(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addPlanCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("plan")
     .summary("rebalance: change several nodes and N in one step")
@@ -38,13 +37,13 @@ export function addPlanCommands(program: KvCommand, shell: Shell, wrapAction: Ac
         "copied once. The cluster keeps serving requests meanwhile.",
     )
     .examples("kv plan make --add n4=10.0.0.4:7180 --rm n1 --dry-run", "kv plan show");
-  addMake(group, shell, wrapAction);
-  addShow(group, shell, wrapAction);
-  addCancel(group, shell, wrapAction);
-  addLimit(group, shell, wrapAction);
+  addMake(group, shell);
+  addShow(group, shell);
+  addCancel(group, shell);
+  addLimit(group, shell);
 }
 
-function addMake(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addMake(group: KvCommand, shell: Shell): void {
   const command = group
     .command("make")
     .aliases(["create", "add"])
@@ -69,12 +68,10 @@ function addMake(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
       "kv plan make --dead n3 --n default=2 --yes",
     );
   addPlanOptions(command);
-  command.action(
-    wrapAction((output, _flags: unknown, self: Command) => {
-      const flags = planFlags<MakeFlags>(self);
-      return makePlan(planFrom(flags), { flags, output, shell });
-    }),
-  );
+  command.run((output, _flags: unknown, self: Command) => {
+    const flags = planFlags<MakeFlags>(self);
+    return makePlan(planFrom(flags), { flags, output, shell });
+  });
 }
 
 function planFrom(flags: MakeFlags): PlanRequest {
@@ -102,7 +99,7 @@ function planFrom(flags: MakeFlags): PlanRequest {
   return acceptDataLoss === true ? { ...spec, acceptDataLoss } : spec;
 }
 
-function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addShow(group: KvCommand, shell: Shell): void {
   const command = group
     .command("show")
     .summary("show the rebalance in progress")
@@ -112,25 +109,23 @@ function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
     )
     .examples("kv plan show", "kv plan show -o json");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, _flags: unknown, self: Command) => {
-      const flags = planFlags<PlanFlags>(self);
-      await using client = await openClient(flags);
-      const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      const status = await requirePlanSupport(() => client.admin.plan(options));
-      const statuses = await queryProgress(client, endpointsOf(flags), shell.signal);
-      const progress = status.plan === null ? null : (progressOf(statuses)?.standing ?? null);
-      await showPlan(output, status, { progress });
-      if (status.plan === null) await output.note("no rebalance is in progress");
-      else if (progress !== null && !output.forPrograms) {
-        await output.data(`\n${output.plain(progress)}\n`);
-      }
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, _flags: unknown, self: Command) => {
+    const flags = planFlags<PlanFlags>(self);
+    await using client = await openClient(flags);
+    const options = { timeoutMs: flags.timeout, signal: shell.signal };
+    const status = await requirePlanSupport(() => client.admin.plan(options));
+    const statuses = await queryProgress(client, endpointsOf(flags), shell.signal);
+    const progress = status.plan === null ? null : (progressOf(statuses)?.standing ?? null);
+    await showPlan(output, status, { progress });
+    if (status.plan === null) await output.note("no rebalance is in progress");
+    else if (progress !== null && !output.forPrograms) {
+      await output.data(`\n${output.plain(progress)}\n`);
+    }
+    return EXIT.ok;
+  });
 }
 
-function addCancel(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addCancel(group: KvCommand, shell: Shell): void {
   const command = group
     .command("cancel")
     .summary("cancel the rebalance in progress")
@@ -140,18 +135,16 @@ function addCancel(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
     )
     .examples("kv plan cancel");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, _flags: unknown, self: Command) => {
-      const flags = planFlags<PlanFlags>(self);
-      await using client = await openClient(flags);
-      const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
-      const { plan } = await requirePlanSupport(() => client.admin.plan(options));
-      const status = await sentChange(client.admin.cancelPlan(options), "kv plan show");
-      await showPlan(output, status);
-      await output.note(
-        plan === null ? "no rebalance was in progress" : `cancelled: ${plannedText(plan)}`,
-      );
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, _flags: unknown, self: Command) => {
+    const flags = planFlags<PlanFlags>(self);
+    await using client = await openClient(flags);
+    const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
+    const { plan } = await requirePlanSupport(() => client.admin.plan(options));
+    const status = await sentChange(client.admin.cancelPlan(options), "kv plan show");
+    await showPlan(output, status);
+    await output.note(
+      plan === null ? "no rebalance was in progress" : `cancelled: ${plannedText(plan)}`,
+    );
+    return EXIT.ok;
+  });
 }

@@ -9,14 +9,9 @@ import { NO_PROFILE, ProfileFile, profileOf } from "../settings/profile-file.ts"
 import { isProfileName } from "../settings/profiles.ts";
 import { SETTING_NAMES, SETTINGS } from "../settings/table.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
-export function addProfileCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addProfileCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("profile")
     .summary("save settings under a name")
@@ -29,13 +24,13 @@ export function addProfileCommands(
       "kv profile use staging",
       "kv profile ls",
     );
-  addSave(group, shell, wrapAction);
-  addUse(group, shell, wrapAction);
-  addList(group, shell, wrapAction);
-  addRemove(group, shell, wrapAction);
+  addSave(group, shell);
+  addUse(group, shell);
+  addList(group, shell);
+  addRemove(group, shell);
 }
 
-function addSave(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
+function addSave(group: KvCommand, { env }: Shell): void {
   const command = group
     .command("save <NAME>")
     .aliases(["create", "add"])
@@ -47,38 +42,36 @@ function addSave(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): v
     "kv profile save staging -e http://n1:7080,http://n2:7080 --timeout 3000",
     "kv profile save carts -b carts -o json",
   );
-  command.action(
-    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
-      if (!isProfileName(name) || name === NO_PROFILE) {
-        throw new CliError(
-          EXIT.usage,
-          `'${name}' cannot be the name of a profile`,
-          `A name consists of letters, digits, dots, underscores and hyphens, begins with a letter or digit, and is not '${NO_PROFILE}'.`,
-        );
-      }
-      const explicit = explicitFlags(self);
-      if (explicit.size === 0) {
-        throw new CliError(
-          EXIT.usage,
-          "nothing to save",
-          "Give -e, -b, --timeout, -o, --ca, --cert, --key or --token-file.",
-        );
-      }
-      // Opening a client validates the settings, so that an unusable profile is not saved.
-      await using _client = await openClient(self.optsWithGlobals<GlobalFlags>());
-      const texts = new Map([...explicit].map(([setting, value]) => [setting, String(value)]));
-      const file = fileOf(env);
-      await file.change(({ current, profiles }) => ({
-        current,
-        profiles: new Map([...profiles, [name, texts]]),
-      }));
-      await output.note(`saved in ${file.path}; \`kv profile use ${name}\` makes it the default`);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, name: string, _flags: unknown, self: Command) => {
+    if (!isProfileName(name) || name === NO_PROFILE) {
+      throw new CliError(
+        EXIT.usage,
+        `'${name}' cannot be the name of a profile`,
+        `A name consists of letters, digits, dots, underscores and hyphens, begins with a letter or digit, and is not '${NO_PROFILE}'.`,
+      );
+    }
+    const explicit = explicitFlags(self);
+    if (explicit.size === 0) {
+      throw new CliError(
+        EXIT.usage,
+        "nothing to save",
+        "Give -e, -b, --timeout, -o, --ca, --cert, --key or --token-file.",
+      );
+    }
+    // Opening a client validates the settings, so that an unusable profile is not saved.
+    await using _client = await openClient(self.optsWithGlobals<GlobalFlags>());
+    const texts = new Map([...explicit].map(([setting, value]) => [setting, String(value)]));
+    const file = fileOf(env);
+    await file.change(({ current, profiles }) => ({
+      current,
+      profiles: new Map([...profiles, [name, texts]]),
+    }));
+    await output.note(`saved in ${file.path}; \`kv profile use ${name}\` makes it the default`);
+    return EXIT.ok;
+  });
 }
 
-function addUse(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
+function addUse(group: KvCommand, { env }: Shell): void {
   group
     .command("use <NAME>")
     .summary("make a profile the default")
@@ -86,68 +79,62 @@ function addUse(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): vo
       `Makes a profile the default for commands that name no other; '${NO_PROFILE}' removes the default.`,
     )
     .examples("kv profile use staging", "kv profile use none         # no default any more")
-    .action(
-      wrapAction(async (output, name: string) => {
-        await fileOf(env).change(({ profiles }) => {
-          if (name === NO_PROFILE) return { current: undefined, profiles };
-          profileOf(profiles, name);
-          return { current: name, profiles };
-        });
-        await output.note(
-          name === NO_PROFILE
-            ? "there is no default profile now"
-            : `${name} is the default profile now`,
-        );
-        return EXIT.ok;
-      }),
-    );
+    .run(async (output, name: string) => {
+      await fileOf(env).change(({ profiles }) => {
+        if (name === NO_PROFILE) return { current: undefined, profiles };
+        profileOf(profiles, name);
+        return { current: name, profiles };
+      });
+      await output.note(
+        name === NO_PROFILE
+          ? "there is no default profile now"
+          : `${name} is the default profile now`,
+      );
+      return EXIT.ok;
+    });
 }
 
-function addList(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
+function addList(group: KvCommand, { env }: Shell): void {
   group
     .command("ls")
     .summary("list the profiles")
     .description("Lists the profiles and what each sets; * marks the default.")
     .examples("kv profile ls", "kv profile ls -o jsonl")
-    .action(
-      wrapAction(async (output) => {
-        const { current, profiles } = await fileOf(env).read();
-        const list = [...profiles].map(([name, texts]) => ({
+    .run(async (output) => {
+      const { current, profiles } = await fileOf(env).read();
+      const list = [...profiles].map(([name, texts]) => ({
+        name,
+        current: name === current,
+        settings: Object.fromEntries(texts),
+      }));
+      await output.list({ profiles: list }, list, () => {
+        const flags = SETTING_NAMES.map((name) => SETTINGS[name].flag.slice(2).toUpperCase());
+        const rows = [...profiles].map(([name, texts]) => [
+          name === current ? "*" : "",
           name,
-          current: name === current,
-          settings: Object.fromEntries(texts),
-        }));
-        await output.list({ profiles: list }, list, () => {
-          const flags = SETTING_NAMES.map((name) => SETTINGS[name].flag.slice(2).toUpperCase());
-          const rows = [...profiles].map(([name, texts]) => [
-            name === current ? "*" : "",
-            name,
-            ...SETTING_NAMES.map((setting) => texts.get(setting) ?? "-"),
-          ]);
-          return output.table(["", "PROFILE", ...flags], rows);
-        });
-        return EXIT.ok;
-      }),
-    );
+          ...SETTING_NAMES.map((setting) => texts.get(setting) ?? "-"),
+        ]);
+        return output.table(["", "PROFILE", ...flags], rows);
+      });
+      return EXIT.ok;
+    });
 }
 
-function addRemove(group: KvCommand, { env }: Shell, wrapAction: ActionWrapper): void {
+function addRemove(group: KvCommand, { env }: Shell): void {
   group
     .command("rm <NAME>")
     .summary("remove a profile")
     .description("Removes a profile. If it was the default, there is no default afterwards.")
     .examples("kv profile rm staging")
-    .action(
-      wrapAction(async (output, name: string) => {
-        await fileOf(env).change(({ current, profiles }) => {
-          profileOf(profiles, name);
-          const left = new Map([...profiles].filter(([other]) => other !== name));
-          return { current: current === name ? undefined : current, profiles: left };
-        });
-        await output.note(`removed the profile ${name}`);
-        return EXIT.ok;
-      }),
-    );
+    .run(async (output, name: string) => {
+      await fileOf(env).change(({ current, profiles }) => {
+        profileOf(profiles, name);
+        const left = new Map([...profiles].filter(([other]) => other !== name));
+        return { current: current === name ? undefined : current, profiles: left };
+      });
+      await output.note(`removed the profile ${name}`);
+      return EXIT.ok;
+    });
 }
 
 function fileOf(env: Env): ProfileFile {

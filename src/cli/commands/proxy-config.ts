@@ -3,7 +3,6 @@ import type { Command } from "commander";
 import { parseEndpoint } from "../../client/endpoints/parse-endpoint.ts";
 import { addressText, parseAddress } from "../../core/address.ts";
 import { OPTIONS } from "../../core/config/config.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { openClient } from "../open-client.ts";
@@ -28,7 +27,7 @@ import type { Shell } from "../shell.ts";
 const GENERATORS = { nginx: nginxConfig, haproxy: haproxyConfig } as const;
 const DISCOVERY_TIMEOUT_MS = 5_000;
 
-export function addProxyConfig(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addProxyConfig(program: KvCommand, shell: Shell): void {
   program
     .command("proxy-config")
     .addArgument(new Argument("<PROXY>", "the proxy").choices(Object.keys(GENERATORS)))
@@ -74,26 +73,22 @@ export function addProxyConfig(program: KvCommand, shell: Shell, wrapAction: Act
       "kv proxy-config haproxy -e 10.0.0.1:7080 --discover > haproxy.cfg",
       "kv proxy-config nginx --listen 8443 --tls-cert site.pem --tls-key site.key",
     )
-    .action(
-      wrapAction(async (output, proxy: ProxyName, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<ProxyFlags>();
-        const endpoints = endpointsOf(flags).map(
-          asUsage("--endpoints", (text) => new URL(parseEndpoint(text))),
-        );
-        const settings = settingsOf(proxy, flags, endpoints);
-        const listed = endpoints.map(asUsage("--endpoints", nodeOf));
-        const nodes = flags.discover === true ? await discover(flags, output, shell) : listed;
-        checkDistinct(nodes, flags);
-        const command = commandLine(self, endpoints);
-        await output.data(GENERATORS[proxy]({ ...settings, command, nodes }));
-        if (nodes.length === 1) {
-          await output.note(
-            "The proxy has only one node, so requests fail while that node is down.",
-          );
-        }
-        return EXIT.ok;
-      }),
-    );
+    .run(async (output, proxy: ProxyName, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<ProxyFlags>();
+      const endpoints = endpointsOf(flags).map(
+        asUsage("--endpoints", (text) => new URL(parseEndpoint(text))),
+      );
+      const settings = settingsOf(proxy, flags, endpoints);
+      const listed = endpoints.map(asUsage("--endpoints", nodeOf));
+      const nodes = flags.discover === true ? await discover(flags, output, shell) : listed;
+      checkDistinct(nodes, flags);
+      const command = commandLine(self, endpoints);
+      await output.data(GENERATORS[proxy]({ ...settings, command, nodes }));
+      if (nodes.length === 1) {
+        await output.note("The proxy has only one node, so requests fail while that node is down.");
+      }
+      return EXIT.ok;
+    });
 }
 
 function nodeOf({ protocol, hostname, port }: URL): ProxiedNode {

@@ -2,7 +2,6 @@ import type { Command } from "commander";
 import type { RepairStatus } from "../../core/convergence.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import { isEarlier } from "../../core/releases/release.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { wholeNumber } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
@@ -23,7 +22,7 @@ interface RepairFlags extends GlobalFlags {
   readonly wait?: boolean;
 }
 
-export function addRepair(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addRepair(program: KvCommand, shell: Shell): void {
   program
     .command("repair")
     .summary("make all members fetch missed writes now")
@@ -36,20 +35,18 @@ export function addRepair(program: KvCommand, shell: Shell, wrapAction: ActionWr
     .option("--wait", "print the progress until the repair has ended")
     .option("--timeout <MS>", "stop waiting after this long; the repair continues", wholeNumber)
     .examples("kv repair", "kv repair --wait", "kv repair --wait --timeout 600000 -o json")
-    .action(
-      wrapAction(async (output, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<RepairFlags>();
-        const { signal } = shell;
-        const timeoutMs = explicitTimeout(self);
-        const deadline = performance.now() + (timeoutMs ?? Infinity);
-        const endpoints = await supportingEndpoints(flags, signal);
-        await using client = await openClient({ ...flags, endpoints: endpoints.join() });
-        if (flags.wait === true) {
-          await showResult(output, await repairAndWait(client, output, { deadline, signal }));
-        } else await showStart(output, await client.admin.startRepair({ signal, timeoutMs }));
-        return EXIT.ok;
-      }),
-    );
+    .run(async (output, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<RepairFlags>();
+      const { signal } = shell;
+      const timeoutMs = explicitTimeout(self);
+      const deadline = performance.now() + (timeoutMs ?? Infinity);
+      const endpoints = await supportingEndpoints(flags, signal);
+      await using client = await openClient({ ...flags, endpoints: endpoints.join() });
+      if (flags.wait === true) {
+        await showResult(output, await repairAndWait(client, output, { deadline, signal }));
+      } else await showStart(output, await client.admin.startRepair({ signal, timeoutMs }));
+      return EXIT.ok;
+    });
 }
 
 /** The endpoints whose release has the route. If none responds, all of them, so that the request reports why. */

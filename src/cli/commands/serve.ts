@@ -7,11 +7,10 @@ import { DevParent } from "../dev/parent.ts";
 import { EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { addOptionTable, parseConfigFile, parseServeOptions } from "../serve-options.ts";
 import type { Shell } from "../shell.ts";
 
-export function addServe(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addServe(program: KvCommand, shell: Shell): void {
   const command = program
     .command("serve")
     .summary("run one node")
@@ -26,29 +25,27 @@ export function addServe(program: KvCommand, shell: Shell, wrapAction: ActionWra
   command
     .examples(`kv serve --id n1 --listen 127.0.0.1:7080 --peer-listen 127.0.0.1:7180 --data data/n1 \\
   --peers n1=127.0.0.1:7180,n2=127.0.0.1:7181,n3=127.0.0.1:7182`)
-    .action(
-      wrapAction(async (_output, flags: Record<string, unknown>) => {
-        const entries = new Map(Object.entries(flags));
-        const configFile = entries.get("config") ?? shell.env["KV_CONFIG"];
-        const file = typeof configFile === "string" ? await readConfigFile(configFile) : new Map();
-        const config = parseServeOptions({ flags: entries, env: shell.env, file });
-        // Loaded here, so that the other commands start without a storage engine.
-        const { startNode } = await import("../../node/main.ts");
-        // An IPC channel means that a parent started this process: `kv dev`, or an unrelated program.
-        const dev = process.channel === undefined ? undefined : new DevParent();
-        const node = await startNode(config, dev);
-        const { pidFile } = config;
-        // Written only after a successful start: until then, the file might belong to another process.
-        if (pidFile !== undefined) await writePidFile(pidFile, node);
-        dev?.serving();
-        try {
-          await runUntilStopped(node, shell.signal);
-        } finally {
-          if (pidFile !== undefined) await rm(pidFile, { force: true });
-        }
-        return EXIT.ok;
-      }),
-    );
+    .run(async (_output, flags: Record<string, unknown>) => {
+      const entries = new Map(Object.entries(flags));
+      const configFile = entries.get("config") ?? shell.env["KV_CONFIG"];
+      const file = typeof configFile === "string" ? await readConfigFile(configFile) : new Map();
+      const config = parseServeOptions({ flags: entries, env: shell.env, file });
+      // Loaded here, so that the other commands start without a storage engine.
+      const { startNode } = await import("../../node/main.ts");
+      // An IPC channel means that a parent started this process: `kv dev`, or an unrelated program.
+      const dev = process.channel === undefined ? undefined : new DevParent();
+      const node = await startNode(config, dev);
+      const { pidFile } = config;
+      // Written only after a successful start: until then, the file might belong to another process.
+      if (pidFile !== undefined) await writePidFile(pidFile, node);
+      dev?.serving();
+      try {
+        await runUntilStopped(node, shell.signal);
+      } finally {
+        if (pidFile !== undefined) await rm(pidFile, { force: true });
+      }
+      return EXIT.ok;
+    });
 }
 
 async function readConfigFile(file: string): Promise<OptionTexts> {

@@ -7,7 +7,6 @@ import { wholeNumber } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import { printProblems } from "../output/problems.ts";
 import type { KvCommand } from "../kv-command.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
@@ -31,7 +30,7 @@ interface Supplements {
   readonly mirrors: readonly MirrorStatus[];
 }
 
-export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addStatus(program: KvCommand, shell: Shell): void {
   program
     .command("status")
     .summary("check the health of the cluster")
@@ -50,42 +49,40 @@ export function addStatus(program: KvCommand, shell: Shell, wrapAction: ActionWr
       "kv status -e 127.0.0.1:7080,127.0.0.1:7081,127.0.0.1:7082",
       "kv status -o json",
     )
-    .action(
-      wrapAction(async (output, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<StatusFlags>();
-        const endpoints = endpointsOf(flags);
-        await using client = await openClient(flags);
-        const options = { timeoutMs: flags.timeout, signal: shell.signal };
-        const reports = await Promise.all(
-          endpoints.map((endpoint) => examine(client, endpoint, options)),
-        );
-        const relayed = await relayedStatuses(client, reports, options);
-        const health = assessHealth(reports, relayed);
-        const mirrors = mirrorsOf([...reports.flatMap(({ status }) => status ?? []), ...relayed]);
-        const endpoint = newestEndpointOf(reports);
-        const [usage, replicas] =
-          endpoint === undefined
-            ? []
-            : await Promise.all([
-                usageIfAvailable(client, { ...options, endpoint }),
-                ifAvailable(client.admin.repairStatus({ ...options, endpoint }), options),
-              ]);
-        await output.list(
-          {
-            ...health,
-            endpoints: reports,
-            usage,
-            replicas: replicas?.members,
-            ...(mirrors.length > 0 && { mirrors }),
-          },
-          statusLines(reports, health, { usage, replicas, mirrors }),
-          () => printTable(output, reports, health, { usage, replicas, mirrors }),
-        );
-        return { healthy: EXIT.ok, unhealthy: EXIT.checkFailed, unreachable: EXIT.unreachable }[
-          health.verdict
-        ];
-      }),
-    );
+    .run(async (output, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<StatusFlags>();
+      const endpoints = endpointsOf(flags);
+      await using client = await openClient(flags);
+      const options = { timeoutMs: flags.timeout, signal: shell.signal };
+      const reports = await Promise.all(
+        endpoints.map((endpoint) => examine(client, endpoint, options)),
+      );
+      const relayed = await relayedStatuses(client, reports, options);
+      const health = assessHealth(reports, relayed);
+      const mirrors = mirrorsOf([...reports.flatMap(({ status }) => status ?? []), ...relayed]);
+      const endpoint = newestEndpointOf(reports);
+      const [usage, replicas] =
+        endpoint === undefined
+          ? []
+          : await Promise.all([
+              usageIfAvailable(client, { ...options, endpoint }),
+              ifAvailable(client.admin.repairStatus({ ...options, endpoint }), options),
+            ]);
+      await output.list(
+        {
+          ...health,
+          endpoints: reports,
+          usage,
+          replicas: replicas?.members,
+          ...(mirrors.length > 0 && { mirrors }),
+        },
+        statusLines(reports, health, { usage, replicas, mirrors }),
+        () => printTable(output, reports, health, { usage, replicas, mirrors }),
+      );
+      return { healthy: EXIT.ok, unhealthy: EXIT.checkFailed, unreachable: EXIT.unreachable }[
+        health.verdict
+      ];
+    });
 }
 
 /** The endpoint to ask for the supplements: one with the newest release, because earlier ones may not report them. */

@@ -2,7 +2,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { ACTIVITY_SECONDS } from "../../ports/debug.ts";
 import type { Activity } from "../../ports/debug.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { queryJson } from "../debug/query.ts";
 import type { Target } from "../debug/query.ts";
 import { seconds } from "../debug/seconds.ts";
@@ -29,7 +28,7 @@ interface TopFlags extends GlobalFlags {
   readonly once?: boolean;
 }
 
-export function addTop(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addTop(program: KvCommand, shell: Shell): void {
   program
     .command("top")
     .summary("watch request rates, latency, slow replicas and hot keys")
@@ -46,30 +45,28 @@ export function addTop(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       "kv top --once --seconds 10",
       "kv top -o json                  # one measurement; -o jsonl prints a line for each",
     )
-    .action(
-      wrapAction(async (output, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<TopFlags>();
-        const { signal } = shell;
-        const isOnce = flags.once === true || output.format === "json";
-        const intervalMs = flags.seconds * 1_000;
-        await using client = await openClient(flags);
-        const shared = { client, signal, timeoutMs: intervalMs + RESPONSE_MS_MAX };
-        const targets = endpointsOf(flags).map((endpoint) => ({ ...shared, endpoint }));
-        for (let isFirst = true; ; isFirst = false) {
-          const { overview, errors } = await measure(targets, flags.seconds);
-          if (isOnce) signal.throwIfAborted();
-          // Ctrl-C is the normal way to end it.
-          if (signal.aborted) return EXIT.ok;
-          const isEmpty = overview.nodes.length === 0;
-          // Later on, an outage is something to watch and no reason to exit.
-          if (isEmpty && isFirst) throw errors[0];
-          await print(overview, { output, shell, isOnce });
-          if (isOnce) return errors.length === 0 ? EXIT.ok : EXIT.checkFailed;
-          // An interruption is handled by the next measurement, which then ends at once.
-          if (isEmpty) await sleep(intervalMs, undefined, { signal }).catch(() => undefined);
-        }
-      }),
-    );
+    .run(async (output, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<TopFlags>();
+      const { signal } = shell;
+      const isOnce = flags.once === true || output.format === "json";
+      const intervalMs = flags.seconds * 1_000;
+      await using client = await openClient(flags);
+      const shared = { client, signal, timeoutMs: intervalMs + RESPONSE_MS_MAX };
+      const targets = endpointsOf(flags).map((endpoint) => ({ ...shared, endpoint }));
+      for (let isFirst = true; ; isFirst = false) {
+        const { overview, errors } = await measure(targets, flags.seconds);
+        if (isOnce) signal.throwIfAborted();
+        // Ctrl-C is the normal way to end it.
+        if (signal.aborted) return EXIT.ok;
+        const isEmpty = overview.nodes.length === 0;
+        // Later on, an outage is something to watch and no reason to exit.
+        if (isEmpty && isFirst) throw errors[0];
+        await print(overview, { output, shell, isOnce });
+        if (isOnce) return errors.length === 0 ? EXIT.ok : EXIT.checkFailed;
+        // An interruption is handled by the next measurement, which then ends at once.
+        if (isEmpty) await sleep(intervalMs, undefined, { signal }).catch(() => undefined);
+      }
+    });
 }
 
 async function measure(

@@ -10,7 +10,6 @@ import { addTimeout } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { queryStatuses } from "../status/wait-for-rebalance.ts";
 import type { Output } from "../output/output.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { explicitTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
 import { rollbackTargetOf, timeText, upgradeOf, rollbackAdvice } from "../../health/upgrade.ts";
@@ -20,11 +19,7 @@ interface FinaliseFlags extends GlobalFlags {
   readonly yes?: boolean;
 }
 
-export function addUpgradeCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addUpgradeCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("upgrade")
     .summary("monitor and finalise a rolling upgrade")
@@ -33,11 +28,11 @@ export function addUpgradeCommands(
         "Until the upgrade is final, any node can roll back.",
     )
     .examples("kv upgrade status", "kv upgrade finalise --yes");
-  addStatus(group, shell, wrapAction);
-  addFinalise(group, shell, wrapAction);
+  addStatus(group, shell);
+  addFinalise(group, shell);
 }
 
-function addStatus(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addStatus(group: KvCommand, shell: Shell): void {
   group
     .command("status")
     .summary("show which release each node runs")
@@ -46,16 +41,14 @@ function addStatus(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
         "becomes final automatically.",
     )
     .examples("kv upgrade status", "kv upgrade status -o json")
-    .action(
-      wrapAction(async (output, _flags: unknown, self: Command) => {
-        const upgrade = await find(self.optsWithGlobals<GlobalFlags>(), shell);
-        await show(output, upgrade);
-        return EXIT.ok;
-      }),
-    );
+    .run(async (output, _flags: unknown, self: Command) => {
+      const upgrade = await find(self.optsWithGlobals<GlobalFlags>(), shell);
+      await show(output, upgrade);
+      return EXIT.ok;
+    });
 }
 
-function addFinalise(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addFinalise(group: KvCommand, shell: Shell): void {
   const command = group
     .command("finalise")
     .summary("finalise the upgrade, which rules out a rollback")
@@ -66,28 +59,26 @@ function addFinalise(group: KvCommand, shell: Shell, wrapAction: ActionWrapper):
     .option("--yes", "confirm that no node will need to roll back")
     .examples("kv upgrade finalise --yes");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<FinaliseFlags>();
-      const { status, endpoint } = await find(flags, shell);
-      if (status === undefined || endpoint === undefined) {
-        const advice = "Upgrade the nodes first, one after the other.";
-        throw new CliError(EXIT.conflict, "the nodes that responded report no upgrade", advice);
-      }
-      const { release, awaited, final } = status;
-      if (awaited !== null) throw new KvError("upgrade-incomplete", awaited);
-      if (flags.yes !== true && final !== release) {
-        const what = `this makes the upgrade to ${release} final: no node can roll back to ${rollbackTargetOf(status)}, nor can its data be used with it`;
-        throw new CliError(EXIT.usage, what, "To confirm, add --yes.");
-      }
-      // The other endpoints may run a release that does not have this route.
-      await using client = await openClient({ ...flags, endpoints: endpoint });
-      const options = { timeoutMs: explicitTimeout(self), signal: shell.signal };
-      await sentChange(client.admin.finaliseUpgrade(release, options), "kv upgrade status");
-      await output.note(`the upgrade to ${release} is final`);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<FinaliseFlags>();
+    const { status, endpoint } = await find(flags, shell);
+    if (status === undefined || endpoint === undefined) {
+      const advice = "Upgrade the nodes first, one after the other.";
+      throw new CliError(EXIT.conflict, "the nodes that responded report no upgrade", advice);
+    }
+    const { release, awaited, final } = status;
+    if (awaited !== null) throw new KvError("upgrade-incomplete", awaited);
+    if (flags.yes !== true && final !== release) {
+      const what = `this makes the upgrade to ${release} final: no node can roll back to ${rollbackTargetOf(status)}, nor can its data be used with it`;
+      throw new CliError(EXIT.usage, what, "To confirm, add --yes.");
+    }
+    // The other endpoints may run a release that does not have this route.
+    await using client = await openClient({ ...flags, endpoints: endpoint });
+    const options = { timeoutMs: explicitTimeout(self), signal: shell.signal };
+    await sentChange(client.admin.finaliseUpgrade(release, options), "kv upgrade status");
+    await output.note(`the upgrade to ${release} is final`);
+    return EXIT.ok;
+  });
 }
 
 interface Found extends Upgrade {

@@ -15,7 +15,6 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { listOf } from "../settings/table.ts";
 import type { Shell } from "../shell.ts";
 
@@ -42,11 +41,7 @@ interface AddFlags extends RateFlags {
   readonly token: boolean;
 }
 
-export function addUserCommands(
-  program: KvCommand,
-  { env }: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addUserCommands(program: KvCommand, { env }: Shell): void {
   const group = program
     .command("user")
     .summary("manage who may send requests to nodes")
@@ -59,13 +54,13 @@ export function addUserCommands(
       "kv user ls --users users.json",
       "kv user rm shop --users users.json",
     );
-  addAdd(group, env, wrapAction);
-  addList(group, env, wrapAction);
-  addSet(group, env, wrapAction);
-  addRemove(group, env, wrapAction);
+  addAdd(group, env);
+  addList(group, env);
+  addSet(group, env);
+  addRemove(group, env);
 }
 
-function addAdd(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper): void {
+function addAdd(group: KvCommand, env: Shell["env"]): void {
   const command = group
     .command("add")
     .argument("<NAME>", "the user", userName)
@@ -96,9 +91,7 @@ function addAdd(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper):
     "kv user add shop --role writer --buckets carts,orders --users users.json > shop.token",
     "kv user add prometheus --role reader --buckets '' --users users.json > prometheus.token   # /metrics alone",
   );
-  command.action(
-    wrapAction((output, name: string, flags: AddFlags) => addUser(name, flags, { output, env })),
-  );
+  command.run((output, name: string, flags: AddFlags) => addUser(name, flags, { output, env }));
 }
 
 async function addUser(
@@ -138,41 +131,39 @@ async function addUser(
   return EXIT.ok;
 }
 
-function addList(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper): void {
+function addList(group: KvCommand, env: Shell["env"]): void {
   const command = group.command("ls").summary("list the users").description("Lists the users.");
   addFile(command).examples("kv user ls --users users.json");
-  command.action(
-    wrapAction(async (output, flags: FileFlags) => {
-      const users = await readUsers(fileOf(flags, env));
-      const list = [...users.values()].map(
-        ({ name, role, buckets: bound, tokenSha256, requestsPerSecond }) => ({
-          name,
-          role,
-          buckets: bound === undefined ? null : [...bound],
-          proof: tokenSha256 === undefined ? "certificate" : "token",
-          ...(requestsPerSecond !== undefined && { requestsPerSecond }),
-        }),
+  command.run(async (output, flags: FileFlags) => {
+    const users = await readUsers(fileOf(flags, env));
+    const list = [...users.values()].map(
+      ({ name, role, buckets: bound, tokenSha256, requestsPerSecond }) => ({
+        name,
+        role,
+        buckets: bound === undefined ? null : [...bound],
+        proof: tokenSha256 === undefined ? "certificate" : "token",
+        ...(requestsPerSecond !== undefined && { requestsPerSecond }),
+      }),
+    );
+    await output.list({ users: list }, list, () => {
+      const hasLimits = list.some((one) => one.requestsPerSecond !== undefined);
+      const rows = list.map((one) => [
+        one.name,
+        one.role,
+        one.buckets === null ? "all" : one.buckets.join(",") || "none",
+        one.proof,
+        ...(hasLimits ? [String(one.requestsPerSecond ?? "-")] : []),
+      ]);
+      return output.table(
+        ["USER", "ROLE", "BUCKETS", "AUTHENTICATION", ...(hasLimits ? ["REQUESTS/S"] : [])],
+        rows,
       );
-      await output.list({ users: list }, list, () => {
-        const hasLimits = list.some((one) => one.requestsPerSecond !== undefined);
-        const rows = list.map((one) => [
-          one.name,
-          one.role,
-          one.buckets === null ? "all" : one.buckets.join(",") || "none",
-          one.proof,
-          ...(hasLimits ? [String(one.requestsPerSecond ?? "-")] : []),
-        ]);
-        return output.table(
-          ["USER", "ROLE", "BUCKETS", "AUTHENTICATION", ...(hasLimits ? ["REQUESTS/S"] : [])],
-          rows,
-        );
-      });
-      return EXIT.ok;
-    }),
-  );
+    });
+    return EXIT.ok;
+  });
 }
 
-function addSet(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper): void {
+function addSet(group: KvCommand, env: Shell["env"]): void {
   const command = group
     .command("set")
     .argument("<NAME>", "the user")
@@ -183,21 +174,19 @@ function addSet(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper):
     "kv user set shop --requests-per-second 500 --users users.json",
     "kv user set shop --requests-per-second none --users users.json",
   );
-  command.action(
-    wrapAction(async (output, name: string, flags: RateFlags) => {
-      const file = fileOf(flags, env);
-      await changeUsers(file, (users) => {
-        const user = users.get(name);
-        if (user === undefined) throw noSuchUser(name, file);
-        return new Map(users).set(name, { ...user, requestsPerSecond: rateOf(flags) });
-      });
-      await output.note(`changed '${name}' in ${file}; copy the file to every node`);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, name: string, flags: RateFlags) => {
+    const file = fileOf(flags, env);
+    await changeUsers(file, (users) => {
+      const user = users.get(name);
+      if (user === undefined) throw noSuchUser(name, file);
+      return new Map(users).set(name, { ...user, requestsPerSecond: rateOf(flags) });
+    });
+    await output.note(`changed '${name}' in ${file}; copy the file to every node`);
+    return EXIT.ok;
+  });
 }
 
-function addRemove(group: KvCommand, env: Shell["env"], wrapAction: ActionWrapper): void {
+function addRemove(group: KvCommand, env: Shell["env"]): void {
   const command = group
     .command("rm")
     .argument("<NAME>", "the user")
@@ -206,17 +195,15 @@ function addRemove(group: KvCommand, env: Shell["env"], wrapAction: ActionWrappe
       "Removes a user. A node rejects the user's requests as soon as it has read the new file.",
     );
   addFile(command).examples("kv user rm shop --users users.json");
-  command.action(
-    wrapAction(async (output, name: string, flags: FileFlags) => {
-      const file = fileOf(flags, env);
-      await changeUsers(file, (users) => {
-        if (users.has(name)) return new Map([...users].filter(([other]) => other !== name));
-        throw noSuchUser(name, file);
-      });
-      await output.note(`removed '${name}' from ${file}; copy the file to every node`);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, name: string, flags: FileFlags) => {
+    const file = fileOf(flags, env);
+    await changeUsers(file, (users) => {
+      if (users.has(name)) return new Map([...users].filter(([other]) => other !== name));
+      throw noSuchUser(name, file);
+    });
+    await output.note(`removed '${name}' from ${file}; copy the file to every node`);
+    return EXIT.ok;
+  });
 }
 
 function noSuchUser(name: string, file: string): CliError {

@@ -13,7 +13,6 @@ import type { KvCommand } from "../kv-command.ts";
 import { errorLine } from "../output/output.ts";
 import type { Output } from "../output/output.ts";
 import { readingJson } from "../output/reading-json.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 const LINE_FEED = 10;
@@ -23,7 +22,7 @@ interface WatchFlags extends WatchChangesFlags {
   readonly r?: QuorumChoice;
 }
 
-export function addWatch(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addWatch(program: KvCommand, shell: Shell): void {
   const command = program
     .command("watch")
     .summary("print the value of a key, or of many, whenever it changes")
@@ -47,22 +46,20 @@ export function addWatch(program: KvCommand, shell: Shell, wrapAction: ActionWra
       "kv watch job-7 -b locks -o jsonl     # who has the lock, and when it is free",
       "kv watch --prefix user/ -o jsonl     # after kv bucket set default --changes on",
     );
-  command.action(
-    wrapAction(async (output, text: string | undefined, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<WatchFlags>();
-      checkChoice(text, flags);
-      using readEnd = shell.openReadEnd();
-      const signal = AbortSignal.any([shell.signal, readEnd]);
-      await using client = await openClient(flags);
-      const modules = { client, output, signal };
-      try {
-        await (text === undefined ? watchChanges(flags, modules) : watchKey(text, flags, modules));
-      } catch (error) {
-        if (!readEnd.aborted) throw error;
-      }
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, text: string | undefined, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<WatchFlags>();
+    checkChoice(text, flags);
+    using readEnd = shell.openReadEnd();
+    const signal = AbortSignal.any([shell.signal, readEnd]);
+    await using client = await openClient(flags);
+    const modules = { client, output, signal };
+    try {
+      await (text === undefined ? watchChanges(flags, modules) : watchKey(text, flags, modules));
+    } catch (error) {
+      if (!readEnd.aborted) throw error;
+    }
+    return EXIT.ok;
+  });
 }
 
 /** @throws CliError for an option that has no effect here */

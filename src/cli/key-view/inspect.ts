@@ -9,7 +9,6 @@ import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
 import { shellWord } from "../output/quoting.ts";
 import type { SettingName } from "../settings/table.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import type { Shell } from "../shell.ts";
 
 /** The default timeout of an inspection. If a replica hangs, the inspection takes this long. */
@@ -31,25 +30,23 @@ export interface Inspection {
 /** The shared part of the `kv key` commands: adds the key options, and opens a client for the action. */
 export function inspectKey(
   command: KvCommand,
-  { shell, wrapAction }: { readonly shell: Shell; readonly wrapAction: ActionWrapper },
+  shell: Shell,
   inspect: (output: Output, inspect: Inspection) => Promise<number>,
 ): void {
-  addKeyArgument(command).action(
-    wrapAction(async (output, text: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<KeyFlags>();
-      const { bucket, keyEncoding, timeout: timeoutMs = INSPECT_TIMEOUT_MS } = flags;
-      const key = keyOf(text, keyEncoding);
-      await using client = await openClient(flags);
-      return await inspect(output, {
-        client,
-        key,
-        options: { bucket, timeoutMs, signal: shell.signal },
-        named: { bucket, ...keyFields(key) },
-        title: `${keyName(key)} in bucket ${bucket}`,
-        repair: repairCommand(text, self),
-      });
-    }),
-  );
+  addKeyArgument(command).run(async (output, text: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<KeyFlags>();
+    const { bucket, keyEncoding, timeout: timeoutMs = INSPECT_TIMEOUT_MS } = flags;
+    const key = keyOf(text, keyEncoding);
+    await using client = await openClient(flags);
+    return await inspect(output, {
+      client,
+      key,
+      options: { bucket, timeoutMs, signal: shell.signal },
+      named: { bucket, ...keyFields(key) },
+      title: `${keyName(key)} in bucket ${bucket}`,
+      repair: repairCommand(text, self),
+    });
+  });
 }
 
 /** The flags that select the key, the cluster and the credentials. */

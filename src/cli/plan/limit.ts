@@ -3,7 +3,6 @@ import type { Command } from "commander";
 import { hasCode } from "../../core/errors.ts";
 import { isTransferLimit } from "../../core/limits/transfer-limit.ts";
 import { bytesText } from "../../health/usage-text.ts";
-import type { ActionWrapper } from "../action-wrapper.ts";
 import { byteSizeOf } from "../byte-size.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
@@ -17,7 +16,7 @@ import { planFlags } from "./options.ts";
 /** Bytes per second. */
 type Rate = number | "default";
 
-export function addLimit(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addLimit(group: KvCommand, shell: Shell): void {
   const command = group
     .command("limit")
     .summary("show or change the rate limit for copying data")
@@ -28,28 +27,26 @@ export function addLimit(group: KvCommand, shell: Shell, wrapAction: ActionWrapp
     .argument("[RATE]", "bytes per second, such as 50MiB; default removes the override", parseRate)
     .examples("kv plan limit", "kv plan limit 50MiB", "kv plan limit default");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, rate: Rate | undefined, _flags: unknown, self: Command) => {
-      const flags = planFlags<PlanFlags>(self);
-      await using client = await openClient(flags);
-      const { signal } = shell;
-      const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal };
-      const request =
-        rate === undefined
-          ? client.admin.transferLimit({ timeoutMs: flags.timeout, signal })
-          : sentChange(
-              client.admin.setTransferLimit(rate === "default" ? null : rate, options),
-              "kv plan limit",
-            );
-      const limit = await request.catch(explainOlderRelease);
-      const text =
-        limit.bytesPerSecond === null
-          ? "default: each member uses its --resync-bytes-per-second"
-          : `${bytesText(limit.bytesPerSecond)}/s per member`;
-      await output.list(limit, [limit], () => output.data(`${text}\n`));
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, rate: Rate | undefined, _flags: unknown, self: Command) => {
+    const flags = planFlags<PlanFlags>(self);
+    await using client = await openClient(flags);
+    const { signal } = shell;
+    const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal };
+    const request =
+      rate === undefined
+        ? client.admin.transferLimit({ timeoutMs: flags.timeout, signal })
+        : sentChange(
+            client.admin.setTransferLimit(rate === "default" ? null : rate, options),
+            "kv plan limit",
+          );
+    const limit = await request.catch(explainOlderRelease);
+    const text =
+      limit.bytesPerSecond === null
+        ? "default: each member uses its --resync-bytes-per-second"
+        : `${bytesText(limit.bytesPerSecond)}/s per member`;
+    await output.list(limit, [limit], () => output.data(`${text}\n`));
+    return EXIT.ok;
+  });
 }
 
 function parseRate(text: string): Rate {

@@ -50,7 +50,10 @@ test.for([
   ["--name=false", { name: "false", wait: true }, []],
   ["--name --all=true -- --all=true", { name: "--all=true", wait: true }, ["--all=true"]],
 ] as const)("a boolean flag accepts =true and =false: %s", ([line, options, args]) => {
-  const command = new KvCommand().option("-a, --all").option("--no-wait").option("--name <NAME>");
+  const command = new KvCommand("kv", () => async () => undefined)
+    .option("-a, --all")
+    .option("--no-wait")
+    .option("--name <NAME>");
   command.argument("[WORD]").exitOverride().parse(line.split(" "), { from: "user" });
   expect([command.opts(), command.args]).toEqual([options, args]);
 });

@@ -11,7 +11,6 @@ import { tokenFloorOf } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
@@ -36,7 +35,7 @@ interface CreateFlags extends GlobalFlags {
   readonly since?: string;
 }
 
-export function addBackupCreate(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addBackupCreate(group: KvCommand, shell: Shell): void {
   const command = group
     .command("create")
     .argument("<FILE>", "file to write, or a directory in which to create it")
@@ -50,10 +49,8 @@ export function addBackupCreate(group: KvCommand, shell: Shell, wrapAction: Acti
       "kv backup create /backups",
       "kv backup create /backups --since /backups     # only what has changed since the last one",
     );
-  command.action(
-    wrapAction((output, path: string, _flags: unknown, self: Command) =>
-      create(path, self.optsWithGlobals<CreateFlags>(), { output, shell }),
-    ),
+  command.run((output, path: string, _flags: unknown, self: Command) =>
+    create(path, self.optsWithGlobals<CreateFlags>(), { output, shell }),
   );
 }
 

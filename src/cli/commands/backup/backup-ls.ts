@@ -5,12 +5,11 @@ import type { Listed } from "../../backup/folder.ts";
 import { sizeText } from "../../backup/texts.ts";
 import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { basename } from "node:path";
 
-export function addBackupList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addBackupList(group: KvCommand, shell: Shell): void {
   const command = group
     .command("ls")
     .argument("[DIR]", "directory of the backups", ".")
@@ -21,29 +20,27 @@ export function addBackupList(group: KvCommand, shell: Shell, wrapAction: Action
     )
     .option("--no-verify", "read only the manifests: fast, but damaged rows are not noticed")
     .examples("kv backup ls /backups");
-  command.action(
-    wrapAction(async (output, folder: string, { verify }: { verify: boolean }, _self: Command) => {
-      const check = (file: BackupFile): Promise<void> =>
-        verifyChain({ files: [file] }, { signal: shell.signal, onRead: () => undefined });
-      const found = await backupsIn(folder, verify ? check : undefined);
-      const ids = new Map(found.map(({ path, manifest }) => [basename(path), idOf(manifest)]));
-      const items = found.map((listed) => itemOf(listed, ids));
-      await output.list({ backups: items }, items, () =>
-        output.table(
-          ["FILE", "COMPLETE UNTIL", "ROWS", "SIZE", "FILES", "STATE"],
-          items.map(({ file, from, rows, bytes, files, problem }) => [
-            file,
-            from ?? "-",
-            String(rows ?? "-"),
-            bytes === 0 ? "-" : sizeText(bytes),
-            String(files ?? "-"),
-            problem ?? (verify ? "ok" : "not verified"),
-          ]),
-        ),
-      );
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, folder: string, { verify }: { verify: boolean }, _self: Command) => {
+    const check = (file: BackupFile): Promise<void> =>
+      verifyChain({ files: [file] }, { signal: shell.signal, onRead: () => undefined });
+    const found = await backupsIn(folder, verify ? check : undefined);
+    const ids = new Map(found.map(({ path, manifest }) => [basename(path), idOf(manifest)]));
+    const items = found.map((listed) => itemOf(listed, ids));
+    await output.list({ backups: items }, items, () =>
+      output.table(
+        ["FILE", "COMPLETE UNTIL", "ROWS", "SIZE", "FILES", "STATE"],
+        items.map(({ file, from, rows, bytes, files, problem }) => [
+          file,
+          from ?? "-",
+          String(rows ?? "-"),
+          bytes === 0 ? "-" : sizeText(bytes),
+          String(files ?? "-"),
+          problem ?? (verify ? "ok" : "not verified"),
+        ]),
+      ),
+    );
+    return EXIT.ok;
+  });
 }
 
 function idOf(manifest: Listed["manifest"]): string | undefined {

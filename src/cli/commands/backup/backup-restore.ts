@@ -14,7 +14,6 @@ import type { BucketCopy } from "../../backup/manifest.ts";
 import { awaitTokenFloor } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { concurrencyOption, wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
@@ -29,7 +28,7 @@ interface RestoreFlags extends KeysFlags {
   readonly dryRun?: boolean;
 }
 
-export function addBackupRestore(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addBackupRestore(group: KvCommand, shell: Shell): void {
   const command = group
     .command("restore")
     .argument("<FILE>", "a backup, a directory (its newest backup), or - for stdin")
@@ -58,10 +57,8 @@ export function addBackupRestore(group: KvCommand, shell: Shell, wrapAction: Act
       "kv backup restore /backups --only carts --as carts-before",
       "kv backup restore /backups --existing replace --apply-deletes   # update a standby",
     );
-  command.action(
-    wrapAction((output, path: string, _flags: unknown, self: Command) =>
-      restore(path, self.optsWithGlobals<RestoreFlags>(), { output, shell }),
-    ),
+  command.run((output, path: string, _flags: unknown, self: Command) =>
+    restore(path, self.optsWithGlobals<RestoreFlags>(), { output, shell }),
   );
 }
 

@@ -2,12 +2,11 @@ import type { Command } from "commander";
 import { verifyShown } from "../../backup/verify.ts";
 import { Chain } from "../../backup/chain.ts";
 import { EXIT } from "../../exit-code.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
-export function addBackupVerify(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addBackupVerify(group: KvCommand, shell: Shell): void {
   const command = group
     .command("verify")
     .argument("<FILE>", "a backup, a directory (its newest backup), or - for stdin")
@@ -18,22 +17,20 @@ export function addBackupVerify(group: KvCommand, shell: Shell, wrapAction: Acti
         "Exit code 9: something is missing or damaged, and the backup cannot be restored.",
     )
     .examples("kv backup verify /backups", "ssh vault cat monday.backup.gz | kv backup verify -");
-  command.action(
-    wrapAction(async (output, path: string, _flags: unknown, self: Command) => {
-      await using chain = await Chain.named(path, shell);
-      const { files, last } = chain;
-      await verifyShown(chain, {
-        quiet: self.optsWithGlobals<GlobalFlags>().quiet === true,
-        shell,
-      });
-      const { from, to } = last.manifest;
-      if (output.forPrograms) {
-        await output.json({ file: last.path, from, to, files: files.map((file) => file.path) });
-      } else {
-        const read = files.length === 1 ? "" : `, with the ${files.length - 1} that it needs`;
-        await output.data(`${path === "-" ? "stdin" : last.path} is intact${read}\n`);
-      }
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, path: string, _flags: unknown, self: Command) => {
+    await using chain = await Chain.named(path, shell);
+    const { files, last } = chain;
+    await verifyShown(chain, {
+      quiet: self.optsWithGlobals<GlobalFlags>().quiet === true,
+      shell,
+    });
+    const { from, to } = last.manifest;
+    if (output.forPrograms) {
+      await output.json({ file: last.path, from, to, files: files.map((file) => file.path) });
+    } else {
+      const read = files.length === 1 ? "" : `, with the ${files.length - 1} that it needs`;
+      await output.data(`${path === "-" ? "stdin" : last.path} is intact${read}\n`);
+    }
+    return EXIT.ok;
+  });
 }

@@ -1,4 +1,3 @@
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { addBackupCreate } from "./backup-create.ts";
@@ -6,11 +5,7 @@ import { addBackupList } from "./backup-ls.ts";
 import { addBackupRestore } from "./backup-restore.ts";
 import { addBackupVerify } from "./backup-verify.ts";
 
-export function addBackupCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addBackupCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("backup")
     .summary("back up and restore a cluster")
@@ -18,8 +13,8 @@ export function addBackupCommands(
       "For operators: creates, lists, verifies and restores full and incremental backups of all buckets.",
     )
     .examples("kv backup create /backups", "kv backup ls /backups");
-  addBackupCreate(group, shell, wrapAction);
-  addBackupRestore(group, shell, wrapAction);
-  addBackupVerify(group, shell, wrapAction);
-  addBackupList(group, shell, wrapAction);
+  addBackupCreate(group, shell);
+  addBackupRestore(group, shell);
+  addBackupVerify(group, shell);
+  addBackupList(group, shell);
 }

@@ -12,7 +12,6 @@ import { openClient } from "../../open-client.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 
 interface RestoreFlags extends GlobalFlags {
@@ -26,7 +25,7 @@ interface NamedBucket {
   readonly properties: BucketSettings;
 }
 
-export function addBucketRestore(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addBucketRestore(group: KvCommand, shell: Shell): void {
   const command = group
     .command("restore <FILE>")
     .summary("create buckets from a saved list")
@@ -37,23 +36,21 @@ export function addBucketRestore(group: KvCommand, shell: Shell, wrapAction: Act
     .option("--no-ttl", "omit the buckets' TTLs, so that values imported next do not inherit them")
     .examples("kv bucket restore buckets.jsonl");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, file: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<RestoreFlags>();
-      const buckets = await readBuckets(file);
-      await using client = await openClient(flags);
-      const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      const restored: Bucket[] = [];
-      for (const { name, properties } of buckets) {
-        const wanted = flags.ttl ? properties : { ...properties, ttlSeconds: null };
-        const response = sentChange(client.admin.putBucket(name, wanted, options), "kv bucket ls");
-        restored.push(await named(name, response));
-        await output.note(`the cluster has the bucket '${name}'`);
-      }
-      await output.list({ buckets: restored }, restored, () => Promise.resolve());
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, file: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<RestoreFlags>();
+    const buckets = await readBuckets(file);
+    await using client = await openClient(flags);
+    const options = { timeoutMs: flags.timeout, signal: shell.signal };
+    const restored: Bucket[] = [];
+    for (const { name, properties } of buckets) {
+      const wanted = flags.ttl ? properties : { ...properties, ttlSeconds: null };
+      const response = sentChange(client.admin.putBucket(name, wanted, options), "kv bucket ls");
+      restored.push(await named(name, response));
+      await output.note(`the cluster has the bucket '${name}'`);
+    }
+    await output.list({ buckets: restored }, restored, () => Promise.resolve());
+    return EXIT.ok;
+  });
 }
 
 /** Adds the bucket's name to an error, because the node's message does not include it. */

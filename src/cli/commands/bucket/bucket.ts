@@ -9,7 +9,6 @@ import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../../key-options.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { waitForPlan } from "../../plan/make.ts";
 import { dryResize, previewResize } from "../../plan/resize.ts";
@@ -26,11 +25,7 @@ interface BucketFlags extends GlobalFlags, Partial<Record<Name, string>> {
   readonly wait?: boolean;
 }
 
-export function addBucketCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addBucketCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("bucket")
     .summary("create, list, change and remove buckets")
@@ -39,20 +34,15 @@ export function addBucketCommands(
         "halfway, repeat the command to complete it.",
     )
     .examples("kv bucket create carts --mode siblings", "kv bucket ls");
-  addPut(group, "create", shell, wrapAction);
-  addList(group, shell, wrapAction);
-  addShow(group, shell, wrapAction);
-  addPut(group, "set", shell, wrapAction);
-  addRemove(group, shell, wrapAction);
-  addBucketRestore(group, shell, wrapAction);
+  addPut(group, "create", shell);
+  addList(group, shell);
+  addShow(group, shell);
+  addPut(group, "set", shell);
+  addRemove(group, shell);
+  addBucketRestore(group, shell);
 }
 
-function addPut(
-  group: KvCommand,
-  verb: "create" | "set",
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
   const isNew = verb === "create";
   const command = group
     .command(`${verb} <NAME>`)
@@ -87,46 +77,44 @@ function addPut(
       );
   }
   addTimeout(command).examples(...(isNew ? CREATE_EXAMPLES : SET_EXAMPLES));
-  command.action(
-    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<BucketFlags>();
-      const properties = propertiesFrom(flags);
-      if (!isNew && Object.keys(properties).length === 0) {
-        throw new CliError(EXIT.usage, "nothing to change", "`--help` lists the properties.");
-      }
-      if (properties.n === undefined && (flags.dryRun === true || flags.wait === true)) {
-        throw new CliError(
-          EXIT.usage,
-          "--dry-run and --wait apply only to a change of n",
-          "Add --n.",
-        );
-      }
-      if (flags.dryRun === true) return dryResize({ name, properties }, { flags, output, shell });
-      const deadline = performance.now() + (flags.timeout ?? Infinity);
-      await using client = await openClient(flags);
-      const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
-      if (!isNew) await previewResize(client, output, { name, properties, ...options });
-      const expect: BucketExpectation = isNew ? "absent" : "present";
-      const bucket = await sentChange(
-        client.admin.putBucket(name, properties, { expect, ...options }),
-        `kv bucket show ${name}`,
+  command.run(async (output, name: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<BucketFlags>();
+    const properties = propertiesFrom(flags);
+    if (!isNew && Object.keys(properties).length === 0) {
+      throw new CliError(EXIT.usage, "nothing to change", "`--help` lists the properties.");
+    }
+    if (properties.n === undefined && (flags.dryRun === true || flags.wait === true)) {
+      throw new CliError(
+        EXIT.usage,
+        "--dry-run and --wait apply only to a change of n",
+        "Add --n.",
       );
-      const isResizing = !isNew && properties.n !== undefined && bucket.n !== properties.n;
-      const until = isResizing ? `; it keeps n=${bucket.n} until n=${properties.n} is reached` : "";
-      await output.note(`the cluster has the bucket '${name}'${until}`);
-      await show(output, bucket);
-      if (isResizing) {
-        const begun = await client.admin.plan(options).catch((error: unknown) => {
-          throw withConsequence(error, PLAN_CONTINUES);
-        });
-        return await waitForPlan(client, begun, { flags, output, shell }, deadline);
-      }
-      return EXIT.ok;
-    }),
-  );
+    }
+    if (flags.dryRun === true) return dryResize({ name, properties }, { flags, output, shell });
+    const deadline = performance.now() + (flags.timeout ?? Infinity);
+    await using client = await openClient(flags);
+    const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
+    if (!isNew) await previewResize(client, output, { name, properties, ...options });
+    const expect: BucketExpectation = isNew ? "absent" : "present";
+    const bucket = await sentChange(
+      client.admin.putBucket(name, properties, { expect, ...options }),
+      `kv bucket show ${name}`,
+    );
+    const isResizing = !isNew && properties.n !== undefined && bucket.n !== properties.n;
+    const until = isResizing ? `; it keeps n=${bucket.n} until n=${properties.n} is reached` : "";
+    await output.note(`the cluster has the bucket '${name}'${until}`);
+    await show(output, bucket);
+    if (isResizing) {
+      const begun = await client.admin.plan(options).catch((error: unknown) => {
+        throw withConsequence(error, PLAN_CONTINUES);
+      });
+      return await waitForPlan(client, begun, { flags, output, shell }, deadline);
+    }
+    return EXIT.ok;
+  });
 }
 
-function addList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addList(group: KvCommand, shell: Shell): void {
   const command = group
     .command("ls")
     .summary("list all buckets")
@@ -136,33 +124,31 @@ function addList(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
     )
     .examples("kv bucket ls", "kv bucket ls -o jsonl              # one line of JSON per bucket");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<BucketFlags>();
-      await using client = await openClient(flags);
-      const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      const list = await client.admin.buckets(options);
-      await output.list(list, list.buckets, async () => {
-        const usage = await usageIfAvailable(client, options);
-        if (usage === undefined) return output.table(HEAD, list.buckets.map(row));
-        const quota = quotaColumn(usage);
-        const sizes = new Map(usage.buckets.map((bucket) => [bucket.name, bucket]));
-        await output.table(
-          [...HEAD, ...USAGE_HEAD.slice(0, 2), ...quota.head],
-          list.buckets.map((bucket) => [
-            ...row(bucket),
-            ...usageCells(sizes.get(bucket.name)).slice(0, 2),
-            ...quota.cells(sizes.get(bucket.name)),
-          ]),
-        );
-        for (const caveat of usageCaveats(usage)) await output.note(caveat);
-      });
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<BucketFlags>();
+    await using client = await openClient(flags);
+    const options = { timeoutMs: flags.timeout, signal: shell.signal };
+    const list = await client.admin.buckets(options);
+    await output.list(list, list.buckets, async () => {
+      const usage = await usageIfAvailable(client, options);
+      if (usage === undefined) return output.table(HEAD, list.buckets.map(row));
+      const quota = quotaColumn(usage);
+      const sizes = new Map(usage.buckets.map((bucket) => [bucket.name, bucket]));
+      await output.table(
+        [...HEAD, ...USAGE_HEAD.slice(0, 2), ...quota.head],
+        list.buckets.map((bucket) => [
+          ...row(bucket),
+          ...usageCells(sizes.get(bucket.name)).slice(0, 2),
+          ...quota.cells(sizes.get(bucket.name)),
+        ]),
+      );
+      for (const caveat of usageCaveats(usage)) await output.note(caveat);
+    });
+    return EXIT.ok;
+  });
 }
 
-function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addShow(group: KvCommand, shell: Shell): void {
   const command = group
     .command("show <NAME>")
     .summary("print all properties of a bucket")
@@ -171,27 +157,25 @@ function addShow(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): voi
     )
     .examples("kv bucket show default", "kv bucket show carts -o json");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<BucketFlags>();
-      await using client = await openClient(flags);
-      const options = { timeoutMs: flags.timeout, signal: shell.signal };
-      await show(output, await client.admin.bucket(name, options));
-      const usage = output.forPrograms ? undefined : await usageIfAvailable(client, options);
-      if (usage === undefined) return EXIT.ok;
-      await output.data("\n");
-      const [size, quota] = [usage.buckets.find((one) => one.name === name), quotaColumn(usage)];
-      await output.table(
-        [...USAGE_HEAD, ...quota.head],
-        [[...usageCells(size), ...quota.cells(size)]],
-      );
-      for (const caveat of usageCaveats(usage)) await output.note(caveat);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, name: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<BucketFlags>();
+    await using client = await openClient(flags);
+    const options = { timeoutMs: flags.timeout, signal: shell.signal };
+    await show(output, await client.admin.bucket(name, options));
+    const usage = output.forPrograms ? undefined : await usageIfAvailable(client, options);
+    if (usage === undefined) return EXIT.ok;
+    await output.data("\n");
+    const [size, quota] = [usage.buckets.find((one) => one.name === name), quotaColumn(usage)];
+    await output.table(
+      [...USAGE_HEAD, ...quota.head],
+      [[...usageCells(size), ...quota.cells(size)]],
+    );
+    for (const caveat of usageCaveats(usage)) await output.note(caveat);
+    return EXIT.ok;
+  });
 }
 
-function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+function addRemove(group: KvCommand, shell: Shell): void {
   const command = group
     .command("rm <NAME>")
     .summary("permanently remove a bucket and all its keys")
@@ -202,24 +186,22 @@ function addRemove(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): v
     .option("--yes", "confirm: this cannot be undone")
     .examples("kv bucket rm sessions --yes");
   addTimeout(command);
-  command.action(
-    wrapAction(async (output, name: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<BucketFlags & { readonly yes?: boolean }>();
-      if (flags.yes !== true) {
-        throw new CliError(
-          EXIT.usage,
-          `this permanently removes bucket '${name}' and all its keys`,
-          "To confirm, add --yes.",
-        );
-      }
-      await using client = await openClient(flags);
-      const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
-      await sentChange(client.admin.removeBucket(name, options), "kv bucket ls");
-      if (output.forPrograms) await output.json({ name, removed: true });
-      await output.note(`the cluster has removed the bucket '${name}'`);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, name: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<BucketFlags & { readonly yes?: boolean }>();
+    if (flags.yes !== true) {
+      throw new CliError(
+        EXIT.usage,
+        `this permanently removes bucket '${name}' and all its keys`,
+        "To confirm, add --yes.",
+      );
+    }
+    await using client = await openClient(flags);
+    const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
+    await sentChange(client.admin.removeBucket(name, options), "kv bucket ls");
+    if (output.forPrograms) await output.json({ name, removed: true });
+    await output.note(`the cluster has removed the bucket '${name}'`);
+    return EXIT.ok;
+  });
 }
 
 /** Converts the flags to their JSON types. The nodes validate the values. */

@@ -2,7 +2,6 @@ import { InvalidArgumentError, Option } from "commander";
 import type { Command } from "commander";
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
 import { MIRROR_RESPONSE_BYTES_MAX } from "../../../ports/mirrors.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { byteSizeOf } from "../../byte-size.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { addTimeout, CHANGE_MS_MAX } from "../../key-options.ts";
@@ -41,11 +40,7 @@ const RESPONSE_BYTES_MAX = 3 * MIRROR_RESPONSE_BYTES_MAX;
 const WAIT_DOC = "wait until the copy is complete, or until --timeout (24 h) has passed";
 const RETAINED_DOC = "tombstones that a member may keep for the peer before the mirror detaches";
 
-export function addMirrorCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addMirrorCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("mirror")
     .summary("replicate a bucket to another cluster")
@@ -56,7 +51,7 @@ export function addMirrorCommands(
     .examples("kv mirror add orders --to https://west.example:8443", "kv mirror ls");
   const define: Define = (usage, run) => {
     const command = group.command(usage);
-    return command.action(wrapAction(async (output) => execute(command, run, { output, shell })));
+    return command.run(async (output) => execute(command, run, { output, shell }));
   };
   addSetUp(define);
   addChecks(define);

@@ -1,6 +1,5 @@
 import { gzipSync } from "node:zlib";
 import type { Command } from "commander";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { collectBundle } from "../../debug/collect-bundle.ts";
 import type { BundleEntry } from "../../debug/collect-bundle.ts";
 import { fileTime, intoNewFile } from "../../debug/new-file.ts";
@@ -19,7 +18,7 @@ interface BundleFlags extends GlobalFlags {
   readonly file?: string;
 }
 
-export function addDebugBundle(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addDebugBundle(group: KvCommand, shell: Shell): void {
   group
     .command("bundle")
     .summary("collect status, options, metrics and recent events in one archive")
@@ -32,25 +31,23 @@ export function addDebugBundle(group: KvCommand, shell: Shell, wrapAction: Actio
     .option("--file <FILE>", "the file to create; default: kv-debug-TIME.tar.gz")
     .option("--timeout <MS>", "timeout for each request", wholeNumber, 10_000)
     .examples("kv debug bundle -e 127.0.0.1:7080,127.0.0.1:7081,127.0.0.1:7082")
-    .action(
-      wrapAction(async (output, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<BundleFlags>();
-        await using client = await openClient(flags);
-        const shared = { client, signal: shell.signal, timeoutMs: flags.timeout };
-        const targets = endpointsOf(flags).map((endpoint) => ({ ...shared, endpoint }));
-        const folder = `kv-debug-${fileTime()}`;
-        const file = flags.file ?? `${folder}.tar.gz`;
-        const { entries } = await intoNewFile(file, async () => {
-          const { entries, files } = await collectBundle(targets);
-          return { entries, content: gzipSync(tarOf(folder, files)) };
-        });
-        const complete = entries.every(({ collected }) => collected === "all");
-        const all = { file, complete, nodes: entries };
-        await output.list(all, [all], () => printEntries(output, entries));
-        await output.note(`saved ${file}${complete ? "" : ", which is incomplete"}`);
-        return complete ? EXIT.ok : EXIT.checkFailed;
-      }),
-    );
+    .run(async (output, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<BundleFlags>();
+      await using client = await openClient(flags);
+      const shared = { client, signal: shell.signal, timeoutMs: flags.timeout };
+      const targets = endpointsOf(flags).map((endpoint) => ({ ...shared, endpoint }));
+      const folder = `kv-debug-${fileTime()}`;
+      const file = flags.file ?? `${folder}.tar.gz`;
+      const { entries } = await intoNewFile(file, async () => {
+        const { entries, files } = await collectBundle(targets);
+        return { entries, content: gzipSync(tarOf(folder, files)) };
+      });
+      const complete = entries.every(({ collected }) => collected === "all");
+      const all = { file, complete, nodes: entries };
+      await output.list(all, [all], () => printEntries(output, entries));
+      await output.note(`saved ${file}${complete ? "" : ", which is incomplete"}`);
+      return complete ? EXIT.ok : EXIT.checkFailed;
+    });
 }
 
 function printEntries(output: Output, entries: readonly BundleEntry[]): Promise<void> {

@@ -5,7 +5,6 @@ import type { ClusterStatus } from "../../../client/client.ts";
 import { bytesText } from "../../../health/usage-text.ts";
 import { PROFILE_KINDS, PROFILE_SECONDS } from "../../../ports/debug.ts";
 import type { ProfileKind } from "../../../ports/debug.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { fileTime, intoNewFile } from "../../debug/new-file.ts";
 import { summariseCpu, summariseHeap } from "../../debug/profile-summary.ts";
 import type { ProfileSummary } from "../../debug/profile-summary.ts";
@@ -33,7 +32,7 @@ interface Recorded {
   readonly summary: ProfileSummary;
 }
 
-export function addDebugProfile(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addDebugProfile(group: KvCommand, shell: Shell): void {
   group
     .command("profile")
     .summary("record a CPU or heap profile of one node")
@@ -50,32 +49,29 @@ export function addDebugProfile(group: KvCommand, shell: Shell, wrapAction: Acti
       "kv debug profile cpu -e 127.0.0.1:7081",
       "kv debug profile heap --seconds 300 --file leak.heapprofile",
     )
-    .action(
-      wrapAction(async (output, kind: ProfileKind, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<ProfileFlags>();
-        const endpoint = onlyEndpoint(flags);
-        await using client = await openClient(flags);
-        const target = { client, endpoint, signal: shell.signal, timeoutMs: RESPONSE_MS_MAX };
-        const { node } = await queryJson<ClusterStatus>(target, "/v1/cluster", "node");
-        const file =
-          flags.file ?? `${node.replaceAll(/[^\w-]/g, "_")}-${fileTime()}.${kind}profile`;
-        const { summary } = await intoNewFile(file, async () => {
-          await output.note(`recording a ${kind} profile of ${node} for ${flags.seconds} s`);
-          const startedAt = performance.now();
-          const recorded = await record(target, kind, flags.seconds);
-          const tookSeconds = (performance.now() - startedAt) / 1_000;
-          if (tookSeconds < flags.seconds - 1) {
-            await output.warn(`${node} is stopping: recorded only ${tookSeconds.toFixed(1)} s`);
-          }
-          return recorded;
-        });
-        const all = { node, kind, file, ...summary };
-        await output.list(all, [all], () => printSummary(output, summary));
-        const panel = kind === "cpu" ? "Performance" : "Memory";
-        await output.note(`saved ${file}; load it in the ${panel} panel of Chrome DevTools`);
-        return EXIT.ok;
-      }),
-    );
+    .run(async (output, kind: ProfileKind, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<ProfileFlags>();
+      const endpoint = onlyEndpoint(flags);
+      await using client = await openClient(flags);
+      const target = { client, endpoint, signal: shell.signal, timeoutMs: RESPONSE_MS_MAX };
+      const { node } = await queryJson<ClusterStatus>(target, "/v1/cluster", "node");
+      const file = flags.file ?? `${node.replaceAll(/[^\w-]/g, "_")}-${fileTime()}.${kind}profile`;
+      const { summary } = await intoNewFile(file, async () => {
+        await output.note(`recording a ${kind} profile of ${node} for ${flags.seconds} s`);
+        const startedAt = performance.now();
+        const recorded = await record(target, kind, flags.seconds);
+        const tookSeconds = (performance.now() - startedAt) / 1_000;
+        if (tookSeconds < flags.seconds - 1) {
+          await output.warn(`${node} is stopping: recorded only ${tookSeconds.toFixed(1)} s`);
+        }
+        return recorded;
+      });
+      const all = { node, kind, file, ...summary };
+      await output.list(all, [all], () => printSummary(output, summary));
+      const panel = kind === "cpu" ? "Performance" : "Memory";
+      await output.note(`saved ${file}; load it in the ${panel} panel of Chrome DevTools`);
+      return EXIT.ok;
+    });
 }
 
 function onlyEndpoint(flags: GlobalFlags): string {

@@ -1,14 +1,9 @@
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { addDebugBundle } from "./debug-bundle.ts";
 import { addDebugProfile } from "./debug-profile.ts";
 
-export function addDebugCommands(
-  program: KvCommand,
-  shell: Shell,
-  wrapAction: ActionWrapper,
-): void {
+export function addDebugCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("debug")
     .summary("profile a node, or collect diagnostics")
@@ -17,5 +12,5 @@ export function addDebugCommands(
         "these requests.",
     )
     .examples("kv debug profile cpu", "kv debug bundle");
-  for (const add of [addDebugProfile, addDebugBundle]) add(group, shell, wrapAction);
+  for (const add of [addDebugProfile, addDebugBundle]) add(group, shell);
 }

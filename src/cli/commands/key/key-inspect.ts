@@ -5,10 +5,9 @@ import { inspectKey } from "../../key-view/inspect.ts";
 import { printExplanation, printTitle } from "../../key-view/print.ts";
 import { printProblems } from "../../output/problems.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 
-export function addKeyInspect(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addKeyInspect(group: KvCommand, shell: Shell): void {
   const command = group
     .command("inspect")
     .summary("print what each replica holds, and what reads would return")
@@ -23,7 +22,7 @@ export function addKeyInspect(group: KvCommand, shell: Shell, wrapAction: Action
       "kv key inspect greeting -e 127.0.0.1:7081   # through another node",
       "kv key inspect greeting -o json",
     );
-  inspectKey(command, { shell, wrapAction }, async (output, inspection) => {
+  inspectKey(command, shell, async (output, inspection) => {
     const { client, key, options, named, title, repair } = inspection;
     const explained = await queryNode(client.explain(key, options));
     if (output.forPrograms) {

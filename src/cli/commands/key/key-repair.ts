@@ -11,7 +11,6 @@ import { inspectKey } from "../../key-view/inspect.ts";
 import { printTitle } from "../../key-view/print.ts";
 import { printProblems } from "../../output/problems.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { VersionLabels } from "../../../health/key/version-labels.ts";
 import type { Output } from "../../output/output.ts";
@@ -24,7 +23,7 @@ const HEAD = ["REPLICA", "HELD", "HOLDS", "RELATION"];
 const POLLS_MAX = 20;
 const POLL_INTERVAL_MS = 100;
 
-export function addKeyRepair(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addKeyRepair(group: KvCommand, shell: Shell): void {
   const command = group
     .command("repair")
     .summary("repair a key: bring its replicas in sync")
@@ -33,7 +32,7 @@ export function addKeyRepair(group: KvCommand, shell: Shell, wrapAction: ActionW
         "what changed. Exit code 9: replicas still differ, or some did not respond.",
     )
     .examples("kv key repair greeting", "kv key repair greeting -o json");
-  inspectKey(command, { shell, wrapAction }, async (output, inspection) => {
+  inspectKey(command, shell, async (output, inspection) => {
     const { client, key, options, named, title, repair } = inspection;
     const before = await queryNode(client.explain(key, options));
     await repairKey(client, { key, before, options });

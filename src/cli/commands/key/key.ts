@@ -1,11 +1,10 @@
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { addKeyInspect } from "./key-inspect.ts";
 import { addKeyLocate } from "./key-locate.ts";
 import { addKeyRepair } from "./key-repair.ts";
 
-export function addKeyCommands(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addKeyCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("key")
     .summary("see where a key lives and what each replica holds")
@@ -13,5 +12,5 @@ export function addKeyCommands(program: KvCommand, shell: Shell, wrapAction: Act
       "For operators: shows where a key is stored and what each replica holds, and repairs it.",
     )
     .examples("kv key inspect greeting", "kv key locate greeting", "kv key repair greeting");
-  for (const add of [addKeyInspect, addKeyLocate, addKeyRepair]) add(group, shell, wrapAction);
+  for (const add of [addKeyInspect, addKeyLocate, addKeyRepair]) add(group, shell);
 }

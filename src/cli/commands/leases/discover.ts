@@ -1,6 +1,5 @@
 import type { Command } from "commander";
 import type { Instance } from "../../../client/leases/observe.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { EXIT } from "../../exit-code.ts";
 import { addBucketOptions } from "../../key-options.ts";
 import type { KeyFlags } from "../../key-options.ts";
@@ -11,7 +10,7 @@ import { valueFields } from "../../output/json-bytes.ts";
 import type { Output } from "../../output/output.ts";
 import type { Shell } from "../../shell.ts";
 
-export function addDiscover(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addDiscover(program: KvCommand, shell: Shell): void {
   const command = program
     .command("discover")
     .summary("list the registered instances of a service")
@@ -23,19 +22,17 @@ export function addDiscover(program: KvCommand, shell: Shell, wrapAction: Action
   addBucketOptions(command)
     .option("--watch", "print the whole list again whenever it changes, until interrupted")
     .examples("kv discover api -b locks", "kv discover api -b locks --watch -o jsonl");
-  command.action(
-    wrapAction(async (output, text: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<KeyFlags & { readonly watch?: boolean }>();
-      const service = checkedWord("SERVICE", text);
-      await using client = await openLeaseClient(flags);
-      const lists = (signal: AbortSignal) =>
-        client.discover(service, { bucket: flags.bucket, signal });
-      const show = (instances: readonly Instance[]) => print(service, instances, output);
-      if (flags.watch === true) return await printEach(lists, show, shell);
-      await show((await lists(shell.signal).next()).value);
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, text: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<KeyFlags & { readonly watch?: boolean }>();
+    const service = checkedWord("SERVICE", text);
+    await using client = await openLeaseClient(flags);
+    const lists = (signal: AbortSignal) =>
+      client.discover(service, { bucket: flags.bucket, signal });
+    const show = (instances: readonly Instance[]) => print(service, instances, output);
+    if (flags.watch === true) return await printEach(lists, show, shell);
+    await show((await lists(shell.signal).next()).value);
+    return EXIT.ok;
+  });
 }
 
 /** For programs a list is one object, so that an empty one is a line too. */

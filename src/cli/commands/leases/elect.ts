@@ -1,7 +1,6 @@
 import { Option } from "commander";
 import type { Command } from "commander";
 import type { Leader } from "../../../client/leases/leader.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import {
@@ -19,7 +18,7 @@ import type { Shell } from "../../shell.ts";
 
 type Arguments = [name: string, value: string | undefined, words: string[], unknown, Command];
 
-export function addElect(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addElect(program: KvCommand, shell: Shell): void {
   const command = program
     .command("elect")
     .summary("campaign in a leader election, or print its leaders")
@@ -39,26 +38,24 @@ export function addElect(program: KvCommand, shell: Shell, wrapAction: ActionWra
       "kv elect scheduler 10.0.0.5:8080 -b locks -- ./scheduler",
       "kv elect scheduler --listen -b locks",
     );
-  command.action(
-    wrapAction(async (output, ...[text, value, words, , self]: Arguments) => {
-      const flags = self.optsWithGlobals<HoldFlags & { readonly listen?: boolean }>();
-      const name = checkedWord("NAME", text);
-      if (flags.listen === true ? value !== undefined : value === undefined) {
-        throw new CliError(EXIT.usage, "give either a VALUE, to campaign, or --listen");
-      }
-      if (value !== undefined) {
-        const run = checkedCommand(words, self);
-        const wanted = { name, value: checkedWord("VALUE", value), command: run };
-        return hold(wanted, flags, { shell, output });
-      }
-      await using client = await openLeaseClient(flags);
-      return await printEach(
-        (signal) => client.leaders(name, { bucket: flags.bucket, signal }),
-        (leader) => print(name, leader, output),
-        shell,
-      );
-    }),
-  );
+  command.run(async (output, ...[text, value, words, , self]: Arguments) => {
+    const flags = self.optsWithGlobals<HoldFlags & { readonly listen?: boolean }>();
+    const name = checkedWord("NAME", text);
+    if (flags.listen === true ? value !== undefined : value === undefined) {
+      throw new CliError(EXIT.usage, "give either a VALUE, to campaign, or --listen");
+    }
+    if (value !== undefined) {
+      const run = checkedCommand(words, self);
+      const wanted = { name, value: checkedWord("VALUE", value), command: run };
+      return hold(wanted, flags, { shell, output });
+    }
+    await using client = await openLeaseClient(flags);
+    return await printEach(
+      (signal) => client.leaders(name, { bucket: flags.bucket, signal }),
+      (leader) => print(name, leader, output),
+      shell,
+    );
+  });
 }
 
 function print(name: string, leader: Leader | undefined, output: Output): Promise<void> {

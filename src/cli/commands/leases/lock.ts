@@ -1,14 +1,13 @@
 import { hostname } from "node:os";
 import process from "node:process";
 import type { Command } from "commander";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { addHoldOptions, checkedCommand, checkedWord, hold } from "../../leases/hold.ts";
 import type { HoldFlags } from "../../leases/hold.ts";
 import { TOKEN_VARIABLE } from "../../leases/run-command.ts";
 import type { Shell } from "../../shell.ts";
 
-export function addLock(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addLock(program: KvCommand, shell: Shell): void {
   const command = program
     .command("lock")
     .summary("run a command while holding a lock")
@@ -26,12 +25,10 @@ export function addLock(program: KvCommand, shell: Shell, wrapAction: ActionWrap
       "kv lock migrate -b locks -- ./migrate.sh     # after kv bucket create locks --mode strong",
       "kv lock nightly -b locks --no-wait -- ./report.sh   # skip it if it is running elsewhere",
     );
-  command.action(
-    wrapAction(async (output, text: string, words: string[], _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<HoldFlags & { readonly value?: string }>();
-      const value = checkedWord("--value", flags.value ?? `${hostname()}:${process.pid}`);
-      const name = checkedWord("NAME", text);
-      return hold({ name, value, command: checkedCommand(words, self) }, flags, { shell, output });
-    }),
-  );
+  command.run(async (output, text: string, words: string[], _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<HoldFlags & { readonly value?: string }>();
+    const value = checkedWord("--value", flags.value ?? `${hostname()}:${process.pid}`);
+    const name = checkedWord("NAME", text);
+    return hold({ name, value, command: checkedCommand(words, self) }, flags, { shell, output });
+  });
 }

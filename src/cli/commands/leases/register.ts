@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import {
@@ -14,7 +13,7 @@ import type { Shell } from "../../shell.ts";
 
 type Arguments = [service: string, instance: string, value: string, unknown, Command];
 
-export function addRegister(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addRegister(program: KvCommand, shell: Shell): void {
   const command = program
     .command("register")
     .summary("keep an instance of a service registered")
@@ -26,22 +25,20 @@ export function addRegister(program: KvCommand, shell: Shell, wrapAction: Action
     .argument("<INSTANCE>", "the instance's name, unique within the service")
     .argument("<VALUE>", "what `kv discover` shows, such as the instance's address");
   addLeaseOptions(command).examples("kv register api api-1 10.0.0.5:8080 -b locks");
-  command.action(
-    wrapAction(async (output, ...[service, instance, value, , self]: Arguments) => {
-      const flags = self.optsWithGlobals<LeaseFlags>();
-      await using client = await openLeaseClient(flags);
-      const registration = await client.register(
-        checkedWord("SERVICE", service),
-        checkedWord("INSTANCE", instance),
-        checkedWord("VALUE", value),
-        { bucket: flags.bucket, ttlSeconds: flags.ttl, signal: shell.signal },
-      );
-      const name = `${service}/${instance}`;
-      if (output.forPrograms) await output.json({ bucket: flags.bucket, service, instance });
-      await output.note(`'${name}' is registered until interrupted`);
-      await untilInterrupted(registration.signal, shell);
-      if (!(await registration.release())) await output.warn(notReleased(name, flags));
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, ...[service, instance, value, , self]: Arguments) => {
+    const flags = self.optsWithGlobals<LeaseFlags>();
+    await using client = await openLeaseClient(flags);
+    const registration = await client.register(
+      checkedWord("SERVICE", service),
+      checkedWord("INSTANCE", instance),
+      checkedWord("VALUE", value),
+      { bucket: flags.bucket, ttlSeconds: flags.ttl, signal: shell.signal },
+    );
+    const name = `${service}/${instance}`;
+    if (output.forPrograms) await output.json({ bucket: flags.bucket, service, instance });
+    await output.note(`'${name}' is registered until interrupted`);
+    await untilInterrupted(registration.signal, shell);
+    if (!(await registration.release())) await output.warn(notReleased(name, flags));
+    return EXIT.ok;
+  });
 }

@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -7,7 +6,7 @@ import type { MatrixFlags } from "../../quorum/matrix/run-matrix.ts";
 import { typedConnectionFlags } from "../../settings/ineffective-flags.ts";
 import type { Shell } from "../../shell.ts";
 
-export function addTestMatrix(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addTestMatrix(group: KvCommand, shell: Shell): void {
   group
     .command("matrix")
     .summary("compare every R/W pair under a network partition with theory")
@@ -25,19 +24,17 @@ export function addTestMatrix(group: KvCommand, shell: Shell, wrapAction: Action
       "kv test matrix -e kv1:7080,kv2:7080,kv3:7080 --nemesis nemesis.json",
       "kv test matrix -o json",
     )
-    .action(
-      wrapAction(async (output, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<MatrixFlags>();
-        const typed = typedConnectionFlags(self);
-        if (flags.nemesis === undefined && typed !== "") {
-          throw new CliError(
-            EXIT.usage,
-            `${typed} needs --nemesis FILE: kv cannot partition your cluster without its commands`,
-            `Add --nemesis, or omit ${typed} to test a temporary local cluster.`,
-          );
-        }
-        const { runMatrix } = await import("../../quorum/matrix/run-matrix.ts");
-        return runMatrix(flags, { output, shell });
-      }),
-    );
+    .run(async (output, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<MatrixFlags>();
+      const typed = typedConnectionFlags(self);
+      if (flags.nemesis === undefined && typed !== "") {
+        throw new CliError(
+          EXIT.usage,
+          `${typed} needs --nemesis FILE: kv cannot partition your cluster without its commands`,
+          `Add --nemesis, or omit ${typed} to test a temporary local cluster.`,
+        );
+      }
+      const { runMatrix } = await import("../../quorum/matrix/run-matrix.ts");
+      return runMatrix(flags, { output, shell });
+    });
 }

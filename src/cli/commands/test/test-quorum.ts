@@ -1,6 +1,5 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../../client/calls/call-options.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { addKeyArgument, keyOf, quorum, QUORUMS } from "../../key-options.ts";
 import type { KeyFlags } from "../../key-options.ts";
@@ -16,7 +15,7 @@ interface QuorumFlags extends KeyFlags {
   readonly w?: QuorumChoice;
 }
 
-export function addTestQuorum(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addTestQuorum(group: KvCommand, shell: Shell): void {
   const command = group
     .command("quorum")
     .summary("check which replicas agree, and whether R and W can be met")
@@ -37,24 +36,22 @@ export function addTestQuorum(group: KvCommand, shell: Shell, wrapAction: Action
       "kv test quorum greeting --r all --w 1",
       "kv test quorum --prefix user/ -b profiles -o jsonl",
     )
-    .action(
-      wrapAction(async (output, text: string | undefined, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<QuorumFlags>();
-        const { bucket, keyEncoding, r, w, timeout: timeoutMs = TIMEOUT_MS } = flags;
-        if (text !== undefined && flags.prefix !== undefined) {
-          throw new CliError(EXIT.usage, "give a KEY or --prefix, not both");
-        }
-        const [key, prefix] = [text, flags.prefix].map((word) =>
-          word === undefined ? undefined : keyOf(word, keyEncoding),
-        );
-        const { checkQuorum } = await import("../../quorum/check-quorum.ts");
-        const request = { bucket, key, prefix, r, w };
-        return checkQuorum(output, {
-          ...request,
-          connection: flags,
-          timeoutMs,
-          signal: shell.signal,
-        });
-      }),
-    );
+    .run(async (output, text: string | undefined, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<QuorumFlags>();
+      const { bucket, keyEncoding, r, w, timeout: timeoutMs = TIMEOUT_MS } = flags;
+      if (text !== undefined && flags.prefix !== undefined) {
+        throw new CliError(EXIT.usage, "give a KEY or --prefix, not both");
+      }
+      const [key, prefix] = [text, flags.prefix].map((word) =>
+        word === undefined ? undefined : keyOf(word, keyEncoding),
+      );
+      const { checkQuorum } = await import("../../quorum/check-quorum.ts");
+      const request = { bucket, key, prefix, r, w };
+      return checkQuorum(output, {
+        ...request,
+        connection: flags,
+        timeoutMs,
+        signal: shell.signal,
+      });
+    });
 }

@@ -1,8 +1,6 @@
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { Shell } from "../../shell.ts";
 
-export function addTestReport(group: KvCommand, _shell: Shell, wrapAction: ActionWrapper): void {
+export function addTestReport(group: KvCommand): void {
   group
     .command("report")
     .argument("<FOLDER>", "the directory that kv test run wrote")
@@ -12,10 +10,8 @@ export function addTestReport(group: KvCommand, _shell: Shell, wrapAction: Actio
     )
     .option("--junit <FILE>", "also write the verdicts as JUnit XML")
     .examples("kv test report kv-test-runs/2026-05-04T10-15-00-quorate-register-3fa9c1")
-    .action(
-      wrapAction(async (output, folder: string, { junit }: { readonly junit?: string }) => {
-        const { reportAgain } = await import("../../test-run/report-run.ts");
-        return reportAgain(folder, { junit, output });
-      }),
-    );
+    .run(async (output, folder: string, { junit }: { readonly junit?: string }) => {
+      const { reportAgain } = await import("../../test-run/report-run.ts");
+      return reportAgain(folder, { junit, output });
+    });
 }

@@ -2,7 +2,6 @@ import { InvalidArgumentError, Option } from "commander";
 import type { Command } from "commander";
 import { FAULT_KINDS } from "../../../harness/nemesis/fault-actions.ts";
 import type { FaultKind } from "../../../harness/nemesis/fault-actions.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { listOf, wholeNumberOf } from "../../settings/table.ts";
 import type { Shell } from "../../shell.ts";
@@ -23,7 +22,7 @@ docs/operate/testing.md is the guide.
 Exit code 0: every guarantee held. 9: a guarantee was violated, or the result is undecided.
 1: a fault could not be healed.`;
 
-export function addTestRun(group: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addTestRun(group: KvCommand, shell: Shell): void {
   group
     .command("run")
     .summary("run a workload under faults, and check its history")
@@ -56,12 +55,10 @@ export function addTestRun(group: KvCommand, shell: Shell, wrapAction: ActionWra
       "kv test run --nemesis dev --r 1 --w 1 --time 20   # finds stale reads",
       "kv test run -e kv1:7080,kv2:7080,kv3:7080 --workload cas --nemesis nemesis.json --junit junit.xml",
     )
-    .action(
-      wrapAction(async (output, _flags: unknown, self: Command) => {
-        const { testCluster } = await import("../../test-run/test-cluster.ts");
-        return testCluster(self.optsWithGlobals<RunFlags>(), { shell, output });
-      }),
-    );
+    .run(async (output, _flags: unknown, self: Command) => {
+      const { testCluster } = await import("../../test-run/test-cluster.ts");
+      return testCluster(self.optsWithGlobals<RunFlags>(), { shell, output });
+    });
 }
 
 function upTo(max: number): (text: string) => number {

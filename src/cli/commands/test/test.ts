@@ -1,4 +1,3 @@
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { addTestHeal } from "./test-heal.ts";
@@ -9,7 +8,7 @@ import { addTestRun } from "./test-run.ts";
 
 const COMMANDS = [addTestRun, addTestQuorum, addTestMatrix, addTestHeal, addTestReport];
 
-export function addTestCommands(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addTestCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("test")
     .summary("test a running cluster, with or without faults")
@@ -17,5 +16,5 @@ export function addTestCommands(program: KvCommand, shell: Shell, wrapAction: Ac
       "Tests a running cluster from the outside, as its clients see it. docs/operate/testing.md is the guide.",
     )
     .examples("kv test run --nemesis dev");
-  for (const add of COMMANDS) add(group, shell, wrapAction);
+  for (const add of COMMANDS) add(group, shell);
 }

@@ -5,11 +5,10 @@ import { keyName } from "../../output/json-bytes.ts";
 import { addKeyArgument, addSingleWriteOptions, keyOf } from "../../key-options.ts";
 import type { WriteFlags } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
 
-export function addDel(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addDel(program: KvCommand, shell: Shell): void {
   const command = program
     .command("del")
     .summary("delete a key")
@@ -22,21 +21,19 @@ export function addDel(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
     "kv del greeting -w all",
     "kv del job-7 -b locks --if-match 107tdfeu0hs-170rg8p   # only if the key still has the ETag from `kv put -o json`",
   );
-  command.action(
-    wrapAction(async (output, text: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<WriteFlags>();
-      const key = keyOf(text, flags.keyEncoding);
-      const { bucket, w, durability, causalContext: context, ifMatch, timeout } = flags;
-      await using client = await openClient(flags);
-      const limits = { timeoutMs: timeout, signal: shell.signal };
-      const options = { bucket, w, durability, context, ifMatch, ...limits };
-      const written = await withWriteId(flags, (idempotency) =>
-        client.delete(key, { ...options, ...idempotency }),
-      );
-      const { removed } = written;
-      const note = removed === false ? `${keyName(key)} had no value` : `deleted ${keyName(key)}`;
-      await reportWritten(output, { bucket, key, written, note, fields: { removed } });
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, text: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<WriteFlags>();
+    const key = keyOf(text, flags.keyEncoding);
+    const { bucket, w, durability, causalContext: context, ifMatch, timeout } = flags;
+    await using client = await openClient(flags);
+    const limits = { timeoutMs: timeout, signal: shell.signal };
+    const options = { bucket, w, durability, context, ifMatch, ...limits };
+    const written = await withWriteId(flags, (idempotency) =>
+      client.delete(key, { ...options, ...idempotency }),
+    );
+    const { removed } = written;
+    const note = removed === false ? `${keyName(key)} had no value` : `deleted ${keyName(key)}`;
+    await reportWritten(output, { bucket, key, written, note, fields: { removed } });
+    return EXIT.ok;
+  });
 }

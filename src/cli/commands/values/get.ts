@@ -13,7 +13,6 @@ import { getMany } from "../../listing/get-many.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { readingJson } from "../../output/reading-json.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { escapeControls } from "../../output/terminal-text.ts";
 import { BULK_OPTIONS } from "../../rows/row-client.ts";
@@ -27,7 +26,7 @@ interface GetFlags extends KeyFlags {
   readonly limit?: number;
 }
 
-export function addGet(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addGet(program: KvCommand, shell: Shell): void {
   const command = program
     .command("get")
     .summary("print the value of a key, or of many")
@@ -51,43 +50,41 @@ export function addGet(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       "kv get cart -b carts -o json     # its siblings, and the context for a put that merges them",
       "kv get --prefix user/ -o jsonl",
     );
-  command.action(
-    wrapAction(async (output, text: string | undefined, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<GetFlags>();
-      checkChoice(text, flags);
-      if (text === undefined) {
-        const { prefix = "" } = flags;
-        await using client = await openClient(flags, BULK_OPTIONS);
-        return await getMany({ ...flags, prefix }, { client, output, signal: shell.signal });
-      }
-      const key = keyOf(text, flags.keyEncoding);
-      const { bucket, r, timeout, sibling } = flags;
-      await using client = await openClient(flags);
-      const limits = { timeoutMs: timeout, signal: shell.signal };
-      const reading = await client.get(key, { bucket, r, version: sibling, ...limits });
-      const { forPrograms } = output;
-      const printJson = () => output.json({ bucket, ...keyFields(key), ...readingJson(reading) });
-      switch (reading.kind) {
-        case "absent":
-          if (!forPrograms || reading.context === undefined) {
-            const why = `${keyName(key)} in bucket '${bucket}': ${reading.detail}`;
-            // Not `key-not-found`, whose title would be wrong: the key may have other siblings.
-            if (sibling !== undefined) throw new CliError(EXIT.notFound, why);
-            throw new KvError("key-not-found", why);
-          }
-          await printJson();
-          return EXIT.notFound;
-        case "siblings":
-          if (!forPrograms) throw hasSiblings(reading);
-          await printJson();
-          return EXIT.conflict;
-        case "value":
-          if (forPrograms) await printJson();
-          else await printRaw(reading, output, shell);
-          return EXIT.ok;
-      }
-    }),
-  );
+  command.run(async (output, text: string | undefined, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<GetFlags>();
+    checkChoice(text, flags);
+    if (text === undefined) {
+      const { prefix = "" } = flags;
+      await using client = await openClient(flags, BULK_OPTIONS);
+      return await getMany({ ...flags, prefix }, { client, output, signal: shell.signal });
+    }
+    const key = keyOf(text, flags.keyEncoding);
+    const { bucket, r, timeout, sibling } = flags;
+    await using client = await openClient(flags);
+    const limits = { timeoutMs: timeout, signal: shell.signal };
+    const reading = await client.get(key, { bucket, r, version: sibling, ...limits });
+    const { forPrograms } = output;
+    const printJson = () => output.json({ bucket, ...keyFields(key), ...readingJson(reading) });
+    switch (reading.kind) {
+      case "absent":
+        if (!forPrograms || reading.context === undefined) {
+          const why = `${keyName(key)} in bucket '${bucket}': ${reading.detail}`;
+          // Not `key-not-found`, whose title would be wrong: the key may have other siblings.
+          if (sibling !== undefined) throw new CliError(EXIT.notFound, why);
+          throw new KvError("key-not-found", why);
+        }
+        await printJson();
+        return EXIT.notFound;
+      case "siblings":
+        if (!forPrograms) throw hasSiblings(reading);
+        await printJson();
+        return EXIT.conflict;
+      case "value":
+        if (forPrograms) await printJson();
+        else await printRaw(reading, output, shell);
+        return EXIT.ok;
+    }
+  });
 }
 
 /** @throws CliError unless exactly one of KEY and --prefix is given, with options that apply to it */

@@ -8,7 +8,6 @@ import { keyName } from "../../output/json-bytes.ts";
 import { addKeyArgument, addUpdateOptions, keyOf, ttlSeconds } from "../../key-options.ts";
 import type { WriteFlags } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
 
@@ -19,7 +18,7 @@ interface IncrFlags extends WriteFlags {
   readonly newWriteId?: string;
 }
 
-export function addIncr(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addIncr(program: KvCommand, shell: Shell): void {
   const command = program
     .command("incr")
     .summary("add to a counter and print the result")
@@ -45,28 +44,26 @@ export function addIncr(program: KvCommand, shell: Shell, wrapAction: ActionWrap
     "kv incr calls/ada -b counters --max 100 --ttl 60 && echo allowed   # at most 100 a minute",
     "kv incr calls/ada -1 -b counters --min 0   # a refund: never creates the counter",
   );
-  command.action(
-    wrapAction(async (output, text: string, by: number, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<IncrFlags>();
-      const key = keyOf(text, flags.keyEncoding);
-      const { bucket, ifMatch, min, max, ttl, timeout: timeoutMs } = flags;
-      const { newWriteId, writeId = newWriteId } = flags;
-      if (newWriteId !== undefined && writeId !== newWriteId) {
-        throw new CliError(EXIT.usage, "--write-id and --new-write-id name different ids");
-      }
-      await using client = await openClient(flags);
-      const options = { bucket, ifMatch, by, min, max, timeoutMs, signal: shell.signal };
-      const written = await withWriteId(flags, async (identity) => {
-        const result = await client.increment(key, { ...options, ...identity, ttlSeconds: ttl });
-        if (result.kind === "counted") return result;
-        throw limitError(result, { name: keyName(key), by, ...flags, ...identity });
-      });
-      const { value, expiresAt = null } = written;
-      if (!output.forPrograms) await output.data(`${value}\n`);
-      else await reportWritten(output, { bucket, key, written, fields: { value, expiresAt } });
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, text: string, by: number, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<IncrFlags>();
+    const key = keyOf(text, flags.keyEncoding);
+    const { bucket, ifMatch, min, max, ttl, timeout: timeoutMs } = flags;
+    const { newWriteId, writeId = newWriteId } = flags;
+    if (newWriteId !== undefined && writeId !== newWriteId) {
+      throw new CliError(EXIT.usage, "--write-id and --new-write-id name different ids");
+    }
+    await using client = await openClient(flags);
+    const options = { bucket, ifMatch, by, min, max, timeoutMs, signal: shell.signal };
+    const written = await withWriteId(flags, async (identity) => {
+      const result = await client.increment(key, { ...options, ...identity, ttlSeconds: ttl });
+      if (result.kind === "counted") return result;
+      throw limitError(result, { name: keyName(key), by, ...flags, ...identity });
+    });
+    const { value, expiresAt = null } = written;
+    if (!output.forPrograms) await output.data(`${value}\n`);
+    else await reportWritten(output, { bucket, key, written, fields: { value, expiresAt } });
+    return EXIT.ok;
+  });
 }
 
 function limitError(

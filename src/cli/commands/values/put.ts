@@ -19,7 +19,6 @@ import {
 } from "../../key-options.ts";
 import type { WriteFlags } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
 
@@ -30,7 +29,7 @@ interface PutFlags extends WriteFlags {
   readonly lease?: boolean;
 }
 
-export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addPut(program: KvCommand, shell: Shell): void {
   const command = program
     .command("put")
     .summary("store a value under a key")
@@ -72,26 +71,24 @@ export function addPut(program: KvCommand, shell: Shell, wrapAction: ActionWrapp
       "printf %s @home | kv put handle  # a value that begins with @ comes from stdin",
       "kv put job-7 $HOSTNAME -b locks --if-absent --ttl 60 --lease && echo mine   # a lock, for a minute",
     );
-  command.action(
-    wrapAction(
-      async (output, text: string, arg: string | undefined, _flags: unknown, self: Command) => {
-        const flags = self.optsWithGlobals<PutFlags>();
-        const key = keyOf(text, flags.keyEncoding);
-        const { bucket, w, durability, causalContext: context, contentType, ttl } = flags;
-        const { ifMatch, ifAbsent } = flags;
-        if (flags.lease === true) checkLease(flags);
-        const value = await valueOf(arg, shell);
-        await using client = await openClient(flags);
-        const content = { contentType, ttlSeconds: ttl, lease: flags.lease };
-        const options = { bucket, w, durability, context, ifMatch, ifAbsent, ...content };
-        const limits = { timeoutMs: flags.timeout, signal: shell.signal };
-        const written = await withWriteId(flags, (identity) =>
-          client.put(key, value, { ...options, ...limits, ...identity }),
-        );
-        await reportWritten(output, { bucket, key, written, note: `stored ${keyName(key)}` });
-        return EXIT.ok;
-      },
-    ),
+  command.run(
+    async (output, text: string, arg: string | undefined, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<PutFlags>();
+      const key = keyOf(text, flags.keyEncoding);
+      const { bucket, w, durability, causalContext: context, contentType, ttl } = flags;
+      const { ifMatch, ifAbsent } = flags;
+      if (flags.lease === true) checkLease(flags);
+      const value = await valueOf(arg, shell);
+      await using client = await openClient(flags);
+      const content = { contentType, ttlSeconds: ttl, lease: flags.lease };
+      const options = { bucket, w, durability, context, ifMatch, ifAbsent, ...content };
+      const limits = { timeoutMs: flags.timeout, signal: shell.signal };
+      const written = await withWriteId(flags, (identity) =>
+        client.put(key, value, { ...options, ...limits, ...identity }),
+      );
+      await reportWritten(output, { bucket, key, written, note: `stored ${keyName(key)}` });
+      return EXIT.ok;
+    },
   );
 }
 

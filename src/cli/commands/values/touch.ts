@@ -6,7 +6,6 @@ import { keyName } from "../../output/json-bytes.ts";
 import { addKeyArgument, addUpdateOptions, keyOf, ttlSeconds } from "../../key-options.ts";
 import type { WriteFlags } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import type { ActionWrapper } from "../../action-wrapper.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
 
@@ -14,7 +13,7 @@ interface TouchFlags extends WriteFlags {
   readonly ttl: number | "none";
 }
 
-export function addTouch(program: KvCommand, shell: Shell, wrapAction: ActionWrapper): void {
+export function addTouch(program: KvCommand, shell: Shell): void {
   const command = program
     .command("touch")
     .summary("renew or remove a key's TTL")
@@ -33,25 +32,23 @@ export function addTouch(program: KvCommand, shell: Shell, wrapAction: ActionWra
     "kv touch session-7 -b sessions --ttl 1800",
     "kv touch session-7 -b sessions --ttl none   # never expires",
   );
-  command.action(
-    wrapAction(async (output, text: string, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<TouchFlags>();
-      const key = keyOf(text, flags.keyEncoding);
-      const { bucket, ifMatch, ttl, timeout: timeoutMs } = flags;
-      await using client = await openClient(flags);
-      const options = { bucket, ifMatch, timeoutMs, signal: shell.signal };
-      const written = await withWriteId(flags, (identity) =>
-        client.touch(key, { ...options, ...identity, ttlSeconds: ttl === "none" ? null : ttl }),
-      );
-      if (written.kind === "absent")
-        throw new KvError("key-not-found", `${keyName(key)} in bucket '${bucket}'`);
-      const { expiresAt } = written;
-      const until = expiresAt === undefined ? "" : ` until ${expiresAt}`;
-      const note =
-        ttl === "none" ? `removed the TTL of ${keyName(key)}` : `renewed ${keyName(key)}${until}`;
-      const fields = { expiresAt: expiresAt ?? null };
-      await reportWritten(output, { bucket, key, written, note, fields });
-      return EXIT.ok;
-    }),
-  );
+  command.run(async (output, text: string, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<TouchFlags>();
+    const key = keyOf(text, flags.keyEncoding);
+    const { bucket, ifMatch, ttl, timeout: timeoutMs } = flags;
+    await using client = await openClient(flags);
+    const options = { bucket, ifMatch, timeoutMs, signal: shell.signal };
+    const written = await withWriteId(flags, (identity) =>
+      client.touch(key, { ...options, ...identity, ttlSeconds: ttl === "none" ? null : ttl }),
+    );
+    if (written.kind === "absent")
+      throw new KvError("key-not-found", `${keyName(key)} in bucket '${bucket}'`);
+    const { expiresAt } = written;
+    const until = expiresAt === undefined ? "" : ` until ${expiresAt}`;
+    const note =
+      ttl === "none" ? `removed the TTL of ${keyName(key)}` : `renewed ${keyName(key)}${until}`;
+    const fields = { expiresAt: expiresAt ?? null };
+    await reportWritten(output, { bucket, key, written, note, fields });
+    return EXIT.ok;
+  });
 }

@@ -11,7 +11,9 @@ test.for([
 ] as const)(
   "parses '%s' without mistaking an option's value for a boolean flag",
   ([line, options, args]) => {
-    const program = new KvCommand().exitOverride().option("-q, --quiet");
+    const program = new KvCommand("kv", () => async () => undefined)
+      .exitOverride()
+      .option("-q, --quiet");
     const del = program.command("del").argument("[KEY]").option("-p, --prefix <TEXT>");
     del.option("-a, --all").option("-y, --yes");
     program.parse(line.split(" "), { from: "user" });
