@@ -13,6 +13,7 @@ import type { SearchOptions } from "./wgl.ts";
 import { quoted, wording } from "../wording.ts";
 import { conflictsOf, emptyZone, widen } from "../indexed/zones.ts";
 import type { Conflict, Zone } from "../indexed/zones.ts";
+import { leads } from "../searches/read-order.ts";
 
 /** A sentence names at most this many operations; the violation has all of them. */
 const NAMED_MAX = 6;
@@ -129,11 +130,6 @@ function zoneIn(operations: readonly Operation[], version: string | undefined): 
   if (version === undefined) zone.firstEnd = -Infinity;
   for (const operation of operations) if (operation.version === version) widen(zone, operation);
   return zone;
-}
-
-function leads(one: Zone, other: Zone): string {
-  if (one.firstEnded === undefined) return "an unwritten key comes before every write";
-  return `${wording(one.firstEnded)} ended before ${wording(other.lastCalled)} was called`;
 }
 
 function searchOrder(

@@ -103,7 +103,7 @@ function zoneOf({ id }: VersionHistory): Zone {
   return zone;
 }
 
-function leads(one: Zone, other: Zone): string {
+export function leads(one: Zone, other: Zone): string {
   if (one.firstEnded === undefined) return "an unwritten key comes before every write";
   return `${wording(one.firstEnded)} ended before ${wording(other.lastCalled)} was called`;
 }

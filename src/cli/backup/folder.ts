@@ -1,10 +1,11 @@
-import { readdir, stat } from "node:fs/promises";
+import { readdir } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { BackupFile, Damaged } from "./backup-file.ts";
 import { PART_SUFFIX } from "../rows/sink.ts";
 import type { Manifest } from "./manifest.ts";
+import { isFolder } from "../../node/io/files/make-folder.ts";
 
 const SUFFIX = ".backup.gz";
 
@@ -119,9 +120,4 @@ export function checkNeighbours(earlier: string, later: string): void {
     `'${basename(later)}' would need '${basename(earlier)}', which is in another directory`,
     `Write it into '${folder}', and move them together if you move them.`,
   );
-}
-
-async function isFolder(path: string): Promise<boolean> {
-  const found = await stat(path).catch(() => undefined);
-  return found?.isDirectory() === true;
 }

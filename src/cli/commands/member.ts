@@ -10,7 +10,6 @@ import type { ChangeFlags } from "../member/change.ts";
 import { okToStop, STOP_WAIT_MS } from "../member/ok-to-stop.ts";
 import type { StopFlags } from "../member/ok-to-stop.ts";
 import { showMembers } from "../member/show.ts";
-import { explicitTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
 import { makePlan } from "../plan/make.ts";
 import type { PlanFlags } from "../plan/make.ts";
@@ -79,7 +78,7 @@ function addAdd(group: KvCommand, shell: Shell): void {
     );
   addChangeOptions(command);
   command.run((output, spec: Member, _flags: unknown, self: Command) => {
-    const flags = changeFlags<ChangeFlags & { readonly weight?: number }>(self);
+    const flags = planFlags<ChangeFlags & { readonly weight?: number }>(self);
     const member = { ...spec, weight: flags.weight };
     return changeMembers({ kind: "add-member", member }, { flags, output, shell });
   });
@@ -173,7 +172,7 @@ function addOkToStop(group: KvCommand, { signal }: Shell): void {
       "kv member ok-to-stop n1 n4         # a whole zone",
     )
     .run((output, ids: readonly string[], _flags: unknown, self: Command) =>
-      okToStop([...new Set(ids)], { flags: changeFlags<StopFlags>(self), output, signal }),
+      okToStop([...new Set(ids)], { flags: planFlags<StopFlags>(self), output, signal }),
     );
 }
 
@@ -187,8 +186,4 @@ function addChangeOptions(command: KvCommand): KvCommand {
       "--wait",
       "wait until everything is copied and the change is complete, or until --timeout has passed",
     );
-}
-
-function changeFlags<Flags extends ChangeFlags>(command: Command): Flags {
-  return { ...command.optsWithGlobals<Flags>(), timeout: explicitTimeout(command) };
 }

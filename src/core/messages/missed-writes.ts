@@ -2,8 +2,8 @@ import { DecodeError } from "../encoding/codec.ts";
 import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import { isNodeId } from "../ids.ts";
 import type { NodeId } from "../ids.ts";
-import { parseRecordKey } from "../record-key.ts";
 import type { RecordKey } from "../record-key.ts";
+import { decodeKey, encodeKey } from "./key-group.ts";
 
 /** Maximum keys per message: about 300 KB at the maximum key length. */
 export const MISSED_KEYS_MAX = 256;
@@ -18,10 +18,7 @@ export interface MissedWrites {
 export function encodeMissed(writer: ByteWriter, { replica, keys }: MissedWrites): void {
   writer.shortText(replica);
   writer.u16(keys.length);
-  for (const key of keys) {
-    writer.u16(key.length);
-    writer.bytes(key);
-  }
+  for (const key of keys) encodeKey(writer, key);
 }
 
 /** @throws DecodeError */
@@ -30,11 +27,7 @@ export function decodeMissed(reader: ByteReader): MissedWrites {
   if (!isNodeId(replica)) throw new DecodeError("invalid node id");
   const count = reader.u16();
   if (count > MISSED_KEYS_MAX) throw new DecodeError("too many keys");
-  const keys = Array.from({ length: count }, () => {
-    const key = parseRecordKey(reader.bytes(reader.u16()));
-    if (key === undefined) throw new DecodeError("invalid record key");
-    return key;
-  });
+  const keys = Array.from({ length: count }, () => decodeKey(reader));
   reader.finish();
   return { replica, keys };
 }

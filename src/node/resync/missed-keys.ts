@@ -11,7 +11,7 @@ import type { Copy } from "../../core/resync/sources.ts";
 import { hasNoValue } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { NO_BALLOT, timestampOfBallot } from "../../core/version/strong/ballot.ts";
+import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
 import type { Ballot } from "../../core/version/strong/ballot.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Pauses } from "../pauses.ts";
@@ -20,6 +20,7 @@ import type { CommitQueue } from "../store/commit-queue.ts";
 import type { MaintenanceTask } from "../store/commit-requests.ts";
 import { rangeOf } from "./scan-server.ts";
 import { keyWatermark } from "../../core/mirror/mirror.ts";
+import { changedAt } from "../../core/merkle/record-hash.ts";
 
 /** The page size for reading the local data directory. */
 const OWN_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
@@ -150,7 +151,7 @@ export class MissedKeys {
         const own = decoded.kind === "metadata" ? decoded.record : undefined;
         const isMissed =
           own?.mode === "strong" ? own.accepted > acceptedBy(theirs) : theirs === undefined;
-        if (isMissed && (own === undefined || writtenAt(own) <= highestFence())) yield key;
+        if (isMissed && (own === undefined || changedAt(own) <= highestFence())) yield key;
       }
     }
   }
@@ -165,13 +166,9 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
   return record?.mode === "strong" ? record.accepted : NO_BALLOT;
 }
 
-function writtenAt(record: KvRecord): HlcTimestamp {
-  return record.mode === "strong" ? timestampOfBallot(record.accepted) : record.timestamp;
-}
-
 function removalOf({ key, mode, watermark }: Missed): MaintenanceTask {
   const isOld = (record: KvRecord): boolean =>
-    record.mode === mode && writtenAt(record) <= watermark;
+    record.mode === mode && changedAt(record) <= watermark;
   return mode === "strong"
     ? { kind: "discard", key, canDiscard: isOld }
     : { kind: "purge", key, canPurge: isOld };

@@ -20,7 +20,7 @@ export async function makeFolder(path: string, mode?: number): Promise<void> {
   await syncDirectory(parent);
 }
 
-async function isFolder(path: string): Promise<boolean> {
+export async function isFolder(path: string): Promise<boolean> {
   return stat(path).then(
     (found) => found.isDirectory(),
     () => false,

@@ -13,7 +13,6 @@ import { useResponse } from "../use-response.ts";
 import { useVisible } from "../use-visible.ts";
 import { Figure } from "./figure.tsx";
 import { explainKey, repairKey } from "./repair-key.ts";
-import type { VersionLabels } from "../../../../health/key/version-labels.ts";
 import { useNow } from "../use-now.ts";
 import { sizeText, whenText } from "../value/format.ts";
 import { Chips } from "./chips.tsx";

@@ -45,6 +45,7 @@ export function summaryOf(
 }
 
 function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
+  // oxlint-disable-next-line typescript/switch-exhaustiveness-check -- only single-key requests are shown
   switch (request.kind) {
     case "read":
     case "digest":
@@ -66,26 +67,7 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
     }
     case "scan":
       return request.scan.partition === PARTITION ? { kind: "asks" } : undefined;
-    case "read-many":
-    case "digest-many":
-    case "timestamp-many":
-    case "write-many":
-    case "forward-many":
-    case "vote-many":
-    case "coordinator-heartbeat":
-    case "document":
-    case "heartbeat":
-    case "list":
-    case "log":
-    case "missed":
-    case "report":
-    case "usage":
-    case "mirror":
-    case "sizes":
-    case "convergence":
-    case "peer-report":
-    case "tree":
-    case "turn":
+    default:
       return undefined;
   }
 }
@@ -103,6 +85,7 @@ function responseOf(
   kind: PeerRequest["kind"],
   payload: Uint8Array,
 ): ReplicaResponse<unknown> | undefined {
+  // oxlint-disable-next-line typescript/switch-exhaustiveness-check -- only single-key requests are shown
   switch (kind) {
     case "read":
       return decodeReadResponse(payload, ADDRESS);
@@ -118,27 +101,7 @@ function responseOf(
       return decodeVoteResponse(payload, ADDRESS);
     case "forward":
       return decodeSequencerResponse(payload, ADDRESS);
-    case "read-many":
-    case "digest-many":
-    case "timestamp-many":
-    case "write-many":
-    case "forward-many":
-    case "vote-many":
-    case "coordinator-heartbeat":
-    case "document":
-    case "heartbeat":
-    case "list":
-    case "log":
-    case "missed":
-    case "report":
-    case "usage":
-    case "mirror":
-    case "sizes":
-    case "convergence":
-    case "scan":
-    case "peer-report":
-    case "tree":
-    case "turn":
+    default:
       return undefined;
   }
 }
