@@ -71,14 +71,14 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
     const increment = { kind: "increment", delta: 1, attempt: "first" } as const;
     for (const update of [increment, { kind: "touch" } as const, undefined]) {
-      await run(
+      await runBatch(
         cluster,
         ["a", "b"].map((key) => ({ ...put(key, ""), content: undefined, update })),
       );
     }
     const node = cluster.node(1);
     const ops = ["write", "delete"];
-    expect(paths(node)).toEqual([6, 0, 0]);
+    expect(itemsByPath(node)).toEqual([6, 0, 0]);
     expect(ops.map((op) => node.telemetry.count("requests", op, "strong", "ok"))).toEqual([4, 2]);
   });
 
