@@ -469,16 +469,19 @@ describe("an invalid request", () => {
   test.each([
     ["an unknown kind", 0],
     ["another unknown kind", 99],
-  ])("is rejected as damaged-message if it has %s", (_name, kind) => {
+  ])("is rejected as newer-message if it has %s", (_name, kind) => {
     const payload = encoded({ kind: "read", key: KEY });
     payload[0] = kind;
     const { handle, responses, calls } = setUp();
     handle(payload);
     expect(calls).toEqual([]);
-    expect(decodeReadResponse(responses[0] ?? utf8(""), KEY)).toEqual(damaged);
+    expect(decodeReadResponse(responses[0] ?? utf8(""), KEY)).toEqual({
+      kind: "refused",
+      reason: "newer-message",
+    });
   });
 
-  test("in a newer format is logged once, and rejected as newer-message if the sender supports that reason", () => {
+  test("in a newer format is logged once, and rejected as newer-message", () => {
     const { record } = WRITE;
     const later = encoded({
       kind: "write",
