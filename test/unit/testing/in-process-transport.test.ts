@@ -136,7 +136,7 @@ describe("delays", () => {
     };
     const replies = nodes.request("hello");
     await nodes.time.runUntil(() => replies.length > 0);
-    expect(observed).toEqual(["n1>n2 request hello", "n2>n1 answer hello"]);
+    expect(observed).toEqual(["n1>n2 request hello", "n2>n1 response hello"]);
   });
 });
 

@@ -153,7 +153,7 @@ test.each<[string, string[], string[]]>([
     [line(0, { op: "add", value: 1, result: 1, ...UNKNOWN })],
     ["result needs type ok"],
   ],
-])("a history with $0 has the failures $2", (_, lines, expected) => {
+])("a history with %s fails exactly the listed checks", (_, lines, expected) => {
   expect(failuresOf(lines)).toEqual(expected);
 });
 

@@ -110,7 +110,7 @@ async function runQuorum(cluster: FakeCluster, ...args: readonly string[]) {
   return { exitCode, stdout: stdout.toString(), stderr, requests: node.requests };
 }
 
-describe.for([[], ["k"]])("kv test quorum with the arguments %j (N=3)", (args) => {
+describe.for([{ args: [] }, { args: ["k"] }])("kv test quorum $args (N=3)", ({ args }) => {
   const STRONG = { mode: "strong" };
   test.for<[string, FakeCluster["bucket"], string, boolean, boolean, number]>([
     ["up up up", {}, "", true, true, 0],
