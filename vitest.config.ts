@@ -13,7 +13,7 @@ const UNIT_CI = [
   "test/unit/{bench,checker}/**/*.test.ts",
   "test/unit/cli/{backup/backup-files,completion,status/status-advice}.test.ts",
   "test/unit/coordinator/{changes,listing,waiting}/*.test.ts",
-  "test/unit/coordinator/{sequencing/crowded-keys,siblings/siblings,strong/leases}.test.ts",
+  "test/unit/coordinator/{sequencing/hot-keys,siblings/siblings,strong/leases}.test.ts",
   "test/unit/core/layout/{replica-set,weights}.test.ts",
   "test/unit/deploy/alerts.test.ts",
   "test/unit/io/http/openapi.test.ts",
