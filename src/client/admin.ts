@@ -18,7 +18,7 @@ import {
   LIST_MEMBERS,
   removeMemberCall,
 } from "./calls/member-calls.ts";
-import type { Member, MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
+import type { MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
 import {
   CANCEL_PLAN,
   makePlanCall,
@@ -26,7 +26,7 @@ import {
   SHOW_PLAN,
   SHOW_TRANSFER_LIMIT,
 } from "./calls/plan-calls.ts";
-import type { Plan, PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
+import type { PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
 import { SHOW_REPAIR, START_REPAIR } from "./calls/repair-calls.ts";
 import type { RepairStatus } from "../core/convergence.ts";
 import { SHOW_USAGE } from "./calls/usage-call.ts";

@@ -21,7 +21,7 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: 20_000 });
   await waitFor("the new cluster to be finalised", async () => {
-    const made = client.putBucket("news", { changes: "on" });
+    const made = client.admin.putBucket("news", { changes: "on" });
     return made.catch(() => undefined);
   });
 });

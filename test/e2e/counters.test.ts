@@ -20,7 +20,7 @@ let client: KvClient;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: TIMEOUT_MS });
-  await client.putBucket(bucket, { mode: "strong" });
+  await client.admin.putBucket(bucket, { mode: "strong" });
   await untilFinalised(cluster, client);
 });
 afterAll(async () => {

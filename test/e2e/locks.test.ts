@@ -8,7 +8,7 @@ import { startCluster } from "../support/processes/cluster.ts";
 test("a lock never has two holders and its fencing tokens increase, while holders and nodes are killed and paused (4 processes, 60 handovers)", async () => {
   await using cluster = await startCluster({ nodes: 3 });
   await using client = new KvClient({ endpoints: cluster.urls });
-  await client.putBucket("locks", { mode: "strong" });
+  await client.admin.putBucket("locks", { mode: "strong" });
   const options = { bucket: "locks", processes: 4, handovers: 60, ttlSeconds: 2, faultEvery: 12 };
   const { tenures, counts } = await contend(cluster, options);
   expect(violationsOf(tenures)).toEqual([]);

@@ -90,7 +90,7 @@ test.skipIf(!needs("openssl"))(
     const plainEnv = { KV_ENDPOINTS: cluster.urls.join() };
     await using plainClient = new KvClient({ endpoints: cluster.urls });
     await using secureClient = new KvClient({ endpoints: secure, ca });
-    await plainClient.putBucket(BUCKET, { mode: "siblings" });
+    await plainClient.admin.putBucket(BUCKET, { mode: "siblings" });
     await plainClient.put("kept", "before", { bucket: BUCKET });
     const { context } = await plainClient.get("kept", { bucket: BUCKET });
     const service = new Service(plainClient);

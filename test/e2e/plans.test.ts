@@ -36,7 +36,7 @@ test("one rebalance replaces a dead node and raises N from 2 to 3 without losing
     timeoutMs: 30_000,
     attemptsMax: 10,
   });
-  await client.putBucket("pairs", { n: 2 });
+  await client.admin.putBucket("pairs", { n: 2 });
   for (const bucket of ["default", "pairs"]) {
     await Promise.all(KEYS.map((key) => client.put(key, key, { bucket })));
   }
@@ -54,14 +54,14 @@ test("one rebalance replaces a dead node and raises N from 2 to 3 without losing
   expect(made.stdout.toString()).toMatch(
     /^n5 joins, n4 is removed as dead, bucket 'pairs' gets N=3\n/,
   );
-  const { members } = await client.members();
+  const { members } = await client.admin.members();
   expect(members.map(({ id, weight }) => [id, weight])).toEqual([
     ["n1", 1],
     ["n2", 1],
     ["n3", 1],
     ["n5", 2],
   ]);
-  expect((await client.bucket("pairs")).n).toBe(3);
+  expect((await client.admin.bucket("pairs")).n).toBe(3);
   for (const bucket of ["default", "pairs"]) expect(await lostKeys(urls, bucket)).toEqual([]);
   await healthyStatus(env);
 
@@ -73,7 +73,7 @@ test("one rebalance replaces a dead node and raises N from 2 to 3 without losing
     0,
     "kv: cancelled: n6 joins, n1 gets zone far\n",
   ]);
-  expect((await client.plan()).plan).toBeNull();
+  expect((await client.admin.plan()).plan).toBeNull();
 });
 
 test.skipIf(!needsCommit(EARLIER))(

@@ -82,7 +82,7 @@ test("reads the data directory and the export of 0.1.0: buckets, values, sibling
   });
   await using client = new KvClient({ endpoints: cluster.urls });
   expect(await readAll(client)).toEqual(CONTENTS);
-  const { buckets, removed } = await client.buckets();
+  const { buckets, removed } = await client.admin.buckets();
   expect(buckets.map(({ name, mode }) => [name, mode])).toEqual([
     ["carts", "siblings"],
     ["default", "lww"],
@@ -120,15 +120,15 @@ test.each([
     await using cluster = await storedCluster(commit);
     await using client = new KvClient({ endpoints: cluster.urls });
     expect(await readAll(client, wanted)).toEqual(wanted);
-    const { buckets, removed } = await client.buckets();
+    const { buckets, removed } = await client.admin.buckets();
     expect(buckets.map(({ name }) => name)).toEqual([...Object.keys(wanted), ...others].sort());
     expect(removed).toEqual(["gone"]);
     expect(buckets.find(({ name }) => name === "single")?.n).toBe(single);
 
     // After finalisation, nodes may write formats that the old release cannot read.
-    const status = await client.cluster(`${cluster.urls[0]}`);
+    const status = await client.admin.cluster(`${cluster.urls[0]}`);
     expect(status.upgrade).toMatchObject({ release: FORMAT_RELEASE, final, awaited: null });
-    await client.finaliseUpgrade(FORMAT_RELEASE);
+    await client.admin.finaliseUpgrade(FORMAT_RELEASE);
     await client.put("large", "f".repeat(20_000));
     expect(await readAll(client, wanted)).toEqual(wanted);
     await Promise.all(Object.values(cluster.nodes).map((node) => node.restart()));
@@ -157,9 +157,9 @@ test.each([RELEASE_0_5, RELEASE_0_6])(
     const stored = await storedFiles(commit);
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls });
-    await client.putBucket("carts", { mode: "siblings" });
-    await client.putBucket("jobs", { mode: "strong" });
-    for (const bucket of ["single", "news"]) await client.putBucket(bucket, {});
+    await client.admin.putBucket("carts", { mode: "siblings" });
+    await client.admin.putBucket("jobs", { mode: "strong" });
+    for (const bucket of ["single", "news"]) await client.admin.putBucket(bucket, {});
     const imported = await kv(["import", join(stored, "export.jsonl"), "-e", cluster.urls.join()]);
     expect(imported).toMatchObject({ exitCode: 0 });
     expect(await readAll(client, CONTENTS_WITH_FEED)).toEqual(CONTENTS_WITH_FEED);
@@ -243,7 +243,7 @@ test.skipIf(!needsFormer())(
       await cluster.recoverNodes();
       expect(await readAll(client, CLUSTER_CONTENTS)).toEqual(CLUSTER_CONTENTS);
     }
-    await client.finaliseUpgrade(FORMAT_RELEASE);
+    await client.admin.finaliseUpgrade(FORMAT_RELEASE);
 
     const n1 = cluster.node("n1");
     upgraded.delete("n1");

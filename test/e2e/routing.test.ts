@@ -10,7 +10,7 @@ test("a client discovers five nodes from one seed, routes each strong write to t
   const { url } = cluster.node("n1");
   await using client = new KvClient({ endpoints: url, discoverNodes: true, timeoutMs: 30_000 });
   const bucket = "orders";
-  await client.putBucket(bucket, { mode: "strong", partitionSegments: 2 });
+  await client.admin.putBucket(bucket, { mode: "strong", partitionSegments: 2 });
   const keys = Array.from({ length: 8 }, (_, at) => `user/${at}/order`);
   for (const key of keys) {
     const { preferenceList } = await client.locate(key, { bucket });

@@ -20,7 +20,7 @@ export function useCluster(buckets: Readonly<Record<string, BucketSettings>> = {
     const client = new KvClient({ endpoints: processes.urls, timeoutMs: TIMEOUT_MS });
     Object.assign(running, { processes, client });
     for (const [name, properties] of Object.entries(buckets))
-      await client.putBucket(name, properties);
+      await client.admin.putBucket(name, properties);
   });
   afterAll(async () => {
     await running.client.close();

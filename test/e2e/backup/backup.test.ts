@@ -54,16 +54,16 @@ async function checksums(cluster: Cluster, path: string): Promise<readonly (read
 
 async function fill(client: KvClient): Promise<void> {
   for (const [name, mode] of Object.entries(BUSY)) {
-    await client.putBucket(name, { mode, changes: "on" });
+    await client.admin.putBucket(name, { mode, changes: "on" });
   }
   await Promise.all(STATIC_KEYS.map((key) => client.put(key, key, { bucket: "notes" })));
   await client.put("both", "zero", { bucket: "carts" });
   const { context } = await client.get("both", { bucket: "carts" });
   for (const one of ["one", "two"]) await client.put("both", one, { bucket: "carts", context });
-  await client.putBucket("sessions", { changes: "on", ttlSeconds: 3_600 });
+  await client.admin.putBucket("sessions", { changes: "on", ttlSeconds: 3_600 });
   await client.put("long", "v", { bucket: "sessions" });
   for (const name of ["gone", "paused"]) {
-    await client.putBucket(name, { changes: "on" });
+    await client.admin.putBucket(name, { changes: "on" });
     await client.put("old", "v", { bucket: name });
   }
 }
@@ -71,14 +71,14 @@ async function fill(client: KvClient): Promise<void> {
 /** Makes the changes that an incremental backup must capture. */
 async function change(client: KvClient): Promise<void> {
   await client.delete(STATIC_KEYS[0] ?? "", { bucket: "notes" });
-  await client.removeBucket("gone");
-  await client.putBucket("late", { changes: "on" });
+  await client.admin.removeBucket("gone");
+  await client.admin.putBucket("late", { changes: "on" });
   await client.put("new", "v", { bucket: "late" });
   // The change feed is off, so it does not record this delete.
-  await client.putBucket("paused", { changes: "off" });
+  await client.admin.putBucket("paused", { changes: "off" });
   await client.delete("old", { bucket: "paused" });
   await client.put("new", "v", { bucket: "paused" });
-  await client.putBucket("paused", { changes: "on" });
+  await client.admin.putBucket("paused", { changes: "on" });
   await waitFor("a value to expire", async () =>
     (await client.get("short", { bucket: "sessions" })).kind === "absent" ? true : undefined,
   );
@@ -168,7 +168,7 @@ test("full and incremental backups taken under load restore into a smaller clust
   expect(Math.abs((expiries[0] ?? 0) - (expiries[1] ?? 0))).toBeLessThan(3_000);
 
   // Writes have stopped, so the copy must be identical. Expiry times may differ by a second, so drop that bucket.
-  await client.removeBucket("sessions");
+  await client.admin.removeBucket("sessions");
   const last = await create(cluster, folder, "--since", folder);
   expect(last.files).toBe(3);
   // Damage two keys by mistake, then restore them in place.

@@ -19,7 +19,7 @@ const bucket = "locks";
 async function nextToken(cluster: Cluster): Promise<number> {
   await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
   await untilFinalised(cluster, client);
-  await client.putBucket(bucket, { mode: "strong" });
+  await client.admin.putBucket(bucket, { mode: "strong" });
   const { fencingToken = 0 } = await client.put("lock", "", { bucket, ifAbsent: true, wait: true });
   await client.delete("lock", { bucket });
   return fencingToken;

@@ -22,7 +22,7 @@ test.skipIf(!needsFormer())(
     await using cluster = await startCluster({ nodes: 1, main: () => main });
     await using client = new KvClient({ endpoints: cluster.urls });
     await untilFinalised(cluster, client);
-    await client.putBucket("carts", { changes: "on" });
+    await client.admin.putBucket("carts", { changes: "on" });
     for (const key of ["changed", "deleted", "kept"]) {
       await client.put(key, "before", { bucket: "carts" });
     }
@@ -62,7 +62,7 @@ test.skipIf(!needsCommit(EARLIER))(
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls });
     await untilFinalised(cluster, client);
-    await client.putBucket("carts", { changes: "on", ttlSeconds: 3_600 });
+    await client.admin.putBucket("carts", { changes: "on", ttlSeconds: 3_600 });
     await client.put("k", "v", { bucket: "carts" });
     const made = await kv(["backup", "create", file, "-e", cluster.urls.join()]);
     expect(made.exitCode).toBe(0);

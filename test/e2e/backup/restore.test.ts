@@ -43,7 +43,7 @@ class Pair {
 
   static async of(properties: BucketSettings, keys: readonly string[]): Promise<Pair> {
     const pair = new Pair();
-    await client.putBucket(pair.source, properties);
+    await client.admin.putBucket(pair.source, properties);
     for (const key of keys) await client.put(key, "old", { bucket: pair.source });
     return pair;
   }
@@ -167,16 +167,16 @@ describe("a resumed restore", () => {
     await pair.restoreFirstWrite();
     await client.put("c", "new", { bucket: pair.target });
     expect(await pair.restore("--existing", "replace")).toMatchObject({ exitCode: 0 });
-    expect(await client.bucket(pair.target)).toMatchObject(properties);
+    expect(await client.admin.bucket(pair.target)).toMatchObject(properties);
   });
 
   test("sets the bucket's TTL last, so that values without an expiry get none", async () => {
     const pair = await Pair.of({}, ["a", "b"]);
-    await client.putBucket(pair.source, { ttlSeconds: 3_600 });
+    await client.admin.putBucket(pair.source, { ttlSeconds: 3_600 });
     await pair.backUp();
     await pair.restoreFirstWrite();
     await pair.restore("--existing", "keep");
-    expect(await client.bucket(pair.target)).toMatchObject({ ttlSeconds: 3_600 });
+    expect(await client.admin.bucket(pair.target)).toMatchObject({ ttlSeconds: 3_600 });
     const reading = await client.get("b", { bucket: pair.target });
     expect(reading).toMatchObject({ kind: "value", expiresAt: undefined });
   });
@@ -194,14 +194,14 @@ describe("a resumed restore", () => {
     const pair = await Pair.of({ changes: "on" }, ["a"]);
     await pair.backUp();
     await client.put("b", "old", { bucket: pair.source });
-    await client.putBucket(pair.source, { ttlSeconds: 60 });
+    await client.admin.putBucket(pair.source, { ttlSeconds: 60 });
     await pair.backUp();
     const from = (part: string) => pair.restore("--existing", "keep", "--from", part);
     expect(await from("2")).toMatchObject({
       exitCode: 2,
       stderr: expect.stringContaining("no restore has begun"),
     });
-    await client.putBucket(pair.target, {});
+    await client.admin.putBucket(pair.target, {});
     await client.put("live", "new", { bucket: pair.target });
     expect(await from("3")).toMatchObject({
       exitCode: 2,
@@ -211,7 +211,10 @@ describe("a resumed restore", () => {
       exitCode: 0,
       stderr: expect.stringContaining(`kv bucket set ${pair.target} --ttl-seconds 60 --changes on`),
     });
-    expect(await client.bucket(pair.target)).toMatchObject({ ttlSeconds: null, changes: "off" });
+    expect(await client.admin.bucket(pair.target)).toMatchObject({
+      ttlSeconds: null,
+      changes: "off",
+    });
   });
 });
 
@@ -260,7 +263,7 @@ describe("restoring an incremental backup on top of its parent", () => {
 
 test("a bucket above its quota is restored with all its keys and its quota, even after an interruption", async () => {
   const pair = await Pair.of({}, ["a", "b", "c"]);
-  await client.putBucket(pair.source, { quotaBytes: 1 });
+  await client.admin.putBucket(pair.source, { quotaBytes: 1 });
   await pair.backUp();
   await pair.restoreFirstWrite();
   expect((await pair.restore("--existing", "keep")).exitCode).toBe(0);

@@ -8,7 +8,7 @@ export async function untilFinalised(
   client: KvClient,
 ): Promise<void> {
   await waitFor("the new cluster to be finalised", async () => {
-    const { upgrade } = await client.cluster(url);
+    const { upgrade } = await client.admin.cluster(url);
     return upgrade?.final ?? undefined;
   });
 }

@@ -16,7 +16,7 @@ test("the Quorate driver creates, uses and removes its own bucket, and refuses a
     options: {},
   };
   const bucketNames = async (): Promise<string[]> =>
-    (await client.buckets()).buckets.map(({ name }) => name);
+    (await client.admin.buckets()).buckets.map(({ name }) => name);
 
   await client.put("key", "precious");
   const existing = { ...target, namespace: "default", workload: "register" };

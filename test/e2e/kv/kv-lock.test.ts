@@ -17,8 +17,8 @@ let client: KvClient;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 1 });
   client = new KvClient({ endpoints: cluster.urls });
-  await client.putBucket("locks", { mode: "strong", changes: "on" });
-  await client.putBucket("quiet", { mode: "strong" });
+  await client.admin.putBucket("locks", { mode: "strong", changes: "on" });
+  await client.admin.putBucket("quiet", { mode: "strong" });
 });
 afterAll(async () => {
   await client.close();

@@ -72,11 +72,11 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
     await run(`backup create ${folder}/full.backup.gz`);
     await client.delete("user/42/a", { bucket });
     await run(`backup create ${folder} --since ${folder}`);
-    await client.putBucket(`${bucket}-1`, { mode: bucket, partitionSegments: 1 });
+    await client.admin.putBucket(`${bucket}-1`, { mode: bucket, partitionSegments: 1 });
     for (const partitionSegments of [1, 2]) {
       const name = `${bucket}-${partitionSegments}`;
       await run(`backup restore ${folder} --only ${bucket} --as ${name}`);
-      expect(await client.bucket(name)).toMatchObject({ partitionSegments });
+      expect(await client.admin.bucket(name)).toMatchObject({ partitionSegments });
       expect(await run(`ls -b ${name} ${prefix}`)).toBe(ITEMS.slice(1).join("\n"));
       const keys = await run(`ls -b ${name} -o jsonl`);
       expect((await run("export - --keys -", keys)).split("\n")).toHaveLength(5);

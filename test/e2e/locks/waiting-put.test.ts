@@ -15,7 +15,7 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
   await untilFinalised(cluster, client);
-  await client.putBucket(bucket, { mode: "strong" });
+  await client.admin.putBucket(bucket, { mode: "strong" });
 });
 
 afterAll(async () => {

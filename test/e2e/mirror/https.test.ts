@@ -43,7 +43,7 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
     const [urlOfA, urlOfB] = [await relay.expose(a.front.url), await relay.expose(b.front.url)];
     await giveToken(a, urlOfB, b.readerToken);
     await giveToken(b, urlOfA, a.readerToken);
-    await a.site.client.putBucket(BUCKET, {});
+    await a.site.client.admin.putBucket(BUCKET, {});
     // Larger than the proxies' buffers.
     const large = "large".repeat(100_000);
     await a.site.client.put("from-a", large, { bucket: BUCKET });

@@ -69,7 +69,7 @@ test(
   async () => {
     await using sites = await startSites(SHORT_RETENTION);
     const both = [sites.a, sites.b];
-    for (const { client } of both) await client.putBucket(UNMIRRORED, SHORT_FEED);
+    for (const { client } of both) await client.admin.putBucket(UNMIRRORED, SHORT_FEED);
     const models = await mirrorBuckets(sites, SHORT_FEED);
     // Keys that are deleted or expire during the partition. Their tombstones must be kept until they are replicated.
     const probes = models.flatMap((model) =>
@@ -118,7 +118,7 @@ async function mirrorBuckets(
   for (const mode of ["lww", "siblings", "strong"] as const) {
     const isTwoWay = mode !== "strong";
     const model = new BucketModel(BUCKETS[mode], isTwoWay ? [a, b] : [a]);
-    await a.client.putBucket(model.bucket, { ...properties, mode });
+    await a.client.admin.putBucket(model.bucket, { ...properties, mode });
     for (let at = 0; at < KEYS.length; at += 50)
       await Promise.all(KEYS.slice(at, at + 50).map((key) => model.apply(a, "put", key)));
     await sites.addMirror(model.bucket, ...(isTwoWay ? ["--two-way"] : []));

@@ -164,7 +164,7 @@ describe("a target whose clocks are ten minutes behind", () => {
 
 async function mirrorBuckets(sites: Sites): Promise<readonly Writer[]> {
   for (const mode of MODES) {
-    await sites.a.client.putBucket(mode, { mode });
+    await sites.a.client.admin.putBucket(mode, { mode });
     await sites.addMirror(mode);
   }
   await Promise.all(MODES.map((bucket) => sites.b.caughtUp(bucket)));

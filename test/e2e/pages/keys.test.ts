@@ -22,8 +22,8 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     cluster = await startCluster({ nodes: 3 });
     [node = ""] = cluster.urls;
     otherClient = new KvClient({ endpoints: cluster.urls, timeoutMs: TIMEOUT_MS });
-    await otherClient.putBucket("carts", { mode: "siblings", blindWrites: "sibling" });
-    await otherClient.putBucket("users", { changes: "on" });
+    await otherClient.admin.putBucket("carts", { mode: "siblings", blindWrites: "sibling" });
+    await otherClient.admin.putBucket("users", { changes: "on" });
     browser = await openBrowser();
   });
   beforeEach(async () => {
@@ -155,12 +155,12 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
   });
 
   it("keeps typed text when the bucket is changed or removed, or the token is rejected", async () => {
-    await otherClient.putBucket("short", {});
+    await otherClient.admin.putBucket("short", {});
     await page.addInitScript("sessionStorage.setItem('quorate-token', 'first')");
     await open("short/?pane=new");
     const field = page.getByRole("textbox", { name: "Value" });
     await field.fill("much work");
-    await otherClient.putBucket("short", { ttlSeconds: 600 });
+    await otherClient.admin.putBucket("short", { ttlSeconds: 600 });
     await page.getByText("After 10 minutes").waitFor({ state: "attached" });
     const listed = page.waitForResponse((response) => response.url().endsWith("/v1/buckets"));
     await fetch(`${node}/v1/buckets/short`, { method: "DELETE" });
@@ -192,7 +192,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
 
   it("increments a counter and removes its expiry without undoing concurrent writes", async () => {
     const bucket = "counters";
-    await otherClient.putBucket(bucket, { mode: "strong", ttlSeconds: 3_600 });
+    await otherClient.admin.putBucket(bucket, { mode: "strong", ttlSeconds: 3_600 });
     await untilFinalised(cluster, otherClient);
     await otherClient.increment("stock", { bucket, by: 40 });
     await open("counters/stock");
@@ -212,7 +212,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
 
   it("changes the expiry of a strong key even before the upgrade is finalised", async () => {
     const bucket = "unfinalised";
-    await otherClient.putBucket(bucket, { mode: "strong" });
+    await otherClient.admin.putBucket(bucket, { mode: "strong" });
     await put(bucket, "k", "v");
     const refusal = { status: 409, json: { code: "upgrade-incomplete", outcome: "not-applied" } };
     await page.route("**/v1/kv64/**", (route) =>

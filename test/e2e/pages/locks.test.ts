@@ -11,7 +11,7 @@ test.skipIf(!needs("chromium"))(
   async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 60_000 });
-    await client.putBucket(bucket, { mode: "strong" });
+    await client.admin.putBucket(bucket, { mode: "strong" });
     await using browser = await openBrowser();
     const page = await browser.newPage();
     page.setDefaultTimeout(60_000);
@@ -50,7 +50,7 @@ test.skipIf(!needs("chromium"))(
   async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 60_000 });
-    await client.putBucket(bucket, { mode: "strong" });
+    await client.admin.putBucket(bucket, { mode: "strong" });
     for (const key of ["ended", "renewed"]) await client.put(key, "1", { bucket, ttlSeconds: 600 });
     await using browser = await openBrowser();
     const page = await browser.newPage();

@@ -25,8 +25,8 @@ describe.skipIf(!needs("python3"))("the Python client", () => {
     cluster = await startCluster({ nodes: 3 });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
     await untilFinalised(cluster, client);
-    await client.putBucket("app", { mode: "strong", changes: "on" });
-    await client.putBucket("carts", { mode: "siblings", blindWrites: "sibling" });
+    await client.admin.putBucket("app", { mode: "strong", changes: "on" });
+    await client.admin.putBucket("carts", { mode: "siblings", blindWrites: "sibling" });
   });
 
   afterAll(() => cluster.stop());

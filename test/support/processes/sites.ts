@@ -37,7 +37,7 @@ export class Site implements AsyncDisposable {
     try {
       for (const url of site.cluster.urls) {
         await waitFor("the new cluster to be finalised", async () => {
-          const { upgrade } = await site.client.cluster(url);
+          const { upgrade } = await site.client.admin.cluster(url);
           return upgrade?.final ?? undefined;
         });
       }

@@ -38,10 +38,11 @@ const READS = Object.entries<(bucket: JsonBucket<number>) => Promise<unknown>>({
   watch: async (bucket) => (await take(bucket.watch("k"), 1))[0],
   listEntries: async (bucket) => (await take(bucket.listEntries()))[0]?.value,
   changes: async (bucket) => (await take(bucket.changes(), 1))[0]?.value,
-  update: (bucket) =>
-    new Promise((resolve, reject) => {
-      bucket.update("k", (value) => void resolve(value)).catch(reject);
-    }),
+  update: async (bucket) => {
+    const received: unknown[] = [];
+    await bucket.update("k", (value) => void received.push(value));
+    return received[0];
+  },
 });
 
 const merge = (values: readonly number[]): number => values.reduce((sum, value) => sum + value);
