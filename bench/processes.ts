@@ -64,12 +64,6 @@ export function anonymousBytesOf(pid: number): number {
   return Number(/^RssAnon:\s+(\d+) kB$/m.exec(textOf(`/proc/${pid}/status`))?.[1] ?? 0) * 1024;
 }
 
-/** Seconds of CPU time that the process's first thread has used, and all its others together. */
-export function threadsOf(pid: number): { readonly main: number; readonly others: number } {
-  const main = secondsIn(statOf(pid, `/task/${pid}`));
-  return { main, others: secondsIn(statOf(pid)) - main };
-}
-
 /** Seconds of CPU time of this process's children that have exited. */
 export function exitedChildrenCpuSeconds(): number {
   const stat = statOf(process.pid);
@@ -80,8 +74,8 @@ function secondsIn(stat: readonly string[]): number {
   return (Number(stat[USER_TICKS] ?? 0) + Number(stat[SYSTEM_TICKS] ?? 0)) / TICKS_PER_SECOND;
 }
 
-function statOf(pid: number, thread = ""): readonly string[] {
-  const text = textOf(`/proc/${pid}${thread}/stat`);
+function statOf(pid: number): readonly string[] {
+  const text = textOf(`/proc/${pid}/stat`);
   return text.slice(text.lastIndexOf(")") + 2).split(" ");
 }
 

@@ -20,14 +20,12 @@ const times = fc.record({ call: fc.nat(12), duration: fc.nat(4) });
 const outcome = fc.constantFrom<Addition["outcome"]>("ok", "ok", "unknown", "not-applied");
 
 function additions<T extends string | number>(value: fc.Arbitrary<T>): fc.Arbitrary<Addition> {
-  return fc
-    .tuple(value, times, outcome)
-    .map(([added, { call, duration }, status]) =>
-      add(added, call, status === "unknown" ? undefined : call + duration, {
-        sizes,
-        outcome: status,
-      }),
-    );
+  return fc.tuple(value, times, outcome).map(([added, { call, duration }, status]) =>
+    add(added, call, status === "unknown" ? undefined : call + duration, {
+      sizes,
+      outcome: status,
+    }),
+  );
 }
 
 function reads<T extends readonly string[] | number>(
