@@ -98,7 +98,7 @@ services:
   nginx:
     extends: { file: deploy/compose/base.yml, service: hardened }
     logging: *shipped-logging
-    image: nginx:1.22.1-alpine # the version that test/e2e/front runs
+    image: nginx:1.22.1-alpine # the version that test/e2e/proxy runs
     user: "101:101" # nginx in this image
     entrypoint:
       ["nginx", "-p", "/tmp/", "-c", "/etc/nginx/nginx.conf", "-e", "stderr", "-g", "daemon off;"]

@@ -42,7 +42,7 @@ const E2E_CI = [
   "test/e2e/adapters/adapters.test.ts",
   "test/e2e/backup/{durable-names,restore}.test.ts",
   "test/e2e/debug/*.test.ts",
-  "test/e2e/front/{departed-waiter,front-routes,front-streams}.test.ts",
+  "test/e2e/proxy/{disconnected-waiter,routes,streams}.test.ts",
   "test/e2e/install/{backup-scripts,entry-points,install,readme-examples,tutorial}.test.ts",
   "test/e2e/kv/{kv-dev,kv-lock,kv-pipes,kv-serve,kv-signals,status}.test.ts",
   "test/e2e/logs/*.test.ts",
@@ -53,7 +53,7 @@ const E2E_CI = [
 ];
 /** These assert on a cluster's availability or latency under load, so nothing else may run beside them. */
 const E2E_ALONE = [
-  "test/e2e/front/failover.test.ts",
+  "test/e2e/proxy/failover.test.ts",
   "test/e2e/locks.test.ts",
   "test/e2e/members-under-load.test.ts",
   "test/e2e/mirror/{partition,promotion}.test.ts",

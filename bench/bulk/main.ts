@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { kvMain } from "../../test/support/build-of.ts";
-import { kvOfCommit } from "../../test/support/former/release.ts";
+import { kvOfCommit } from "../../test/support/previous-release/release.ts";
 import { exitOnSignals } from "../../test/support/processes/leftovers.ts";
 import { machineText, thisMachine } from "../machine.ts";
 import { median } from "../median.ts";

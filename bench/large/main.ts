@@ -5,7 +5,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { kvMain } from "../../test/support/build-of.ts";
 import { needsConda } from "../../test/support/conda-tools.ts";
-import { kvOfCommit } from "../../test/support/former/release.ts";
+import { kvOfCommit } from "../../test/support/previous-release/release.ts";
 import { exitOnSignals, folderPrefix } from "../../test/support/processes/leftovers.ts";
 import { bytesIn } from "../folders.ts";
 import { machineText, thisMachine } from "../machine.ts";

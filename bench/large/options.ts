@@ -1,5 +1,5 @@
 import { parseArgs } from "node:util";
-import { FORMER } from "../../test/support/former/release.ts";
+import { PREVIOUS_COMMIT } from "../../test/support/previous-release/release.ts";
 import { atLeastOne, positive } from "../options.ts";
 
 /** In the order of a run. LevelDB is first because it shares this process, whose memory the other runs would inflate. */
@@ -31,7 +31,7 @@ export function parseOptions(args: readonly string[]): LargeOptions {
       "etcd-megabytes": { type: "string", default: "1000" },
       data: { type: "string" },
       only: { type: "string", multiple: true, default: [...SYSTEMS] },
-      before: { type: "string", default: FORMER },
+      before: { type: "string", default: PREVIOUS_COMMIT },
       part: { type: "string", multiple: true, default: ["ycsb"] },
       seconds: { type: "string", default: "30" },
       missed: { type: "string", default: "500000" },

@@ -3,7 +3,7 @@ import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { KV, RealKv, waitFor } from "../../test/support/processes/real-kv.ts";
+import { KV_PATH, Subprocess, waitFor } from "../../test/support/processes/real-kv.ts";
 import { gapsMs } from "./tenures.ts";
 
 /** A program that runs a command under a lock. */
@@ -12,12 +12,12 @@ export interface LockTool {
   /** The arguments before the command. */
   readonly args: readonly string[];
   /** Whether all these processes hold the lock or wait for it. */
-  readonly areQueued: (processes: readonly RealKv[]) => Promise<boolean> | boolean;
+  readonly areQueued: (processes: readonly Subprocess[]) => Promise<boolean> | boolean;
 }
 
 export function kvLock(urls: readonly string[], bucket: string): LockTool {
   return {
-    program: KV,
+    program: KV_PATH,
     args: ["lock", "timed", "-b", bucket, "-e", urls.join(","), "--"],
     areQueued: (processes) =>
       processes.every(({ stderr, stdout }) => /waiting|holding/.test(stderr + stdout)),
@@ -52,8 +52,8 @@ export async function timeCommands(
 ): Promise<readonly number[]> {
   const [gate, stamps] = [join(folder, "gate"), join(folder, "stamps")];
   await Promise.all([gate, stamps].map((file) => rm(file, { force: true })));
-  const start = (script: string, file: string): RealKv =>
-    new RealKv([...args, "sh", "-c", script, file], { command: program });
+  const start = (script: string, file: string): Subprocess =>
+    new Subprocess([...args, "sh", "-c", script, file], { command: program });
   const first = start(GATE, gate);
   await first.waitForOutput(/holding/);
   const all = [first, ...Array.from({ length: processes }, () => start(STAMP, stamps))];

@@ -2,7 +2,7 @@ import type { Mode } from "../../src/core/buckets/bucket.ts";
 import { peerAddressOf, startCluster } from "../../test/support/processes/cluster.ts";
 import type { Cluster } from "../../test/support/processes/cluster.ts";
 import type { ClusterNode } from "../../test/support/processes/cluster-node.ts";
-import { KV } from "../../test/support/processes/real-kv.ts";
+import { KV_PATH } from "../../test/support/processes/real-kv.ts";
 import { metricsOf } from "../../test/support/processes/scrape.ts";
 import { KV_FLAGS } from "../contenders/quorate.ts";
 import { ClientApplication } from "../steady/client-application.ts";
@@ -63,7 +63,7 @@ export class Course implements AsyncDisposable {
 
   /** The operator, who uses the same nodes as the clients. */
   get operator(): Operator {
-    return new Operator(KV, { KV_ENDPOINTS: this.#serving.join() });
+    return new Operator(KV_PATH, { KV_ENDPOINTS: this.#serving.join() });
   }
 
   node(id: string): ClusterNode {

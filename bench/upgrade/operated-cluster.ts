@@ -1,6 +1,6 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { Pool } from "undici";
-import { NODE_NAMES } from "../../test/support/front/front-tls.ts";
+import { NODE_NAMES } from "../../test/support/proxy/proxy-tls.ts";
 import type { IssuedCertificate } from "../../test/support/processes/certificate-authority.ts";
 import { startCluster } from "../../test/support/processes/cluster.ts";
 import type { Cluster } from "../../test/support/processes/cluster.ts";

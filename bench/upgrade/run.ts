@@ -2,8 +2,8 @@ import { execFileSync } from "node:child_process";
 import type { Mode } from "../../src/core/buckets/bucket.ts";
 import { kvMain } from "../../test/support/build-of.ts";
 import type { ClusterNode } from "../../test/support/processes/cluster-node.ts";
-import { FORMER, formerRelease } from "../../test/support/former/release.ts";
-import { KV } from "../../test/support/processes/real-kv.ts";
+import { PREVIOUS_COMMIT, previousRelease } from "../../test/support/previous-release/release.ts";
+import { KV_PATH } from "../../test/support/processes/real-kv.ts";
 import { thisMachine } from "../machine.ts";
 import type { Machine } from "../machine.ts";
 import { ROOT } from "../root.ts";
@@ -50,17 +50,17 @@ export interface Upgrade {
 /** Upgrades a cluster node by node, rolls it back, then upgrades and finalises it, while clients read and write. */
 export async function upgrade(options: UpgradeOptions): Promise<Upgrade> {
   const machine = thisMachine();
-  const former = formerRelease();
+  const former = previousRelease();
   const [before, after] = [former.main, kvMain(undefined)];
   const mains = new Map<string, string>();
   await using operated = await startOperatedCluster({
     kv: former.kv,
     main: (id) => mains.get(id) ?? before,
-    nginxConf: nginxConfOf(options.nginx === "former" ? FORMER : "HEAD"),
+    nginxConf: nginxConfOf(options.nginx === "former" ? PREVIOUS_COMMIT : "HEAD"),
   });
   const operators = {
     former: new Operator(former.kv, operated.operator),
-    present: new Operator(KV, operated.operator),
+    present: new Operator(KV_PATH, operated.operator),
   };
   const keys = await makeKeys(operators.former);
   const load = new SteadyLoad({ rate: options.rate, keys }, operated.application);

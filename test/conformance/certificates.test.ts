@@ -16,10 +16,10 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
 
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    const authority = CertificateAuthority.create(folder, "authority");
-    const { cert, key } = authority.issue("IP:127.0.0.1");
-    files = { tlsCert: cert, tlsKey: key, tlsCa: authority.ca };
-    otherKey = authority.issue("IP:127.0.0.1").key;
+    const testCa = CertificateAuthority.create(folder, "authority");
+    const { cert, key } = testCa.issue("IP:127.0.0.1");
+    files = { tlsCert: cert, tlsKey: key, tlsCa: testCa.ca };
+    otherKey = testCa.issue("IP:127.0.0.1").key;
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
@@ -39,12 +39,12 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
 
   test("a CA file may bundle several certificates, but is rejected if one is corrupt", async () => {
     const ca = await readFile(files.tlsCa, "utf8");
-    const both = join(folder, "both");
-    await writeFile(both, `the old one\n${ca}the new one\n${ca}`);
-    await open({ tlsCa: both });
+    const bundle = join(folder, "both");
+    await writeFile(bundle, `the old one\n${ca}the new one\n${ca}`);
+    await open({ tlsCa: bundle });
     const damaged = ca.split("\n").toSpliced(2, 1).join("\n");
-    await writeFile(both, `${ca}${damaged}`);
-    await expect(open({ tlsCa: both })).rejects.toMatchObject({ code: "option-invalid" });
+    await writeFile(bundle, `${ca}${damaged}`);
+    await expect(open({ tlsCa: bundle })).rejects.toMatchObject({ code: "option-invalid" });
   });
 
   test("a key that does not match the certificate is rejected with an error that names its file", async () => {
@@ -57,10 +57,10 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
   test.each(["tlsCert", "tlsKey", "tlsCa"] as const)(
     "a missing or wrong %s file is rejected with its flag and path",
     async (name) => {
-      const none = join(folder, "none");
+      const missing = join(folder, "none");
       const wrong = name === "tlsKey" ? files.tlsCert : files.tlsKey;
-      for (const [file, why] of [
-        [none, "cannot be read: Error: ENOENT"],
+      for (const [file, expectedMessage] of [
+        [missing, "cannot be read: Error: ENOENT"],
         [
           wrong,
           name === "tlsKey"
@@ -70,7 +70,7 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
       ] as const) {
         const error: unknown = await open({ [name]: file }).catch((reason: unknown) => reason);
         expect(error).toMatchObject({ code: "option-invalid" });
-        expect(String(error)).toContain(`${flagOf(name)} ${file} ${why}`);
+        expect(String(error)).toContain(`${flagOf(name)} ${file} ${expectedMessage}`);
       }
     },
   );

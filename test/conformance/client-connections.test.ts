@@ -13,7 +13,7 @@ import type { Operations, ReadResult } from "../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { needs } from "../support/needs.ts";
 import { openApi } from "../unit/io/http/api.ts";
-import { issueCertificates } from "./support/certified.ts";
+import { issueCertificates } from "./support/certificates.ts";
 
 const HOST = "Host: n1\r\n";
 const PUT = `PUT /v1/kv/default/k HTTP/1.1\r\n${HOST}`;
@@ -34,24 +34,24 @@ const ABSENT: ReadResult = {
 };
 
 /** Lets the node see what the client has sent meanwhile, as during a round trip to the replicas. */
-async function turns(): Promise<void> {
+async function yieldToEventLoop(): Promise<void> {
   for (let turn = 0; turn < 20; turn += 1) await new Promise(setImmediate);
 }
 
 const OPERATIONS: Partial<Operations> = {
   write: async () => {
-    await turns();
+    await yieldToEventLoop();
     const version = { timestamp: timestampOfMs(5), writeId: parseWriteId("w") };
     return { version, context: undefined, quorum };
   },
-  read: () => turns().then(() => ABSENT),
-  watch: async (_, isNews) => {
-    while (!isNews(ABSENT)) await turns();
+  read: () => yieldToEventLoop().then(() => ABSENT),
+  watch: async (_, hasChanged) => {
+    while (!hasChanged(ABSENT)) await yieldToEventLoop();
     return ABSENT;
   },
   changes: async ({ since }) => {
     if (since !== undefined) return new Promise(() => {});
-    await turns();
+    await yieldToEventLoop();
     return { changes: [], cursor: "c1", isCurrent: true };
   },
 };
@@ -114,15 +114,15 @@ function send(client: Socket, bytes: string | Uint8Array): Promise<void> {
 }
 
 /** Everything up to the end of the node's output. The client's side stays open. */
-async function received(client: Socket): Promise<string> {
+async function readToEnd(client: Socket): Promise<string> {
   let text = "";
   client.on("data", (bytes: Buffer) => (text += bytes.toString("latin1"))).resume();
   await once(client, "end");
   return text;
 }
 
-async function statuses(client: Socket): Promise<number[]> {
-  const text = await received(client);
+async function readStatuses(client: Socket): Promise<number[]> {
+  const text = await readToEnd(client);
   return [...text.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => Number(status));
 }
 
@@ -146,8 +146,8 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       async (_, bytes, expected) => {
         const { client, connections } = await open(transport);
         client.end(bytes);
-        expect(await statuses(client)).toEqual(expected);
-        while (connections() !== 0) await turns();
+        expect(await readStatuses(client)).toEqual(expected);
+        while (connections() !== 0) await yieldToEventLoop();
       },
     );
 
@@ -158,7 +158,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
         client.write(get("/v1/changes/default", "Accept: text/event-stream\r\n"));
         if (when === "after") await once(client, "readable");
         client.end();
-        expect(await received(client)).toMatch(/^id: c1$[^]*\r\n0\r\n\r\n$/m);
+        expect(await readToEnd(client)).toMatch(/^id: c1$[^]*\r\n0\r\n\r\n$/m);
       },
     );
 
@@ -166,16 +166,16 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       const { client } = await open(transport);
       for (const piece of [SMALL_PUT, "\r", `\n\r\n${SMALL_PUT}`, "\r\n"]) {
         await send(client, piece);
-        await turns();
+        await yieldToEventLoop();
       }
       client.write(`${get("/livez", "Connection: close\r\n")}\r\n`);
-      expect(await statuses(client)).toEqual([204, 204, 200]);
+      expect(await readStatuses(client)).toEqual([204, 204, 200]);
     });
 
     test("the response to an Upgrade request has Connection: close, so a pipelined request is not left waiting", async () => {
       const { client } = await open(transport);
       client.write(get("/livez", "Connection: Upgrade\r\nUpgrade: h2c\r\n") + SMALL_PUT);
-      expect(await received(client)).toContain("\r\nConnection: close\r\n");
+      expect(await readToEnd(client)).toContain("\r\nConnection: close\r\n");
     });
 
     test.each([
@@ -194,7 +194,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
         await send(client, head);
         await send(client, HUGE);
         await send(client, "\r\n");
-        expect(await statuses(client)).toEqual([status]);
+        expect(await readStatuses(client)).toEqual([status]);
       },
     );
 
@@ -204,8 +204,8 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       await send(client, PUT + HUGE_LENGTH);
       await send(client, HUGE);
       client.end(SMALL_PUT);
-      expect(await statuses(client)).toEqual([413]);
-      while (connections() !== 0) await turns();
+      expect(await readStatuses(client)).toEqual([413]);
+      while (connections() !== 0) await yieldToEventLoop();
       expect(write).not.toHaveBeenCalled();
     });
   });
@@ -220,13 +220,13 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       const { client, connections } = await open({ node: "plain", client: "plain" });
       vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
       client.write(`${PUT}Content-Length: ${1024 * MIB}\r\n\r\n`);
-      expect(await statuses(client)).toEqual([413]);
+      expect(await readStatuses(client)).toEqual([413]);
       for (let step = 0; step < steps; step += 1) {
         expect(connections()).toBe(1);
         await send(client, piece);
-        await turns();
+        await yieldToEventLoop();
         vi.advanceTimersByTime(stepMs);
-        await turns();
+        await yieldToEventLoop();
       }
       expect(connections()).toBe(0);
     },

@@ -21,19 +21,19 @@ test("the space of data deleted just before a restart is reclaimed after it", as
   const time = new VirtualTime({ drain });
   const open = (): Promise<LevelStorage> => LevelStorage.open(path, {}, { clock: time.clock() });
   const key = addressOf("k");
-  const before = await open();
-  await before.batch([{ key, value: randomBytes(8 * MiB) }], { sync: false });
-  await before.flush();
-  await before.batch([{ key, value: undefined, replacedBytes: 8 * MiB }], { sync: false });
-  await before.close();
+  const beforeRestart = await open();
+  await beforeRestart.batch([{ key, value: randomBytes(8 * MiB) }], { sync: false });
+  await beforeRestart.flush();
+  await beforeRestart.batch([{ key, value: undefined, replacedBytes: 8 * MiB }], { sync: false });
+  await beforeRestart.close();
 
-  const after = await open();
-  await after.batch([{ key: utf8("midentity"), value: utf8("{}") }], { sync: false });
-  expect(after.stats().tableBytes).toBeGreaterThan(7 * MiB);
+  const afterRestart = await open();
+  await afterRestart.batch([{ key: utf8("midentity"), value: utf8("{}") }], { sync: false });
+  expect(afterRestart.stats().tableBytes).toBeGreaterThan(7 * MiB);
   // Long enough for the background compaction to start.
   await time.advance(6_000);
-  await expect.poll(() => after.stats().tableBytes, { timeout: 20_000 }).toBeLessThan(MiB);
-  await after.close();
+  await expect.poll(() => afterRestart.stats().tableBytes, { timeout: 20_000 }).toBeLessThan(MiB);
+  await afterRestart.close();
   expect(await readGarbage(path)).toEqual([]);
 });
 
@@ -59,11 +59,11 @@ test("trial compactions that time out still make progress, until one reaches the
   }
   await db.close();
   const tables = (await readdir(path)).filter((name) => name.endsWith(".ldb")).toSorted();
-  const last = join(path, tables.at(-1) ?? "");
-  const bytes = await readFile(last);
+  const lastTable = join(path, tables.at(-1) ?? "");
+  const bytes = await readFile(lastTable);
   // Corrupt one key of the last table, so that its keys are out of order.
   bytes.write("/z", bytes.indexOf("/key-", bytes.length / 2));
-  await writeFile(last, bytes);
+  await writeFile(lastTable, bytes);
 
   // Each trial has a time limit of 0 ms. Repeat until the child process crashes.
   let trials = 1;

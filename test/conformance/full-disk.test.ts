@@ -18,18 +18,18 @@ describe.skipIf(!needsSmallDisks())("flush() on a full disk", () => {
 
   test.for([
     ["space for a table", (): void => disk.fill()],
-    ["an inode for the next log", useUpFiles],
-  ] as const)("fails with a StorageError when the disk lacks %s", async ([, use]) => {
+    ["an inode for the next log", exhaustInodes],
+  ] as const)("fails with a StorageError when the disk lacks %s", async ([, exhaust]) => {
     const storage = await LevelStorage.open(disk.data);
     await storage.batch([{ key: utf8("k"), value: VALUE }], { sync: false });
     await storage.flush();
     await storage.batch([{ key: utf8("k"), value: VALUE }], { sync: false });
-    use();
+    exhaust();
     await expect(storage.flush()).rejects.toMatchObject({ name: "StorageError" });
     await storage.close();
   });
 
-  function useUpFiles(): void {
+  function exhaustInodes(): void {
     for (let nth = 0; statfsSync(disk.data).ffree > 0; nth += 1) {
       writeFileSync(join(disk.data, `junk-${nth}`), "");
     }
@@ -46,8 +46,8 @@ test.skipIf(!needsSmallDisks())(
     using disk = new SmallDisk({ mebibytes: 64 });
     const storage = await LevelStorage.open(disk.data);
     disk.fill({ leaveBytes: 44 * 1024 });
-    const torn = storage.batch([{ key: utf8("k"), value: VALUE }], { sync: true });
-    await expect(torn).rejects.toMatchObject({ kind: "no-space" });
+    const partialWrite = storage.batch([{ key: utf8("k"), value: VALUE }], { sync: true });
+    await expect(partialWrite).rejects.toMatchObject({ kind: "no-space" });
     disk.free();
     await storage.reopen();
     const keys = Array.from({ length: 100 }, (_, nth) => utf8(`later ${nth}`));
@@ -55,9 +55,9 @@ test.skipIf(!needsSmallDisks())(
       await storage.batch([{ key, value: VALUE.subarray(0, 1_000) }], { sync: true });
     }
     await storage.close();
-    const next = await LevelStorage.open(disk.data);
-    const found = await next.getMany(keys);
-    await next.close();
+    const restarted = await LevelStorage.open(disk.data);
+    const found = await restarted.getMany(keys);
+    await restarted.close();
     expect(found.filter((value) => value === undefined)).toEqual([]);
   },
 );

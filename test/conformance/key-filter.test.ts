@@ -13,15 +13,15 @@ import { temporaryFolder } from "../support/temporary-folder.ts";
 import { addressOf, keysOfPartitionZero, writeOf } from "../unit/node/support.ts";
 
 const NAMES = keysOfPartitionZero(400);
-const ABSENT = NAMES.slice(300).map((name) => addressOf(name));
+const ABSENT_KEYS = NAMES.slice(300).map((name) => addressOf(name));
 /** Random values keep LevelDB from compressing the blocks. */
-const STORED = NAMES.slice(0, 300)
+const STORED_ENTRIES = NAMES.slice(0, 300)
   .map((name) => writeOf(name, randomBytes(900).toString("base64")))
   .map(({ key, record }) => ({ key, value: record.bytes }))
   .toSorted((a, b) => compareBytes(a.key, b.key));
 
 /** Writes one LevelDB table, which `corrupt` may edit. @returns the path of the database */
-async function storedIn(
+async function createDatabase(
   writes: readonly StorageWrite[],
   corrupt?: (table: Buffer) => void,
 ): Promise<string> {
@@ -43,39 +43,44 @@ async function filterAfterMisses(path: string, partitionBytes = 0): Promise<KeyF
   onTestFinished(() => db.close());
   db.approximateSize = () => Promise.resolve(partitionBytes);
   const filter = new KeyFilter(1024 * 1024, db);
-  for (const key of ABSENT) filter.missed(key);
+  for (const key of ABSENT_KEYS) filter.missed(key);
   await filter.idle();
   return filter;
 }
 
 test("after many misses, absent keys skip LevelDB, and old and new keys are still found", async () => {
-  const storage = await LevelStorage.open(await storedIn(STORED));
+  const storage = await LevelStorage.open(await createDatabase(STORED_ENTRIES));
   onTestFinished(() => storage.close());
   const lookups = vi.spyOn(Level.prototype, "getMany");
   onTestFinished(() => lookups.mockRestore());
   await expect
-    .poll(() => storage.getMany(ABSENT).then(() => lookups.mock.lastCall?.[0]), { timeout: 30_000 })
+    .poll(() => storage.getMany(ABSENT_KEYS).then(() => lookups.mock.lastCall?.[0]), {
+      timeout: 30_000,
+    })
     .toEqual([]);
   const { key, record } = writeOf(NAMES[301] ?? "", "new");
   await storage.batch([{ key, value: record.bytes }], { sync: false });
 
-  const found = await storage.getMany([...ABSENT.slice(0, 3), ...STORED.map((it) => it.key)]);
+  const found = await storage.getMany([
+    ...ABSENT_KEYS.slice(0, 3),
+    ...STORED_ENTRIES.map((it) => it.key),
+  ]);
   expect(found.map((value) => value?.length)).toEqual([
     undefined,
     record.bytes.length,
     undefined,
-    ...STORED.map(({ value }) => value.length),
+    ...STORED_ENTRIES.map(({ value }) => value.length),
   ]);
 });
 
 test("100 misses do not build a filter for a 100 MB partition", async () => {
-  const filter = await filterAfterMisses(await storedIn(STORED), 100e6);
-  expect(ABSENT.every((key) => filter.mayHave(key))).toBe(true);
+  const filter = await filterAfterMisses(await createDatabase(STORED_ENTRIES), 100e6);
+  expect(ABSENT_KEYS.every((key) => filter.mayHave(key))).toBe(true);
 });
 
 test("100 misses build a filter for a 12 MB partition (a node of 3 GB)", async () => {
-  const filter = await filterAfterMisses(await storedIn(STORED), 12e6);
-  expect(ABSENT.some((key) => filter.mayHave(key))).toBe(false);
+  const filter = await filterAfterMisses(await createDatabase(STORED_ENTRIES), 12e6);
+  expect(ABSENT_KEYS.some((key) => filter.mayHave(key))).toBe(false);
 });
 
 // The numbers are the offset of the corrupted byte in the storage key, and its new value.
@@ -85,17 +90,20 @@ test.each([
   ["record", "at the start of its partition", 3, 0x01],
   ["deletion marker", "after its partition", 1, 0x7f],
   ["deletion marker", "at the end of its partition", 3, 0x7f],
-])("if the corrupt key of a %s sorts %s, the filter still admits every intact key", async (kind, _, offset, byte) => {
-  const writes = STORED.map(({ key, value }, at) => ({
-    key,
-    value: kind !== "record" && at >= 100 && at < 150 ? undefined : value,
-  }));
-  const path = await storedIn(writes, (table) => {
-    // Only every 16th key of a block is stored in full, and the keys after it share its prefix.
-    const positions = STORED.slice(100).map(({ key }) => table.indexOf(key));
-    table[Math.min(...positions.filter((at) => at > 0)) + offset] = byte;
-  });
-  const filter = await filterAfterMisses(path);
-  const intact = [...STORED.slice(0, 100), ...STORED.slice(150)];
-  expect(intact.filter(({ key }) => !filter.mayHave(key))).toHaveLength(0);
-});
+])(
+  "if the corrupt key of a %s sorts %s, the filter still admits every intact key",
+  async (kind, _, offset, byte) => {
+    const writes = STORED_ENTRIES.map(({ key, value }, at) => ({
+      key,
+      value: kind !== "record" && at >= 100 && at < 150 ? undefined : value,
+    }));
+    const path = await createDatabase(writes, (table) => {
+      // Only every 16th key of a block is stored in full, and the keys after it share its prefix.
+      const positions = STORED_ENTRIES.slice(100).map(({ key }) => table.indexOf(key));
+      table[Math.min(...positions.filter((at) => at > 0)) + offset] = byte;
+    });
+    const filter = await filterAfterMisses(path);
+    const intact = [...STORED_ENTRIES.slice(0, 100), ...STORED_ENTRIES.slice(150)];
+    expect(intact.filter(({ key }) => !filter.mayHave(key))).toHaveLength(0);
+  },
+);

@@ -9,7 +9,7 @@ import type { HttpApi, HttpApiOptions } from "../../src/node/io/http/http-api.ts
 import { send } from "../support/http/raw-http.ts";
 import { needs } from "../support/needs.ts";
 import { fetchFrom, openApi } from "../unit/io/http/api.ts";
-import { issueCertificates } from "./support/certified.ts";
+import { issueCertificates } from "./support/certificates.ts";
 
 describe.skipIf(!needs("openssl"))(
   "a server that accepts both TLS and plaintext connections",
@@ -42,9 +42,9 @@ describe.skipIf(!needs("openssl"))(
       ]) {
         const client = new Client(`${protocol}://127.0.0.1:${port}`, { connect: { ca } });
         for (const sent of [body, Buffer.from("small"), body]) {
-          const answer = await client.request({ method: "PUT", path: "/", body: sent });
-          expect(answer.headers["tls"]).toBe(isSecure);
-          expect(sent.equals(Buffer.from(await answer.body.arrayBuffer()))).toBe(true);
+          const response = await client.request({ method: "PUT", path: "/", body: sent });
+          expect(response.headers["tls"]).toBe(isSecure);
+          expect(sent.equals(Buffer.from(await response.body.arrayBuffer()))).toBe(true);
         }
         await client.close();
       }
@@ -97,8 +97,11 @@ describe.skipIf(!needs("openssl"))("a client port where TLS is optional", () => 
     const api = await openWith({});
     // The headers that a page sends after its owner has pointed its DNS name at this node.
     const headers = { host: "page.example.com", origin: "http://page.example.com" };
-    const answer = await send({ port: api.address.port, target: BUCKETS, headers });
-    expect([answer.status, answer.body]).toEqual([403, expect.stringContaining("--public-names")]);
+    const response = await send({ port: api.address.port, target: BUCKETS, headers });
+    expect([response.status, response.body]).toEqual([
+      403,
+      expect.stringContaining("--public-names"),
+    ]);
     await api.drain();
   });
 

@@ -7,7 +7,7 @@ import { openDatabase } from "../../src/node/io/level/database.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
-const NOBODY = 65_534;
+const NOBODY_UID = 65_534;
 
 let folder = "";
 beforeEach(() => {
@@ -27,26 +27,26 @@ async function openAndClose(data: string): Promise<readonly string[]> {
 const modeOf = async (path: string) => ((await stat(path)).mode & 0o7777).toString(8);
 
 test("a new data directory has mode 700, and its parent has the default mode", async () => {
-  const usual = join(folder, "usual");
-  await mkdir(usual);
+  const defaultModeFolder = join(folder, "usual");
+  await mkdir(defaultModeFolder);
   const data = join(folder, "parent", "data");
   expect(await openAndClose(data)).toEqual([]);
   expect(await modeOf(data)).toBe("700");
   expect(await modeOf(join(data, "db"))).toBe("700");
-  expect(await modeOf(join(folder, "parent"))).toBe(await modeOf(usual));
+  expect(await modeOf(join(folder, "parent"))).toBe(await modeOf(defaultModeFolder));
 });
 
 test.each([
   ["that is world-readable becomes private", 0o755, "700"],
   ["with mode 750 keeps its group access", 0o750, "750"],
   ["on a setgid volume keeps group access and loses world access", 0o2775, "2770"],
-])("a database %s, and its parent directory is unchanged", async (_what, mode, after) => {
+])("a database %s, and its parent directory is unchanged", async (_what, mode, expectedMode) => {
   const data = join(folder, "data");
   await mkdir(join(data, "db"), { recursive: true });
   await chmod(join(data, "db"), mode);
   await chmod(data, 0o755);
   expect(await openAndClose(data)).toEqual([]);
-  expect(await modeOf(join(data, "db"))).toBe(after);
+  expect(await modeOf(join(data, "db"))).toBe(expectedMode);
   expect(await modeOf(data)).toBe("755");
 });
 
@@ -56,7 +56,7 @@ test.skipIf(process.getuid?.() !== 0)(
     const data = join(folder, "data");
     await mkdir(join(data, "db"), { recursive: true });
     for (const path of [folder, data, join(data, "db")]) await chmod(path, 0o777);
-    process.seteuid?.(NOBODY);
+    process.seteuid?.(NOBODY_UID);
     try {
       expect(await openAndClose(data)).toEqual([
         "other accounts of this machine can read the data",

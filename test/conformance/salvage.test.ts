@@ -34,9 +34,9 @@ import { temporaryFolder } from "../support/temporary-folder.ts";
 const LAYOUT = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")).layout;
 const OWNER = { clusterId: parseClusterId("c1"), nodeId: parseNodeId("n1") };
 /** Divisible by the number of runs that write them. */
-const COUNT = 1_998;
+const RECORD_COUNT = 1_998;
 /** The persisted upper limit of the node's timestamps, which must survive a salvage. */
-const LEASE = timestampOfMs(1_234);
+const CLOCK_LEASE = timestampOfMs(1_234);
 const VALUE = "v".repeat(300);
 const ALL = { after: recordKeyPrefix(0), before: recordKeyPrefix(256) };
 const PAGE = { entriesMax: 100_000, bytesMax: 64 * 1024 * 1024 };
@@ -51,7 +51,7 @@ beforeEach(() => {
   telemetry = new RecordingTelemetry();
 });
 
-function opened(options: { salvage?: boolean; nodeId?: string } = {}): Promise<LevelStorage> {
+function openStorage(options: { salvage?: boolean; nodeId?: string } = {}): Promise<LevelStorage> {
   const nodeId = parseNodeId(options.nodeId ?? "n1");
   return openDatabase(
     { data, salvage: options.salvage ?? false },
@@ -64,9 +64,9 @@ function opened(options: { salvage?: boolean; nodeId?: string } = {}): Promise<L
 }
 
 /** A database of records, written in `parts` runs so that it has tables and a log. */
-async function fill(parts = 3): Promise<void> {
+async function fillDatabase(parts = 3): Promise<void> {
   for (let part = 0; part < parts; part++) {
-    const storage = await opened();
+    const storage = await openStorage();
     if (part === 0)
       await Directory.open(OWNER, {
         clock: systemClock,
@@ -74,12 +74,12 @@ async function fill(parts = 3): Promise<void> {
         layout: LAYOUT,
         rng: new SeededRng(1),
       });
-    const writes = Array.from({ length: COUNT / parts }, (_, i) => {
+    const writes = Array.from({ length: RECORD_COUNT / parts }, (_, i) => {
       const { key, record } = writeOf(`key-${part}-${i}`, VALUE);
       return { key, value: record.bytes };
     });
     await storage.batch(writes, { sync: true });
-    await storage.batch([Directory.leaseWrite(LEASE)], { sync: true });
+    await storage.batch([Directory.leaseWrite(CLOCK_LEASE)], { sync: true });
     await storage.close();
   }
 }
@@ -95,12 +95,12 @@ async function countRecords(storage: Storage): Promise<number> {
   return entries.length;
 }
 
-async function filesOf(ending: RegExp): Promise<readonly string[]> {
+async function filesMatching(pattern: RegExp): Promise<readonly string[]> {
   const names = await readdir(join(data, "db"));
-  return names.filter((name) => ending.test(name)).map((name) => join(data, "db", name));
+  return names.filter((name) => pattern.test(name)).map((name) => join(data, "db", name));
 }
 
-async function flip(file: string, at: (size: number) => number, bytes = 1): Promise<void> {
+async function flipBits(file: string, at: (size: number) => number, bytes = 1): Promise<void> {
   const content = await readFile(file);
   const from = Math.max(0, Math.min(content.length - bytes, Math.floor(at(content.length))));
   for (let i = from; i < from + bytes; i++) content[i] = (content[i] ?? 0) ^ 0x10;
@@ -133,20 +133,25 @@ describe("an unusable data directory", () => {
 
 describe("an intact database", () => {
   test("is opened without a salvage", async () => {
-    await fill();
-    const storage = await opened();
-    expect(await countRecords(storage)).toBe(COUNT);
+    await fillDatabase();
+    const storage = await openStorage();
+    expect(await countRecords(storage)).toBe(RECORD_COUNT);
     await storage.close();
     expect(salvageReport()).toBeUndefined();
     expect(await readdir(data)).toEqual(["db"]);
   });
 
   test("is salvaged once on request, keeping every record but not its identity", async () => {
-    await fill();
+    await fillDatabase();
     await markForSalvage(data);
-    const storage = await opened();
-    expect(await countRecords(storage)).toBe(COUNT);
-    expect(salvageReport()).toEqual({ kept: COUNT, damaged: 0, gaps: 0, setAside: "db.damaged-1" });
+    const storage = await openStorage();
+    expect(await countRecords(storage)).toBe(RECORD_COUNT);
+    expect(salvageReport()).toEqual({
+      kept: RECORD_COUNT,
+      damaged: 0,
+      gaps: 0,
+      setAside: "db.damaged-1",
+    });
     expect(await Directory.ownership(OWNER, storage)).toBe("unknown");
     const directory = await Directory.open(OWNER, {
       clock: systemClock,
@@ -155,10 +160,10 @@ describe("an intact database", () => {
       rng: new SeededRng(2),
     });
     expect(directory.isNew).toBe(true);
-    expect(directory.lease).toBe(LEASE);
+    expect(directory.lease).toBe(CLOCK_LEASE);
     expect(directory.state.position).toBe(0);
     await storage.close();
-    await (await opened()).close();
+    await (await openStorage()).close();
     expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
   });
 });
@@ -167,12 +172,13 @@ describe("a database that LevelDB cannot open", () => {
   test.each(["CURRENT", "MANIFEST"])(
     "is salvaged with all its records when the %s file is corrupt",
     async (name) => {
-      await fill();
-      for (const file of await filesOf(new RegExp(`^${name}`))) await writeFile(file, "no more");
-      const storage = await opened();
-      expect(await countRecords(storage)).toBe(COUNT);
+      await fillDatabase();
+      for (const file of await filesMatching(new RegExp(`^${name}`)))
+        await writeFile(file, "no more");
+      const storage = await openStorage();
+      expect(await countRecords(storage)).toBe(RECORD_COUNT);
       await storage.close();
-      expect(salvageReport()).toMatchObject({ kept: COUNT, setAside: "db.damaged-1" });
+      expect(salvageReport()).toMatchObject({ kept: RECORD_COUNT, setAside: "db.damaged-1" });
       expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
     },
   );
@@ -180,20 +186,20 @@ describe("a database that LevelDB cannot open", () => {
   test.each(["CURRENT", "MANIFEST"])(
     "is salvaged, not replaced by an empty one, when the %s file is missing",
     async (name) => {
-      await fill();
-      for (const file of await filesOf(new RegExp(`^${name}`))) await rm(file);
-      const storage = await opened();
-      expect(await countRecords(storage)).toBe(COUNT);
+      await fillDatabase();
+      for (const file of await filesMatching(new RegExp(`^${name}`))) await rm(file);
+      const storage = await openStorage();
+      expect(await countRecords(storage)).toBe(RECORD_COUNT);
       await storage.close();
-      expect(salvageReport()).toMatchObject({ kept: COUNT, setAside: "db.damaged-1" });
+      expect(salvageReport()).toMatchObject({ kept: RECORD_COUNT, setAside: "db.damaged-1" });
     },
   );
 
   test("is salvaged and archived up to 8 times, and then fails with directory-damaged", async () => {
-    await fill(1);
+    await fillDatabase(1);
     for (let time = 1; time <= 8; time++) {
       await writeFile(join(data, "db", "CURRENT"), "no more");
-      const storage = await opened();
+      const storage = await openStorage();
       await Directory.open(OWNER, {
         clock: systemClock,
         storage,
@@ -204,16 +210,16 @@ describe("a database that LevelDB cannot open", () => {
     }
     expect(await readdir(data)).toHaveLength(9);
     await writeFile(join(data, "db", "CURRENT"), "no more");
-    await expect(opened()).rejects.toMatchObject({ code: "directory-damaged" });
+    await expect(openStorage()).rejects.toMatchObject({ code: "directory-damaged" });
     expect(await readdir(data)).toHaveLength(9);
   });
 });
 
 describe("salvage of corrupt data", () => {
   test("keeps over 90% of the records after a bit flip in each table (20 rounds)", async () => {
-    await fill();
+    await fillDatabase();
     // Reopening moves the log into tables.
-    await (await opened()).close();
+    await (await openStorage()).close();
     let lost = 0;
     for (let round = 1; round <= 20; round++) {
       const copy = temporaryFolder();
@@ -221,14 +227,14 @@ describe("salvage of corrupt data", () => {
       data = join(copy, "data");
       await mkdir(data);
       await copyFolder(join(before, "db"), join(data, "db"));
-      for (const file of await filesOf(/\.ldb$/)) {
-        await flip(file, (size) => (size * ((round * 37) % 80)) / 100);
+      for (const file of await filesMatching(/\.ldb$/)) {
+        await flipBits(file, (size) => (size * ((round * 37) % 80)) / 100);
       }
       await markForSalvage(data);
-      const storage = await opened({ salvage: true });
+      const storage = await openStorage({ salvage: true });
       const kept = await countRecords(storage);
-      lost += COUNT - kept;
-      expect(kept).toBeGreaterThan(0.9 * COUNT);
+      lost += RECORD_COUNT - kept;
+      expect(kept).toBeGreaterThan(0.9 * RECORD_COUNT);
       await storage.close();
       data = before;
     }
@@ -236,74 +242,74 @@ describe("salvage of corrupt data", () => {
   });
 
   test("keeps the other tables when one has lost its index", async () => {
-    await fill();
-    await (await opened()).close();
-    const tables = await filesOf(/\.ldb$/);
+    await fillDatabase();
+    await (await openStorage()).close();
+    const tables = await filesMatching(/\.ldb$/);
     expect(tables.length).toBeGreaterThan(1);
     // The last 48 bytes of a table are its footer, which locates the index.
-    await flip(tables.at(-1) ?? "", (size) => size - 48, 48);
-    const storage = await opened({ salvage: true });
+    await flipBits(tables.at(-1) ?? "", (size) => size - 48, 48);
+    const storage = await openStorage({ salvage: true });
     const kept = await countRecords(storage);
     expect(kept).toBeGreaterThan(0);
-    expect(kept).toBeLessThan(COUNT);
+    expect(kept).toBeLessThan(RECORD_COUNT);
     await storage.close();
   });
 
   test("treats an empty table as corruption, not an I/O error, and keeps the other tables", async () => {
-    await fill();
-    await (await opened()).close();
-    const [table = ""] = await filesOf(/\.ldb$/);
+    await fillDatabase();
+    await (await openStorage()).close();
+    const [table = ""] = await filesMatching(/\.ldb$/);
     await writeFile(table, "");
-    const damaged = await opened();
+    const damaged = await openStorage();
     const keys = Array.from({ length: 3 }, (_, part) => writeOf(`key-${part}-0`, VALUE).key);
     await expect(damaged.getMany(keys)).rejects.toMatchObject({ kind: "corruption" });
     await damaged.close();
-    const storage = await opened({ salvage: true });
+    const storage = await openStorage({ salvage: true });
     const kept = await countRecords(storage);
     expect(kept).toBeGreaterThan(0);
-    expect(kept).toBeLessThan(COUNT);
+    expect(kept).toBeLessThan(RECORD_COUNT);
     await storage.close();
   });
 
   test("skips an unreadable block, counts the gap and keeps the other blocks", async () => {
-    await fill(1);
-    await (await opened()).close();
-    const [table = ""] = await filesOf(/\.ldb$/);
-    await flip(table, (size) => size / 2, 60);
+    await fillDatabase(1);
+    await (await openStorage()).close();
+    const [table = ""] = await filesMatching(/\.ldb$/);
+    await flipBits(table, (size) => size / 2, 60);
     await markForSalvage(data);
-    const storage = await opened();
+    const storage = await openStorage();
     const kept = await countRecords(storage);
     expect(kept).toBeGreaterThan(1_900);
-    expect(kept).toBeLessThan(COUNT);
+    expect(kept).toBeLessThan(RECORD_COUNT);
     expect(salvageReport()).toMatchObject({ kept, gaps: 1 });
     await storage.close();
   });
 
   test("drops a record with a flipped bit, and keeps an unconfirmed record as a normal one", async () => {
-    await fill();
+    await fillDatabase();
     const { key, record } = writeOf("doubtful", "v");
     const corrupt = writeOf("rotten", "v");
-    const storage = await opened();
+    const storage = await openStorage();
     const unconfirmed = { key, value: unconfirmedBytes(record) };
     const flipped = Uint8Array.from(corrupt.record.bytes);
     flipped[20] = (flipped[20] ?? 0) ^ 1;
     await storage.batch([unconfirmed, { key: corrupt.key, value: flipped }], { sync: true });
     await storage.close();
     await markForSalvage(data);
-    const salvage = await opened();
-    expect(salvageReport()).toMatchObject({ kept: COUNT + 1, damaged: 1, gaps: 0 });
+    const salvage = await openStorage();
+    expect(salvageReport()).toMatchObject({ kept: RECORD_COUNT + 1, damaged: 1, gaps: 0 });
     const found = await salvage.getMany([key, corrupt.key]);
     expect(found.map((bytes) => bytes && hex(bytes))).toEqual([hex(record.bytes), undefined]);
     await salvage.close();
   });
 
   test("keeps the records before the end of a truncated log", async () => {
-    await fill(1);
-    const [log = ""] = await filesOf(/\.log$/);
+    await fillDatabase(1);
+    const [log = ""] = await filesMatching(/\.log$/);
     const content = await readFile(log);
     await writeFile(log, content.subarray(0, content.length - 20));
-    const storage = await opened({ salvage: true });
-    expect(await countRecords(storage)).toBe(COUNT);
+    const storage = await openStorage({ salvage: true });
+    expect(await countRecords(storage)).toBe(RECORD_COUNT);
     await storage.close();
   });
 });
@@ -323,10 +329,10 @@ describe("an interrupted salvage", () => {
       },
     ],
   ])("recovers every record if it was interrupted %s", async (_name, interrupt) => {
-    await fill();
+    await fillDatabase();
     await interrupt();
-    const storage = await opened();
-    expect(await countRecords(storage)).toBe(COUNT);
+    const storage = await openStorage();
+    expect(await countRecords(storage)).toBe(RECORD_COUNT);
     const at = recordKey(DEFAULT_BUCKET, parseKey(utf8("key-0-0")));
     const [bytes] = await storage.getMany([at]);
     expect(bytes).toEqual(Buffer.from(writeOf("key-0-0", VALUE).record.bytes));
@@ -335,9 +341,9 @@ describe("an interrupted salvage", () => {
   });
 
   test("only archives the damaged database if the copy was already complete", async () => {
-    await fill();
+    await fillDatabase();
     await copyFolder(join(data, "db"), join(data, "db.damaged"));
-    const storage = await opened();
+    const storage = await openStorage();
     await storage.close();
     expect(salvageReport()).toBeUndefined();
     expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
@@ -349,28 +355,28 @@ describe("a salvage that fails", () => {
     ["no-space", "disk-full"],
     ["io", "directory-unusable"],
   ] as const)("reports the storage error '%s' as %s, and loses no data", async (kind, code) => {
-    await fill();
+    await fillDatabase();
     await markForSalvage(data);
     const modules = {
       telemetry,
       ownership: () => Promise.resolve("own" as const),
       async rescue({ to }: { to: Storage }) {
-        await to.batch([Directory.leaseWrite(LEASE)], { sync: true });
+        await to.batch([Directory.leaseWrite(CLOCK_LEASE)], { sync: true });
         throw new StorageError(kind, "it went wrong");
       },
     };
     const opening = openDatabase({ data, salvage: false }, modules);
     await expect(opening).rejects.toMatchObject({ name: "KvError", code });
     expect((await readdir(data)).toSorted()).toEqual(["db", "salvage"]);
-    const storage = await opened();
-    expect(await countRecords(storage)).toBe(COUNT);
+    const storage = await openStorage();
+    expect(await countRecords(storage)).toBe(RECORD_COUNT);
     await storage.close();
   });
 });
 
 test("if a salvage fails after LevelDB's repair, the next start retries it", async () => {
-  await fill();
-  for (const file of await filesOf(/^CURRENT/)) await writeFile(file, "no more");
+  await fillDatabase();
+  for (const file of await filesMatching(/^CURRENT/)) await writeFile(file, "no more");
   const modules = {
     telemetry,
     ownership: () => Promise.resolve("own" as const),
@@ -378,43 +384,45 @@ test("if a salvage fails after LevelDB's repair, the next start retries it", asy
   };
   const opening = openDatabase({ data, salvage: false }, modules);
   await expect(opening).rejects.toMatchObject({ code: "disk-full" });
-  await (await opened()).close();
-  expect(salvageReport()).toMatchObject({ kept: COUNT });
+  await (await openStorage()).close();
+  expect(salvageReport()).toMatchObject({ kept: RECORD_COUNT });
 });
 
 describe("database ownership", () => {
   test("another node's database is neither salvaged nor renamed", async () => {
-    await fill();
+    await fillDatabase();
     await markForSalvage(data);
-    const refusal = opened({ nodeId: "n2", salvage: true });
+    const refusal = openStorage({ nodeId: "n2", salvage: true });
     await expect(refusal).rejects.toMatchObject({ code: "directory-refused" });
     expect((await readdir(data)).toSorted()).toEqual(["db", "salvage"]);
   });
 
   test("a database with no recorded owner is salvaged only with --salvage", async () => {
-    const storage = await opened();
+    const storage = await openStorage();
     const { key, record } = writeOf("k", "v");
     await storage.batch([{ key, value: record.bytes }], { sync: true });
     await storage.close();
     await markForSalvage(data);
-    await expect(opened()).rejects.toMatchObject({ code: "directory-damaged" });
+    await expect(openStorage()).rejects.toMatchObject({ code: "directory-damaged" });
     expect((await readdir(data)).toSorted()).toEqual(["db", "salvage"]);
-    const kept = await opened({ salvage: true });
+    const kept = await openStorage({ salvage: true });
     expect(await countRecords(kept)).toBe(1);
     await kept.close();
   });
 
   test("a database that is in use is left untouched", async () => {
-    await fill();
-    const user = await opened();
-    await expect(opened({ salvage: true })).rejects.toMatchObject({ code: "directory-in-use" });
+    await fillDatabase();
+    const user = await openStorage();
+    await expect(openStorage({ salvage: true })).rejects.toMatchObject({
+      code: "directory-in-use",
+    });
     expect(await readdir(data)).toEqual(["db"]);
-    expect(await countRecords(user)).toBe(COUNT);
+    expect(await countRecords(user)).toBe(RECORD_COUNT);
     await user.close();
   });
 
   test("a database cannot be opened while it is being salvaged", async () => {
-    await fill();
+    await fillDatabase();
     await markForSalvage(data);
     const storage = await openDatabase(
       { data, salvage: false },
@@ -422,12 +430,12 @@ describe("database ownership", () => {
         telemetry,
         ownership: (from) => Directory.ownership(OWNER, from),
         async rescue(parts) {
-          await expect(opened()).rejects.toMatchObject({ code: "directory-in-use" });
+          await expect(openStorage()).rejects.toMatchObject({ code: "directory-in-use" });
           return salvageDatabase(parts);
         },
       },
     );
-    expect(await countRecords(storage)).toBe(COUNT);
+    expect(await countRecords(storage)).toBe(RECORD_COUNT);
     await storage.close();
     expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
   });
@@ -443,8 +451,8 @@ async function copyFolder(from: string, to: string): Promise<void> {
 describe("a database whose corrupt, out-of-order keys make LevelDB abort", () => {
   /** Leaves the database as a crash during compaction would. */
   async function fillAndAbort(): Promise<readonly object[]> {
-    await fill();
-    await (await opened()).close();
+    await fillDatabase();
+    await (await openStorage()).close();
     const flips = putKeysOutOfOrder(join(data, "db"), "key-");
     expect(await diesCompacting(join(data, "db"))).toBe(true);
     return flips;
@@ -453,26 +461,26 @@ describe("a database whose corrupt, out-of-order keys make LevelDB abort", () =>
   /**
    * LevelDB stores every 16th key in full. The keys after it share its prefix, and its corruption.
    */
-  const KEYS_SPELLED = 16;
+  const RESTART_INTERVAL = 16;
 
   test("is salvaged in parts at the next start, losing only the corrupt keys", async () => {
     const { length: corrupt } = await fillAndAbort();
     expect(corrupt).toBeGreaterThan(0);
-    const storage = await opened();
+    const storage = await openStorage();
     const kept = await countRecords(storage);
-    expect(kept).toBeLessThan(COUNT);
-    expect(kept).toBeGreaterThanOrEqual(COUNT - corrupt * KEYS_SPELLED);
+    expect(kept).toBeLessThan(RECORD_COUNT);
+    expect(kept).toBeGreaterThanOrEqual(RECORD_COUNT - corrupt * RESTART_INTERVAL);
     const directory = await Directory.open(OWNER, {
       clock: systemClock,
       storage,
       layout: LAYOUT,
       rng: new SeededRng(2),
     });
-    expect([directory.isNew, directory.lease]).toEqual([true, LEASE]);
+    expect([directory.isNew, directory.lease]).toEqual([true, CLOCK_LEASE]);
     await storage.close();
     expect(await diesCompacting(join(data, "db"))).toBe(false);
     expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
-    await (await opened()).close();
+    await (await openStorage()).close();
   });
 
   test("is salvaged in parts even after an interrupted attempt", async () => {
@@ -480,8 +488,10 @@ describe("a database whose corrupt, out-of-order keys make LevelDB abort", () =>
     await markForSalvage(data, "in parts");
     await rename(join(data, "db"), join(data, "db.damaged"));
     await mkdir(join(data, "db.parts", "000005.ldb"), { recursive: true });
-    const storage = await opened();
-    expect(await countRecords(storage)).toBeGreaterThanOrEqual(COUNT - corrupt * KEYS_SPELLED);
+    const storage = await openStorage();
+    expect(await countRecords(storage)).toBeGreaterThanOrEqual(
+      RECORD_COUNT - corrupt * RESTART_INTERVAL,
+    );
     await storage.close();
   });
 
@@ -489,24 +499,26 @@ describe("a database whose corrupt, out-of-order keys make LevelDB abort", () =>
     await fillAndAbort();
     await markForSalvage(data);
     await rename(join(data, "db"), join(data, "db.damaged"));
-    await (await opened()).close();
+    await (await openStorage()).close();
     const logged = telemetry.lines.map(({ message }) => message);
     expect(logged).toContain("LevelDB aborts on this database; it is being salvaged in parts");
   });
 
   test("is refused and left in place if it belongs to another node", async () => {
     await fillAndAbort();
-    await expect(opened({ nodeId: "n2" })).rejects.toMatchObject({ code: "directory-refused" });
+    await expect(openStorage({ nodeId: "n2" })).rejects.toMatchObject({
+      code: "directory-refused",
+    });
     expect((await readdir(data)).toSorted()).toEqual(["db", "salvage"]);
   });
 });
 
 test("an intact database is opened without a salvage after a kill during compaction", async () => {
-  await fill();
+  await fillDatabase();
   const log = join(data, "db", "LOG");
   await writeFile(log, "2026/11/25-03:00:00.000000 7f00 Compacting 4@0 + 0@1 files\n");
-  const storage = await opened();
-  expect(await countRecords(storage)).toBe(COUNT);
+  const storage = await openStorage();
+  expect(await countRecords(storage)).toBe(RECORD_COUNT);
   await storage.close();
   expect(salvageReport()).toBeUndefined();
   expect(telemetry.lines.map(({ message }) => message)).toEqual([
@@ -520,12 +532,12 @@ test.each([
 ])(
   "a large database with an unfinished compaction in %j gets %i trial compactions",
   async (logs, trials) => {
-    await fill();
+    await fillDatabase();
     const padding = join(data, "db", "padding");
     await writeFile(padding, "");
     await truncate(padding, 65 * 1024 * 1024);
     for (const log of logs) await writeFile(join(data, "db", log), "Compacting 4@0 + 0@1 files\n");
-    await (await opened()).close();
+    await (await openStorage()).close();
     expect(telemetry.lines).toHaveLength(trials);
   },
 );
@@ -556,9 +568,9 @@ describe("salvage with key-value separation", () => {
    * Writes each key twice. The second write makes five values small, and one key is then deleted.
    */
   async function fillSeparated(): Promise<void> {
-    await fill();
+    await fillDatabase();
     for (const at of [1, 2]) {
-      const storage = new ValueSeparatingStorage(await opened(), { isFinal: () => true });
+      const storage = new ValueSeparatingStorage(await openStorage(), { isFinal: () => true });
       const writes = KEYS.map((name, i) => {
         const { key, record } = writeOf(name, at === 2 && i < 5 ? "small" : `${LARGE}${at}`, at);
         return { key, value: record.bytes };
@@ -583,9 +595,13 @@ describe("salvage with key-value separation", () => {
   test("keeps separated values and does not resurrect a deleted key", async () => {
     await fillSeparated();
     await markForSalvage(data);
-    const storage = await opened();
+    const storage = await openStorage();
     expect(await found(storage)).toEqual(expected);
-    expect(salvageReport()).toMatchObject({ kept: COUNT + KEYS.length - 1, damaged: 0, gaps: 0 });
+    expect(salvageReport()).toMatchObject({
+      kept: RECORD_COUNT + KEYS.length - 1,
+      damaged: 0,
+      gaps: 0,
+    });
     await storage.close();
   });
 
@@ -648,18 +664,18 @@ describe("salvage with key-value separation", () => {
   });
 
   test("restores a value when the table with its metadata is missing", async () => {
-    await fill(1);
+    await fillDatabase(1);
     const [metadata, value] = await entriesOf(LARGE, 1);
     for (const [key, bytes] of [value, metadata]) {
-      const storage = await opened();
+      const storage = await openStorage();
       await storage.batch([{ key, value: bytes }], { sync: true });
       await storage.close();
     }
     // Each open turns the previous run's writes into a table.
-    await (await opened()).close();
-    await rm((await filesOf(/\.ldb$/)).toSorted().at(-1) ?? "");
-    const storage = await opened();
-    expect(salvageReport()).toMatchObject({ kept: COUNT + 1 });
+    await (await openStorage()).close();
+    await rm((await filesMatching(/\.ldb$/)).toSorted().at(-1) ?? "");
+    const storage = await openStorage();
+    expect(salvageReport()).toMatchObject({ kept: RECORD_COUNT + 1 });
     expect(await storage.getMany([addressOf("k")])).toEqual([Buffer.from(value[1])]);
     await storage.close();
   });

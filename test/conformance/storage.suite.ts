@@ -4,7 +4,7 @@ import { hex, utf8, utf8Text } from "../../src/core/encoding/bytes.ts";
 import type { ScanBounds, Storage, StorageWrite } from "../../src/ports/storage.ts";
 
 /** The location of one storage, which persists between opens. */
-export interface StorageHome {
+export interface StorageLocation {
   /** @throws KvError `directory-in-use` while it is open. */
   open(): Promise<Storage>;
   remove(): Promise<void>;
@@ -15,33 +15,33 @@ const CLOSED = { name: "StorageError", kind: "io" };
 const SYNC = { sync: true };
 
 /** The contract of Storage. */
-export function storageSuite(name: string, makeHome: () => Promise<StorageHome>): void {
+export function storageSuite(name: string, makeLocation: () => Promise<StorageLocation>): void {
   describe(`storage: ${name}`, () => {
-    let home: StorageHome;
+    let location: StorageLocation;
     let storage: Storage;
 
     beforeEach(async () => {
-      home = await makeHome();
-      storage = await home.open();
+      location = await makeLocation();
+      storage = await location.open();
     });
 
     afterEach(async () => {
       await storage.close();
-      await home.remove();
+      await location.remove();
     });
 
     async function reopen(): Promise<void> {
       await storage.close();
-      storage = await home.open();
+      storage = await location.open();
     }
 
-    async function textOf(key: Uint8Array): Promise<string | undefined> {
+    async function hexValueOf(key: Uint8Array): Promise<string | undefined> {
       const [value] = await storage.getMany([key]);
       return value === undefined ? undefined : hex(value);
     }
 
     /** The pages of a range as texts. */
-    async function scanned(from: string, to: string, bounds: ScanBounds): Promise<string[]> {
+    async function scanPages(from: string, to: string, bounds: ScanBounds): Promise<string[]> {
       const pages: string[] = [];
       let after = utf8(from);
       for (;;) {
@@ -76,24 +76,24 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       const [first, again] = await storage.getMany([utf8("a"), utf8("a")]);
       first?.fill(0);
       expect(again && hex(again)).toBe(hex(utf8("value")));
-      expect(await textOf(utf8("a"))).toBe(hex(utf8("value")));
+      expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("value")));
       await reopen();
-      expect(await textOf(utf8("a"))).toBe(hex(utf8("value")));
+      expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("value")));
     });
 
     test("the last write of a key in a batch wins", async () => {
       const writes = [entry("a", "1"), entry("b", "x"), entry("a", "2"), entry("a", "3")];
       await storage.batch(writes, { sync: true });
-      expect(await textOf(utf8("a"))).toBe(hex(utf8("3")));
+      expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("3")));
       await reopen();
-      expect(await textOf(utf8("a"))).toBe(hex(utf8("3")));
+      expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("3")));
     });
 
     test("a batch overwrites its keys and leaves others unchanged", async () => {
       await storage.batch([entry("a", "1"), entry("b", "1")], { sync: false });
       await storage.batch([entry("a", "2")], { sync: true });
-      expect(await textOf(utf8("a"))).toBe(hex(utf8("2")));
-      expect(await textOf(utf8("b"))).toBe(hex(utf8("1")));
+      expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("2")));
+      expect(await hexValueOf(utf8("b"))).toBe(hex(utf8("1")));
     });
 
     test("a write without a value deletes the key, in batch order", async () => {
@@ -105,8 +105,8 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
         },
       );
       for (let opening = 0; opening < 2; opening++) {
-        expect(await textOf(utf8("a"))).toBeUndefined();
-        expect(await textOf(utf8("b"))).toBe(hex(utf8("2")));
+        expect(await hexValueOf(utf8("a"))).toBeUndefined();
+        expect(await hexValueOf(utf8("b"))).toBe(hex(utf8("2")));
         await reopen();
       }
     });
@@ -123,32 +123,32 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       await storage.reopen();
       await storage.batch([entry("c", "3")], { sync: true });
       for (let opening = 0; opening < 2; opening++) {
-        expect(await textOf(utf8("a"))).toBe(hex(utf8("1")));
-        expect(await textOf(utf8("b"))).toBe(hex(utf8("2")));
-        expect(await textOf(utf8("c"))).toBe(hex(utf8("3")));
+        expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("1")));
+        expect(await hexValueOf(utf8("b"))).toBe(hex(utf8("2")));
+        expect(await hexValueOf(utf8("c"))).toBe(hex(utf8("3")));
         await reopen();
       }
     });
 
     test("calls made during reopen() wait for it", async () => {
       await storage.batch([entry("a", "1")], { sync: true });
-      const before = textOf(utf8("a"));
+      const before = hexValueOf(utf8("a"));
       const reopened = Promise.all([storage.reopen(), storage.reopen()]);
       const write = storage.batch([entry("b", "2")], { sync: true });
-      const reads = Promise.all([textOf(utf8("a")), textOf(utf8("none"))]);
+      const reads = Promise.all([hexValueOf(utf8("a")), hexValueOf(utf8("none"))]);
       await reopened;
       await write;
       expect(await before).toBe(hex(utf8("1")));
       expect(await reads).toEqual([hex(utf8("1")), undefined]);
-      expect(await textOf(utf8("b"))).toBe(hex(utf8("2")));
+      expect(await hexValueOf(utf8("b"))).toBe(hex(utf8("2")));
     });
 
     test("can be closed during reopen()", async () => {
       await storage.batch([entry("a", "1")], { sync: true });
       await Promise.all([storage.reopen(), storage.close()]);
       await expect(storage.getMany([utf8("a")])).rejects.toMatchObject(CLOSED);
-      storage = await home.open();
-      expect(await textOf(utf8("a"))).toBe(hex(utf8("1")));
+      storage = await location.open();
+      expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("1")));
     });
 
     test("an empty batch succeeds, with or without sync", async () => {
@@ -187,7 +187,7 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       const buffer = utf8("..key..value..");
       const write = { key: buffer.subarray(2, 5), value: buffer.subarray(7, 12) };
       await storage.batch([write], { sync: true });
-      expect(await textOf(utf8("key"))).toBe(hex(utf8("value")));
+      expect(await hexValueOf(utf8("key"))).toBe(hex(utf8("value")));
       const [found] = await storage.getMany([utf8("[key]").subarray(1, 4)]);
       expect(found && hex(found)).toBe(hex(utf8("value")));
     });
@@ -207,7 +207,7 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       await storage.batch([entry("k", "0")], { sync: false });
       const calls = Array.from({ length: 50 }, async (_, i) => {
         await storage.batch([entry(`k${i}`, String(i))], { sync: i % 5 === 0 });
-        return textOf(utf8(`k${i}`));
+        return hexValueOf(utf8(`k${i}`));
       });
       expect(await Promise.all(calls)).toEqual(
         Array.from({ length: 50 }, (_, i) => hex(utf8(String(i)))),
@@ -217,15 +217,15 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
     test("scan pages through a range in byte order, excluding both bounds", async () => {
       const keys = ["a", "b", "ba", "bb", "c", "ca", "d"];
       await storage.batch(keys.map((key) => entry(key, `value of ${key}`)).toReversed(), SYNC);
-      expect(await scanned("a", "d", { entriesMax: 100, bytesMax: MiB })).toEqual([
+      expect(await scanPages("a", "d", { entriesMax: 100, bytesMax: MiB })).toEqual([
         "b=value of b,ba=value of ba,bb=value of bb,c=value of c,ca=value of ca (ended)",
       ]);
-      expect(await scanned("a", "d", { entriesMax: 2, bytesMax: MiB })).toEqual([
+      expect(await scanPages("a", "d", { entriesMax: 2, bytesMax: MiB })).toEqual([
         "b=value of b,ba=value of ba",
         "bb=value of bb,c=value of c",
         "ca=value of ca (ended)",
       ]);
-      expect(await scanned("ca", "d", { entriesMax: 2, bytesMax: MiB })).toEqual([" (ended)"]);
+      expect(await scanPages("ca", "d", { entriesMax: 2, bytesMax: MiB })).toEqual([" (ended)"]);
     });
 
     test("a page is bounded in bytes and holds at least one entry", async () => {
@@ -294,8 +294,8 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
       ended.push("close");
       await Promise.all(calls);
       expect(ended.at(-1)).toBe("close");
-      storage = await home.open();
-      expect(await textOf(utf8("b"))).toBe(hex(utf8("2")));
+      storage = await location.open();
+      expect(await hexValueOf(utf8("b"))).toBe(hex(utf8("2")));
     });
 
     test("after close every call is rejected, and a second close succeeds", async () => {
@@ -309,26 +309,26 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
         await expect(storage.batch([entry("a", "1")], { sync })).rejects.toMatchObject(CLOSED);
       }
       await storage.close();
-      storage = await home.open();
-      expect(await textOf(utf8("a"))).toBeUndefined();
+      storage = await location.open();
+      expect(await hexValueOf(utf8("a"))).toBeUndefined();
     });
 
     test("a second open fails with directory-in-use and does not affect the first", async () => {
       await storage.batch([entry("a", "1")], { sync: true });
-      await expect(home.open()).rejects.toMatchObject({
+      await expect(location.open()).rejects.toMatchObject({
         name: "KvError",
         code: "directory-in-use",
       });
       await storage.batch([entry("b", "2")], { sync: true });
-      expect(await textOf(utf8("a"))).toBe(hex(utf8("1")));
+      expect(await hexValueOf(utf8("a"))).toBe(hex(utf8("1")));
       await reopen();
-      expect(await textOf(utf8("b"))).toBe(hex(utf8("2")));
+      expect(await hexValueOf(utf8("b"))).toBe(hex(utf8("2")));
     });
 
     test("behaves like a Map under any sequence of batches, reads and reopenings", async () => {
       await fc.assert(
         fc.asyncProperty(fc.array(step(), { maxLength: 30 }), async (steps) => {
-          const fresh = await makeHome();
+          const fresh = await makeLocation();
           const run: Run = { home: fresh, storage: await fresh.open(), model: new Map() };
           try {
             for (const each of [...steps, REOPEN, READ_ALL]) {
@@ -347,7 +347,7 @@ export function storageSuite(name: string, makeHome: () => Promise<StorageHome>)
 }
 
 interface Run {
-  readonly home: StorageHome;
+  readonly home: StorageLocation;
   storage: Storage;
   readonly model: Map<string, string>;
 }

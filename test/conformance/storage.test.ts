@@ -39,8 +39,8 @@ test("flush moves unsynced writes from LevelDB's log into a table", async () => 
   const path = join(folder, "db");
   const storage = await LevelStorage.open(path);
   await storage.batch([{ key: utf8("k"), value: utf8("v") }], { sync: false });
-  const bytesIn = async (ending: string): Promise<number> => {
-    const names = (await readdir(path)).filter((name) => name.endsWith(ending));
+  const bytesIn = async (extension: string): Promise<number> => {
+    const names = (await readdir(path)).filter((name) => name.endsWith(extension));
     const files = await Promise.all(names.map((name) => stat(join(path, name))));
     return files.reduce((sum, { size }) => sum + size, 0);
   };
@@ -63,7 +63,7 @@ describe("damaged blocks of a table", () => {
     // Reopening moves the log into a table.
     await first.reopen();
     await first.close();
-    await breakTable(path);
+    await corruptTable(path);
     const storage = await LevelStorage.open(path);
     await expect(storage.getMany(keys)).rejects.toMatchObject({
       name: "StorageError",
@@ -100,7 +100,7 @@ describe("damaged blocks of a table", () => {
 });
 
 /** Overwrites some bytes in the middle of the first table. */
-async function breakTable(path: string): Promise<void> {
+async function corruptTable(path: string): Promise<void> {
   const tables = (await readdir(path)).filter((name) => name.endsWith(".ldb"));
   const table = join(path, tables[0] ?? "no table");
   const bytes = await readFile(table);
@@ -170,7 +170,7 @@ test.each([
     // Reopening moves the log into a table.
     await written.reopen();
     await written.close();
-    await breakTable(path);
+    await corruptTable(path);
     const storage = await LevelStorage.open(path);
     if (reverse) keys.reverse();
     for (const size of [1, 2, 40, 500]) {

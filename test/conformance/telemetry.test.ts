@@ -8,10 +8,10 @@ import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { telemetrySuite } from "./telemetry.suite.ts";
 
-const silent = () => systemTelemetry({ level: "silent", base: {} });
+const silentTelemetry = () => systemTelemetry({ level: "silent", base: {} });
 
 telemetrySuite("system", () => {
-  const telemetry = silent();
+  const telemetry = silentTelemetry();
   return {
     telemetry,
     async read(metric, labels) {
@@ -50,14 +50,14 @@ test.each([new Error("why"), "why"])(
 
 describe("the Prometheus scrape output", () => {
   test.each(Object.values(METRICS))("has HELP and TYPE lines for $name", async (spec) => {
-    const { body, contentType } = await silent().scrape();
+    const { body, contentType } = await silentTelemetry().scrape();
     expect(contentType).toContain("text/plain");
     expect(body).toContain(`# HELP ${spec.name} ${spec.help}\n`);
     expect(body).toContain(`# TYPE ${spec.name} ${spec.kind}\n`);
   });
 
   test("a histogram has the buckets declared in METRICS", async () => {
-    const telemetry = silent();
+    const telemetry = silentTelemetry();
     telemetry.metrics.commitBatch.with().observe(3);
     const { body } = await telemetry.scrape();
     const bounds = [...body.matchAll(/^kv_storage_batch_size_bucket\{le="([^"]+)"\} (\d+)$/gm)];
@@ -69,7 +69,7 @@ describe("the Prometheus scrape output", () => {
   });
 
   test("two telemetry instances in one process count independently", async () => {
-    const [one, other] = [silent(), silent()];
+    const [one, other] = [silentTelemetry(), silentTelemetry()];
     one.metrics.refused.with("readQueueMax").add();
     const { body } = await other.scrape();
     expect(valueOf(body, "refused", ["readQueueMax"])).toBeUndefined();

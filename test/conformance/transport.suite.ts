@@ -14,7 +14,7 @@ export interface TransportWorld {
   /** Opens a node's transport, for the first time or again. */
   start(node: NodeId, handler: RequestHandler): Promise<Transport>;
   /** How many requests this node rejected because of the given limit. */
-  refusals(node: NodeId, bound: string): number;
+  refusals(node: NodeId, limit: string): number;
   now(): number;
   /** Lets time pass until the condition holds; fails the test when it never does. */
   until(what: string, condition: () => boolean): Promise<void>;
@@ -24,8 +24,8 @@ export interface TransportWorld {
 
 type SendResponse = Parameters<RequestHandler>[1];
 
-const ONE = parseNodeId("n1");
-const TWO = parseNodeId("n2");
+const N1 = parseNodeId("n1");
+const N2 = parseNodeId("n2");
 const LIMITS: TransportLimits = { peerInFlightMax: 200, peerSilenceMs: 240 };
 const LONG_MS = 60_000;
 const MiB = 1024 * 1024;
@@ -39,30 +39,31 @@ export function transportSuite(
     let world: TransportWorld;
     let one: Transport;
     /** Requests that n2 has received but not yet responded to. */
-    let held: { payload: Uint8Array; answer: SendResponse }[];
+    let pending: { payload: Uint8Array; respond: SendResponse }[];
 
     beforeEach(async () => {
-      world = await makeWorld([ONE, TWO], LIMITS);
-      held = [];
+      world = await makeWorld([N1, N2], LIMITS);
+      pending = [];
     });
 
     afterEach(() => world.close());
 
-    const hold: RequestHandler = (payload, answer) => void held.push({ payload, answer });
-    const echo: RequestHandler = (payload, answer) => answer((writer) => writer.bytes(payload));
-    const ignore: RequestHandler = () => {
+    const holdRequest: RequestHandler = (payload, respond) =>
+      void pending.push({ payload, respond });
+    const echo: RequestHandler = (payload, respond) => respond((writer) => writer.bytes(payload));
+    const failOnRequest: RequestHandler = () => {
       throw new Error("this node should receive no requests");
     };
 
     async function startBoth(handler: RequestHandler): Promise<Transport> {
-      one = await world.start(ONE, ignore);
-      const two = await world.start(TWO, handler);
+      one = await world.start(N1, failOnRequest);
+      const two = await world.start(N2, handler);
       await connected();
       return two;
     }
 
     function connected(): Promise<void> {
-      return world.until("n1 is connected to n2", () => one.peerState(TWO).kind === "connected");
+      return world.until("n1 is connected to n2", () => one.peerState(N2).kind === "connected");
     }
 
     /** Sends a request and returns the array that collects its replies. */
@@ -72,7 +73,7 @@ export function transportSuite(
       isLongPoll = false,
     ): Reply[] {
       const replies: Reply[] = [];
-      one.send(TWO, {
+      one.send(N2, {
         deadline: world.now() + deadlineMs,
         isLongPoll,
         encode: (writer) => writer.bytes(typeof payload === "string" ? utf8(payload) : payload),
@@ -86,8 +87,8 @@ export function transportSuite(
     }
 
     test("delivers a request and its response unchanged", async () => {
-      await startBoth((payload, answer) =>
-        answer((writer) => {
+      await startBoth((payload, respond) =>
+        respond((writer) => {
           writer.u16(payload.byteLength);
           writer.bytes(payload);
         }),
@@ -100,9 +101,9 @@ export function transportSuite(
 
     test("delivers empty requests and empty responses", async () => {
       const seen: number[] = [];
-      await startBoth((payload, answer) => {
+      await startBoth((payload, respond) => {
         seen.push(payload.byteLength);
-        answer(() => {});
+        respond(() => {});
       });
       const replies = sendRequest(new Uint8Array(0));
       await waitForReply(replies);
@@ -114,7 +115,7 @@ export function transportSuite(
       await startBoth(echo);
       let calls = 0;
       const replies: Reply[] = [];
-      one.send(TWO, {
+      one.send(N2, {
         deadline: world.now() + LONG_MS,
         encode: (writer) => {
           calls += 1;
@@ -128,23 +129,25 @@ export function transportSuite(
     });
 
     test("matches 150 concurrent requests to responses sent in reverse order", async () => {
-      await startBoth(hold);
+      await startBoth(holdRequest);
       const requests = Array.from({ length: 150 }, (_, i) => sendRequest(`request ${i}`));
-      await world.until("all requests have arrived", () => held.length === requests.length);
-      for (const { payload, answer } of held.toReversed()) {
-        answer((writer) => writer.bytes(utf8(`answer to ${utf8Text(payload)}`)));
+      await world.until("all requests have arrived", () => pending.length === requests.length);
+      for (const { payload, respond } of pending.toReversed()) {
+        respond((writer) => writer.bytes(utf8(`answer to ${utf8Text(payload)}`)));
       }
-      await world.until("every request has a reply", () => requests.every((replies) => replies.length > 0));
+      await world.until("every request has a reply", () =>
+        requests.every((replies) => replies.length > 0),
+      );
       const texts = requests.map((replies) => replies.map((reply) => utf8Text(bytesOf(reply))));
       expect(texts).toEqual(requests.map((_, i) => [`answer to request ${i}`]));
     });
 
     test("loses, duplicates or mismatches no response when both nodes send requests", async () => {
-      one = await world.start(ONE, echo);
-      const two = await world.start(TWO, echo);
+      one = await world.start(N1, echo);
+      const two = await world.start(N2, echo);
       await world.until(
         "both are connected",
-        () => one.peerState(TWO).kind === "connected" && two.peerState(ONE).kind === "connected",
+        () => one.peerState(N2).kind === "connected" && two.peerState(N1).kind === "connected",
       );
       const replies = new Map<string, Reply[]>();
       const next = (transport: Transport, to: NodeId, name: string, left: number): void => {
@@ -162,8 +165,8 @@ export function transportSuite(
       const chains = 10;
       const rounds = 30;
       for (let chain = 0; chain < chains; chain++) {
-        next(one, TWO, `n1/${chain}`, rounds - 1);
-        next(two, ONE, `n2/${chain}`, rounds - 1);
+        next(one, N2, `n1/${chain}`, rounds - 1);
+        next(two, N1, `n2/${chain}`, rounds - 1);
       }
       const total = 2 * chains * rounds;
       await world.until(
@@ -194,7 +197,9 @@ export function transportSuite(
       const first = sendRequest("the first answer");
       await waitForReply(first);
       const more = Array.from({ length: 50 }, (_, i) => sendRequest(pattern(5_000, i)));
-      await world.until("every request has a reply", () => more.every((replies) => replies.length > 0));
+      await world.until("every request has a reply", () =>
+        more.every((replies) => replies.length > 0),
+      );
       expect(utf8Text(bytesOf(first[0]))).toBe("the first answer");
       for (const [i, replies] of more.entries()) {
         expect(compareBytes(bytesOf(replies[0]), pattern(5_000, i))).toBe(0);
@@ -202,9 +207,9 @@ export function transportSuite(
     });
 
     test("a request to a peer that never started fails synchronously as not-sent", async () => {
-      one = await world.start(ONE, ignore);
+      one = await world.start(N1, failOnRequest);
       expect(sendRequest("hello")).toEqual([{ kind: "not-sent" }]);
-      expect(one.peerState(TWO)).toMatchObject({ kind: "unreachable" });
+      expect(one.peerState(N2)).toMatchObject({ kind: "unreachable" });
     });
 
     test("a request to an unknown node id fails synchronously as not-sent", async () => {
@@ -221,13 +226,15 @@ export function transportSuite(
     });
 
     test("when a peer stops, each request in flight ends once as unknown, and later ones are not-sent", async () => {
-      const two = await startBoth(hold);
+      const two = await startBoth(holdRequest);
       const requests = Array.from({ length: 20 }, (_, i) => sendRequest(`request ${i}`));
-      await world.until("all requests have arrived", () => held.length === requests.length);
+      await world.until("all requests have arrived", () => pending.length === requests.length);
       await two.close();
-      await world.until("every request has a reply", () => requests.every((replies) => replies.length > 0));
-      for (const { answer } of held) answer((writer) => writer.u8(1));
-      expect(one.peerState(TWO).kind).toBe("unreachable");
+      await world.until("every request has a reply", () =>
+        requests.every((replies) => replies.length > 0),
+      );
+      for (const { respond } of pending) respond((writer) => writer.u8(1));
+      expect(one.peerState(N2).kind).toBe("unreachable");
       expect(sendRequest("too late")).toEqual([{ kind: "not-sent" }]);
       for (const replies of requests) {
         expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
@@ -235,61 +242,63 @@ export function transportSuite(
     });
 
     test("reconnects automatically to a restarted peer", async () => {
-      const first = await startBoth(hold);
+      const first = await startBoth(holdRequest);
       const lost = sendRequest("lost");
-      await world.until("it has arrived", () => held.length === 1);
+      await world.until("it has arrived", () => pending.length === 1);
       await first.close();
       await waitForReply(lost);
-      await world.start(TWO, echo);
+      await world.start(N2, echo);
       await connected();
       const replies = sendRequest("again");
       await waitForReply(replies);
       expect(utf8Text(bytesOf(replies[0]))).toBe("again");
       // A response from the stopped process is dropped.
-      held[0]?.answer((writer) => writer.bytes(utf8("a ghost")));
+      pending[0]?.respond((writer) => writer.bytes(utf8("a ghost")));
       expect(lost).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
     });
 
     test("with 200 requests in flight, more are rejected and counted until a response frees a slot", async () => {
-      await startBoth(hold);
+      await startBoth(holdRequest);
       const requests = Array.from({ length: LIMITS.peerInFlightMax }, () => sendRequest("request"));
       expect(requests.flat()).toEqual([]);
-      expect(world.refusals(ONE, "peerInFlightMax")).toBe(0);
+      expect(world.refusals(N1, "peerInFlightMax")).toBe(0);
       expect(sendRequest("one too many")).toEqual([{ kind: "not-sent", isBusy: true }]);
       expect(sendRequest("and another")).toEqual([{ kind: "not-sent", isBusy: true }]);
-      expect(world.refusals(ONE, "peerInFlightMax")).toBe(2);
-      await world.until("all requests have arrived", () => held.length === requests.length);
-      held[5]?.answer((writer) => writer.u8(1));
+      expect(world.refusals(N1, "peerInFlightMax")).toBe(2);
+      await world.until("all requests have arrived", () => pending.length === requests.length);
+      pending[5]?.respond((writer) => writer.u8(1));
       await world.until("one request has a reply", () => requests.flat().length === 1);
       expect(sendRequest("room")).toEqual([]);
-      expect(one.peerState(TWO).kind).toBe("connected");
+      expect(one.peerState(N2).kind).toBe("connected");
     });
 
     test("an expired request ends as unknown without affecting others, and its late response is dropped", async () => {
-      await startBoth(hold);
+      await startBoth(holdRequest);
       const late = sendRequest("late", LIMITS.peerSilenceMs / 8);
       const longRequest = sendRequest("patient");
-      await world.until("both have arrived", () => held.length === 2);
+      await world.until("both have arrived", () => pending.length === 2);
       await waitForReply(late);
       expect(late).toEqual([{ kind: "unknown", reason: "deadline" }]);
       expect(longRequest).toEqual([]);
-      for (const { answer } of held) answer((writer) => writer.u8(1));
+      for (const { respond } of pending) respond((writer) => writer.u8(1));
       await waitForReply(longRequest);
       expect(longRequest[0]?.kind).toBe("payload");
       expect(late).toHaveLength(1);
     });
 
     test("disconnects a peer that is silent while requests are in flight", async () => {
-      await startBoth(hold);
+      await startBoth(holdRequest);
       const requests = [sendRequest("one"), sendRequest("two")];
-      await world.until("every request has a reply", () => requests.every((replies) => replies.length > 0));
+      await world.until("every request has a reply", () =>
+        requests.every((replies) => replies.length > 0),
+      );
       for (const replies of requests) {
         expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
       }
     });
 
     test("disconnects a silent peer even if every request has a short deadline", async () => {
-      await startBoth(hold);
+      await startBoth(holdRequest);
       const giveUpAt = world.now() + 8 * LIMITS.peerSilenceMs;
       const ended: Reply[] = [];
       while (!ended.some(isLost) && world.now() < giveUpAt) {
@@ -301,9 +310,9 @@ export function transportSuite(
     });
 
     test("one slow request does not trigger the silence timeout while others get responses", async () => {
-      await startBoth((payload, answer) => {
-        if (utf8Text(payload) === "slow") held.push({ payload, answer });
-        else answer((writer) => writer.bytes(payload));
+      await startBoth((payload, respond) => {
+        if (utf8Text(payload) === "slow") pending.push({ payload, respond });
+        else respond((writer) => writer.bytes(payload));
       });
       const slow = sendRequest("slow");
       const until = world.now() + 3 * LIMITS.peerSilenceMs;
@@ -313,34 +322,34 @@ export function transportSuite(
         expect(quick[0]?.kind).toBe("payload");
       }
       expect(slow).toEqual([]);
-      held[0]?.answer((writer) => writer.u8(1));
+      pending[0]?.respond((writer) => writer.u8(1));
       await waitForReply(slow);
       expect(slow[0]?.kind).toBe("payload");
     });
 
     test("a pending long poll does not trigger the silence timeout", async () => {
-      await startBoth(hold);
+      await startBoth(holdRequest);
       const [poll, other] = [sendRequest("poll", LONG_MS, true), sendRequest("other")];
-      await world.until("both have arrived", () => held.length === 2);
-      held[1]?.answer((writer) => writer.u8(1));
+      await world.until("both have arrived", () => pending.length === 2);
+      pending[1]?.respond((writer) => writer.u8(1));
       await waitForReply(other);
       await world.elapse(3 * LIMITS.peerSilenceMs);
-      held[0]?.answer((writer) => writer.u8(1));
+      pending[0]?.respond((writer) => writer.u8(1));
       await waitForReply(poll);
       expect(poll[0]?.kind).toBe("payload");
     });
 
     test("close() fails each request in flight once as unknown, and later ones as not-sent", async () => {
-      await startBoth(hold);
+      await startBoth(holdRequest);
       const requests = Array.from({ length: 20 }, (_, i) => sendRequest(`request ${i}`));
-      await world.until("all requests have arrived", () => held.length === requests.length);
+      await world.until("all requests have arrived", () => pending.length === requests.length);
       await one.close();
-      for (const { answer } of held) answer((writer) => writer.u8(1));
+      for (const { respond } of pending) respond((writer) => writer.u8(1));
       for (const replies of requests) {
         expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
       }
       expect(sendRequest("closed")).toEqual([{ kind: "not-sent" }]);
-      expect(one.peerState(TWO).kind).toBe("unreachable");
+      expect(one.peerState(N2).kind).toBe("unreachable");
     });
   });
 }

@@ -38,7 +38,7 @@ transportSuite("in process", async (nodes, limits) => {
       await transport.open({ handler, layout: () => layout });
       return transport;
     },
-    refusals: (node, bound) => telemetries.get(node)?.count("refused", bound) ?? 0,
+    refusals: (node, limit) => telemetries.get(node)?.count("refused", limit) ?? 0,
     now: () => time.now(),
     until: (_what, condition) => time.runUntil(condition),
     elapse: (ms) => time.advance(ms),
@@ -53,9 +53,9 @@ describe.skipIf(!needs("openssl"))("with certificates", () => {
   let certificates: Certificates | undefined;
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    const authority = CertificateAuthority.create(folder, "authority");
-    const { cert, key } = authority.issue("IP:127.0.0.1");
-    const files = { tlsCert: cert, tlsKey: key, tlsCa: authority.ca };
+    const testCa = CertificateAuthority.create(folder, "authority");
+    const { cert, key } = testCa.issue("IP:127.0.0.1");
+    const files = { tlsCert: cert, tlsKey: key, tlsCa: testCa.ca };
     const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };
     certificates = await Certificates.open(files, modules);
   });
@@ -84,7 +84,7 @@ async function socketWorld(
       telemetries.set(node, telemetry);
       return transport;
     },
-    refusals: (node, bound) => telemetries.get(node)?.count("refused", bound) ?? 0,
+    refusals: (node, limit) => telemetries.get(node)?.count("refused", limit) ?? 0,
     now: () => tickClock.now(),
     until,
     elapse: (ms) => sleep(ms),

@@ -120,7 +120,7 @@ beforeEach(() => {
   folder = temporaryFolder();
 });
 
-async function opened(name = "db"): Promise<ValueSeparatingStorage> {
+async function openStorage(name = "db"): Promise<ValueSeparatingStorage> {
   return new ValueSeparatingStorage(await LevelStorage.open(join(folder, name)), {
     isFinal: () => true,
   });
@@ -141,10 +141,10 @@ async function statesOf(storage: Storage, keys: readonly string[]): Promise<read
 
 test("LevelDB: a truncated log never yields a partial separated record", async () => {
   const keys = ["a", "b"];
-  const written = await opened();
-  for (const at of [1, 2]) {
+  const written = await openStorage();
+  for (const timeMs of [1, 2]) {
     for (const name of keys) {
-      const { key, record } = writeOf(name, VALUE, at);
+      const { key, record } = writeOf(name, VALUE, timeMs);
       await written.batch([{ key, value: record.bytes }], SYNC);
     }
   }
@@ -156,7 +156,7 @@ test("LevelDB: a truncated log never yields a partial separated record", async (
     const log = (await readdir(join(folder, name))).find((file) => file.endsWith(".log")) ?? "";
     const path = join(folder, name, log);
     await truncate(path, Math.floor(((await stat(path)).size * eighths) / 8));
-    const storage = await opened(name);
+    const storage = await openStorage(name);
     found.push((await statesOf(storage, keys)).join());
     await storage.close();
   }
@@ -166,7 +166,7 @@ test("LevelDB: a truncated log never yields a partial separated record", async (
 
 test("LevelDB: a corrupt value block affects only its own records, and scans continue past it", async () => {
   const keys = Array.from({ length: 60 }, (_, i) => `k${i}`);
-  const written = await opened();
+  const written = await openStorage();
   const writes = keys.map((name) => {
     const { key, record } = writeOf(name, VALUE, 7);
     return { key, value: record.bytes };
@@ -180,7 +180,7 @@ test("LevelDB: a corrupt value block affects only its own records, and scans con
   const bytes = await readFile(path);
   const middle = bytes.length >> 1;
   await writeFile(path, bytes.fill(0xa5, middle, middle + 40));
-  const storage = await opened();
+  const storage = await openStorage();
   const states = await statesOf(storage, keys);
   const intact = states.filter((state) => state === 7).length;
   expect(new Set(states)).toEqual(new Set([7, "corruption"]));

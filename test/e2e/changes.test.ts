@@ -3,11 +3,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { EventSource } from "undici";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
-import { describeFronts } from "../support/front/fronts.ts";
-import { startFront } from "../support/front/front.ts";
+import { describeEachProxy } from "../support/proxy/each-proxy.ts";
+import { startProxy } from "../support/proxy/proxy.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
-import { RealKv, waitFor } from "../support/processes/real-kv.ts";
+import { Subprocess, waitFor } from "../support/processes/real-kv.ts";
 
 interface Line {
   readonly key: string;
@@ -21,8 +21,8 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: 20_000 });
   await waitFor("the new cluster to be finalised", async () => {
-    const made = client.admin.putBucket("news", { changes: "on" });
-    return made.catch(() => undefined);
+    const created = client.admin.putBucket("news", { changes: "on" });
+    return created.catch(() => undefined);
   });
 });
 afterAll(async () => {
@@ -30,12 +30,12 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-function watch(...flags: readonly string[]): RealKv {
+function watch(...flags: readonly string[]): Subprocess {
   const env = { KV_ENDPOINTS: cluster.urls.join(",") };
-  return new RealKv(["watch", "-b", "news", "-o", "jsonl", ...flags], { env });
+  return new Subprocess(["watch", "-b", "news", "-o", "jsonl", ...flags], { env });
 }
 
-function linesOf({ stdout }: RealKv): readonly Line[] {
+function linesOf({ stdout }: Subprocess): readonly Line[] {
   const complete = stdout.slice(0, stdout.lastIndexOf("\n") + 1).trimEnd();
   return complete === "" ? [] : complete.split("\n").map((line) => JSON.parse(line) as Line);
 }
@@ -93,12 +93,12 @@ test("kv watch misses no change while each node is killed in turn, and resumes f
   expect((await second.ended).exitCode).toBe(130);
 });
 
-describeFronts("a browser's EventSource", (program) => {
+describeEachProxy("a browser's EventSource", (program) => {
   test("receives each change on one connection, after a silence longer than the proxy's read timeout", async () => {
     const [kv1 = "", kv2 = "", kv3 = ""] = cluster.urls.map((url) => new URL(url).host);
     const upstreams = [kv1, kv2, kv3] as const;
-    const front = await startFront(program, { upstreams, readTimeoutMs: 500 });
-    const source = new EventSource(`${front.url}/v1/changes/news?prefix=sse/&since=now`);
+    const proxy = await startProxy(program, { upstreams, readTimeoutMs: 500 });
+    const source = new EventSource(`${proxy.url}/v1/changes/news?prefix=sse/&since=now`);
     try {
       const received: string[] = [];
       let connections = 0;
@@ -113,7 +113,7 @@ describeFronts("a browser's EventSource", (program) => {
       expect([received.length, connections]).toEqual([2, 1]);
     } finally {
       source.close();
-      await front.stop();
+      await proxy.stop();
     }
   });
 });

@@ -28,22 +28,22 @@ describe.skipIf(!needs("openssl"))(
     const originalDispatcher = getGlobalDispatcher();
     let folder: string;
     let cluster: Cluster;
-    let operator: string;
-    let reader: string;
+    let operatorToken: string;
+    let readerToken: string;
 
     beforeAll(async () => {
       folder = await mkdtemp(folderPrefix("test"));
-      const authority = CertificateAuthority.create(folder, "authority");
-      setGlobalDispatcher(new Agent({ connect: { ca: await readFile(authority.ca, "utf8") } }));
-      const { cert, key } = authority.issue("IP:127.0.0.1");
-      const tls = { KV_TLS_CA: authority.ca, KV_TLS_CERT: cert, KV_TLS_KEY: key };
+      const testCa = CertificateAuthority.create(folder, "authority");
+      setGlobalDispatcher(new Agent({ connect: { ca: await readFile(testCa.ca, "utf8") } }));
+      const { cert, key } = testCa.issue("IP:127.0.0.1");
+      const tls = { KV_TLS_CA: testCa.ca, KV_TLS_CERT: cert, KV_TLS_KEY: key };
       cluster = await startCluster({ nodes: 3, nodeEnv: () => tls });
       await fetch(`${cluster.node("n1").url}/v1/buckets/carts`, { method: "PUT", body: "{}" });
       const users = join(folder, "users.json");
-      const addUser = async (...about: readonly string[]): Promise<string> =>
-        (await kv(["user", "add", ...about, "--users", users])).stdout.toString().trim();
-      operator = await addUser("ann", "--role", "operator");
-      reader = await addUser("shop", "--role", "reader", "--buckets", "carts");
+      const addUser = async (...args: readonly string[]): Promise<string> =>
+        (await kv(["user", "add", ...args, "--users", users])).stdout.toString().trim();
+      operatorToken = await addUser("ann", "--role", "operator");
+      readerToken = await addUser("shop", "--role", "reader", "--buckets", "carts");
       await cluster.node("n1").restart({ env: { KV_USERS: users } });
       await cluster.node("n2").restart({ env: { KV_USERS: users, KV_CONSOLE: "off" } });
       await cluster.node("n3").kill();
@@ -66,23 +66,23 @@ describe.skipIf(!needs("openssl"))(
         (await (await get("n1", "/v1/usage", token)).json()) as ClusterUsage;
       const metricsOf = async (token: string): Promise<readonly string[] | null> =>
         (await (await get("n1", "/metrics", token)).text()).match(/^kv_(bucket|stored)_keys.*/gm);
-      const headers = { authorization: `Bearer ${operator}` };
+      const headers = { authorization: `Bearer ${operatorToken}` };
       const url = `${cluster.node("n1").url}/v1/kv/default/k`;
       const put = async () => (await fetch(url, { method: "PUT", body: "v", headers })).status;
       await expect.poll(put, { timeout: 30_000 }).toBe(204);
       await expect
-        .poll(() => usageOf(operator), { timeout: 30_000 })
+        .poll(() => usageOf(operatorToken), { timeout: 30_000 })
         .toMatchObject({
           partial: true,
           buckets: [{ name: "carts" }, { name: "default", keys: 1, bytes: 2 }],
           nodes: [{ keys: 1 }, { keys: 1 }, { keys: null, reason: "it is unreachable" }],
         });
-      expect(await usageOf(reader)).toMatchObject({
+      expect(await usageOf(readerToken)).toMatchObject({
         buckets: [{ name: "carts", keys: 0 }],
         nodes: [{ keys: 0 }, { keys: 0 }, { keys: null }],
       });
-      expect(await metricsOf(operator)).toContain('kv_bucket_keys{bucket="default"} 1');
-      expect(await metricsOf(reader)).toEqual(['kv_bucket_keys{bucket="carts"} 0']);
+      expect(await metricsOf(operatorToken)).toContain('kv_bucket_keys{bucket="default"} 1');
+      expect(await metricsOf(readerToken)).toEqual(['kv_bucket_keys{bucket="carts"} 0']);
     });
 
     test("the pages need no token, but their data does", async () => {
@@ -92,7 +92,7 @@ describe.skipIf(!needs("openssl"))(
     });
 
     test("/v1/nodes reports the state of every node, and only the buckets that the user may access", async () => {
-      const { node, nodes } = await nodesOf("n1", operator);
+      const { node, nodes } = await nodesOf("n1", operatorToken);
       expect(node).toBe("n1");
       expect(nodes).toMatchObject([
         { node: "n1", state: "ready", reason: null, status: { node: "n1" } },
@@ -103,8 +103,12 @@ describe.skipIf(!needs("openssl"))(
         (await nodesOf("n1", token)).nodes.map(({ status }) =>
           status?.buckets?.map(({ name }) => name),
         );
-      expect(await visibleBuckets(operator)).toEqual([["default", "carts"], undefined, undefined]);
-      expect(await visibleBuckets(reader)).toEqual([["carts"], undefined, undefined]);
+      expect(await visibleBuckets(operatorToken)).toEqual([
+        ["default", "carts"],
+        undefined,
+        undefined,
+      ]);
+      expect(await visibleBuckets(readerToken)).toEqual([["carts"], undefined, undefined]);
     });
 
     test("a node with --console off serves no pages, but still serves /v1/nodes", async () => {
@@ -114,7 +118,7 @@ describe.skipIf(!needs("openssl"))(
         { code: "route-not-found" },
       ]);
       expect((await get("n2", "/console/icon.svg")).status).toBe(404);
-      expect((await nodesOf("n2", operator)).nodes.map(({ state }) => state)).toEqual([
+      expect((await nodesOf("n2", operatorToken)).nodes.map(({ state }) => state)).toEqual([
         "ready",
         "ready",
         "unreachable",
@@ -133,13 +137,13 @@ describe.skipIf(!needs("openssl"))(
           await page.getByLabel("Token").fill("wrong");
           await page.getByRole("button", { name: "Log in" }).click();
           await page.getByText("Invalid token").waitFor();
-          await page.getByLabel("Token").fill(reader);
+          await page.getByLabel("Token").fill(readerToken);
           await page.getByRole("button", { name: "Log in" }).click();
           await page.getByText("carts").first().waitFor();
           expect(await page.getByText("default", { exact: true }).count()).toBe(0);
           await page.getByTitle("Logged in as shop (reader)").waitFor();
           const { url } = cluster.node("n1");
-          const headers = { authorization: `Bearer ${operator}` };
+          const headers = { authorization: `Bearer ${operatorToken}` };
           await fetch(`${url}/v1/kv/carts/k`, { method: "PUT", body: "v", headers });
           await page.goto(`${url}/#/keys/carts/k`);
           await page.getByRole("button", { name: "Download" }).waitFor();
@@ -165,7 +169,7 @@ describe.skipIf(!needs("openssl"))(
           await page.goto(cluster.node("n1").url);
           const statuses = await page.evaluate(
             `(async () => {
-          const headers = { authorization: ${JSON.stringify(`Bearer ${operator}`)} };
+          const headers = { authorization: ${JSON.stringify(`Bearer ${operatorToken}`)} };
           const body = JSON.stringify({ operations: [{ op: "put", key: "k", value: "v" }] });
           const asked = [
             await fetch("v1/nodes", { headers }),

@@ -15,15 +15,15 @@ describe.skipIf(!needs("openssl"))("three members and a coordinator-only node, w
 
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    const authority = CertificateAuthority.create(folder, "authority");
-    const { cert, key } = authority.issue("IP:127.0.0.1");
-    env = { KV_CA: authority.ca, KV_CERT: cert, KV_KEY: key };
-    setGlobalDispatcher(new Agent({ connect: { ca: await readFile(authority.ca, "utf8") } }));
+    const testCa = CertificateAuthority.create(folder, "authority");
+    const { cert, key } = testCa.issue("IP:127.0.0.1");
+    env = { KV_CA: testCa.ca, KV_CERT: cert, KV_KEY: key };
+    setGlobalDispatcher(new Agent({ connect: { ca: await readFile(testCa.ca, "utf8") } }));
     cluster = await startCluster({
       nodes: 3,
       coordinators: 1,
       nodeEnv: () => ({
-        KV_TLS_CA: authority.ca,
+        KV_TLS_CA: testCa.ca,
         KV_TLS_CERT: cert,
         KV_TLS_KEY: key,
       }),

@@ -3,9 +3,13 @@
 // Exit codes of kv: 2 = usage error, 3 = not found, 4 = conflict, 6 = outcome unknown.
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
-import { formerRelease, needsFormer, RELEASE_0_5_0 } from "../support/former/release.ts";
-import { startFront } from "../support/front/front.ts";
-import { describeFronts } from "../support/front/fronts.ts";
+import {
+  previousRelease,
+  needsPreviousReleases,
+  RELEASE_0_5_0,
+} from "../support/previous-release/release.ts";
+import { startProxy } from "../support/proxy/proxy.ts";
+import { describeEachProxy } from "../support/proxy/each-proxy.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
@@ -57,12 +61,12 @@ describe("counters and TTLs on three nodes", () => {
       timeoutMs: TIMEOUT_MS,
       exclusiveWriteIds: true,
     });
-    const order = (i: number, sender = owner) =>
+    const countOrder = (i: number, sender = owner) =>
       sender.increment("orders", { bucket, writeId: `order-${i}` });
-    await order(0);
-    await Promise.all(Array.from({ length: 1_099 }, (_, i) => order(i + 1)));
+    await countOrder(0);
+    await Promise.all(Array.from({ length: 1_099 }, (_, i) => countOrder(i + 1)));
     for (const sender of [owner, client])
-      await expect(order(0, sender)).rejects.toMatchObject({ code: "increment-unknown" });
+      await expect(countOrder(0, sender)).rejects.toMatchObject({ code: "increment-unknown" });
     expect(await run("incr", "orders", "--write-id", "order-0")).toEqual([
       6,
       expect.stringContaining("--new-write-id"),
@@ -142,18 +146,18 @@ describe("counters and TTLs on three nodes", () => {
   });
 });
 
-describeFronts("increments without write ids through the proxy", (program) => {
+describeEachProxy("increments without write ids through the proxy", (program) => {
   test("each increment is applied once although the key's proposer is killed", async () => {
     const key = `hits-${program.program}`;
     const [a = "", b = "", c = ""] = cluster.urls.map((url) => new URL(url).host);
-    const front = await startFront(program, { upstreams: [a, b, c] });
-    onTestFinished(() => front.stop());
+    const proxy = await startProxy(program, { upstreams: [a, b, c] });
+    onTestFinished(() => proxy.stop());
     const { preferenceList } = await client.locate(key, { bucket });
     const results: number[] = [];
     let unknown = 0;
     const countTo = async (goal: number): Promise<void> => {
       while (results.length < goal) {
-        const url = `${front.url}/v1/kv/${bucket}/${key}?increment=1`;
+        const url = `${proxy.url}/v1/kv/${bucket}/${key}?increment=1`;
         const response = await fetch(url, { method: "POST" });
         const body = await response.text();
         if (response.ok) results.push(Number(body));
@@ -174,24 +178,26 @@ describeFronts("increments without write ids through the proxy", (program) => {
   });
 });
 
-test.skipIf(!needsFormer())(
+test.skipIf(!needsPreviousReleases())(
   "increment and touch on a 0.5.0 node fail with an error that names the required release",
   async () => {
-    await using former = await startCluster({
+    await using previous = await startCluster({
       nodes: 1,
-      main: () => formerRelease(RELEASE_0_5_0).main,
+      main: () => previousRelease(RELEASE_0_5_0).main,
     });
-    await using old = new KvClient({ endpoints: former.urls, timeoutMs: TIMEOUT_MS });
-    await old.putBucket(bucket, { mode: "strong" });
-    await old.put("k", "1", { bucket });
+    await using oldNodeClient = new KvClient({ endpoints: previous.urls, timeoutMs: TIMEOUT_MS });
+    await oldNodeClient.putBucket(bucket, { mode: "strong" });
+    await oldNodeClient.put("k", "1", { bucket });
     const error = {
       message: expect.stringContaining("needs release 0.6.0"),
       outcome: "not-applied",
     };
-    await expect(old.increment("k", { bucket })).rejects.toMatchObject(error);
-    await expect(old.touch("k", { bucket, ttlSeconds: 1 })).rejects.toMatchObject(error);
-    expect(await old.batch([{ op: "increment", bucket, key: "k" }])).toMatchObject([{ error }]);
-    expect((await old.get("k", { bucket })).text()).toBe("1");
-    expect(await old.delete("k", { bucket })).not.toHaveProperty("removed");
+    await expect(oldNodeClient.increment("k", { bucket })).rejects.toMatchObject(error);
+    await expect(oldNodeClient.touch("k", { bucket, ttlSeconds: 1 })).rejects.toMatchObject(error);
+    expect(await oldNodeClient.batch([{ op: "increment", bucket, key: "k" }])).toMatchObject([
+      { error },
+    ]);
+    expect((await oldNodeClient.get("k", { bucket })).text()).toBe("1");
+    expect(await oldNodeClient.delete("k", { bucket })).not.toHaveProperty("removed");
   },
 );

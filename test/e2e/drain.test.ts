@@ -2,8 +2,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster, ClusterOptions } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { KeepAliveConnection } from "../support/http/kept-connection.ts";
-import type { KeepAliveResponse } from "../support/http/kept-connection.ts";
+import { KeepAliveConnection } from "../support/http/keep-alive-connection.ts";
+import type { KeepAliveResponse } from "../support/http/keep-alive-connection.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 
 const CONNECTIONS = 1_000;
@@ -17,7 +17,7 @@ const MiB = 1024 * 1024;
 const PUT_LARGE = `PUT /v1/kv/default/k HTTP/1.1\r\nHost: kv\r\nContent-Length: ${MiB}\r\n\r\n${"v".repeat(MiB)}`;
 /** More than the sockets' buffers hold. */
 const LARGE_READS = 16;
-const CLOSING = /^connection: close$/m;
+const CONNECTION_CLOSE = /^connection: close$/m;
 
 let cluster: Cluster | undefined;
 const connections: KeepAliveConnection[] = [];
@@ -68,8 +68,8 @@ const waitForMetric = (node: ClusterNode | undefined, line: string): Promise<tru
     return (await response.text()).split("\n").includes(line) || undefined;
   });
 
-const statusOf = (answer: KeepAliveResponse | undefined): number | "closed" =>
-  answer?.status ?? "closed";
+const statusOf = (response: KeepAliveResponse | undefined): number | "closed" =>
+  response?.status ?? "closed";
 
 describe("a draining node", () => {
   test(`exits cleanly although ${CONNECTIONS} clients keep idle connections open`, async () => {
@@ -106,9 +106,9 @@ describe("a draining node", () => {
     n1?.signal("SIGTERM");
     await waitForDrain(n1);
     n2?.resume();
-    const answer = await writer.nextResponse();
-    expect(answer?.status).toBe(204);
-    expect(answer?.head).toMatch(CLOSING);
+    const response = await writer.nextResponse();
+    expect(response?.status).toBe(204);
+    expect(response?.head).toMatch(CONNECTION_CLOSE);
     expect(await n1?.ended()).toEqual(CLEAN_EXIT);
   });
 
@@ -127,13 +127,13 @@ describe("a draining node", () => {
     reader.pause();
     reader.send(GET.repeat(LARGE_READS));
     await waitForMetric(node, `kv_requests_total{op="read",mode="lww",result="ok"} ${LARGE_READS}`);
-    const ending = node?.stop();
+    const stopping = node?.stop();
     await waitForDrain(node);
     reader.resume();
     await reader.closed();
     expect(reader.received.split("HTTP/1.1 200 ")).toHaveLength(LARGE_READS + 1);
     expect(reader.received.length).toBeGreaterThan(LARGE_READS * MiB);
-    expect(await ending).toEqual(CLEAN_EXIT);
+    expect(await stopping).toEqual(CLEAN_EXIT);
   });
 
   test(`fails /readyz but keeps serving new and existing connections for --drain-notice-ms`, async () => {
@@ -149,7 +149,7 @@ describe("a draining node", () => {
     const [ready, ...served] = responses;
     expect([ready?.status, ready?.body]).toEqual([503, expect.stringContaining("draining")]);
     expect(new Set(served.map(statusOf))).toEqual(new Set([200, 204]));
-    for (const answer of responses) expect(answer?.head).toMatch(CLOSING);
+    for (const response of responses) expect(response?.head).toMatch(CONNECTION_CLOSE);
     for (const connection of idle) await connection.closed();
     expect(await node?.ended()).toEqual(CLEAN_EXIT);
   });

@@ -11,8 +11,12 @@ import {
   openSocketCount,
   sendMalformedInputs,
   tally,
-} from "../support/processes/barrage.ts";
-import type { ParsedResponse, MalformedInput, InputResult } from "../support/processes/barrage.ts";
+} from "../support/processes/malformed-input.ts";
+import type {
+  ParsedResponse,
+  MalformedInput,
+  InputResult,
+} from "../support/processes/malformed-input.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { send } from "../support/http/raw-http.ts";
@@ -26,7 +30,7 @@ const SMUGGLED = `PUT /v1/kv/default/smuggled HTTP/1.1\r\n${HOST}Content-Length:
 const PUT = `PUT /v1/kv/default/k HTTP/1.1\r\n${HOST}`;
 const GET = `GET /v1/kv/default/k HTTP/1.1\r\n${HOST}`;
 
-const from = (...texts: string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
+const oneOf = (...texts: string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
 const byte = fc.integer({ min: 0, max: 255 }).map((it) => String.fromCharCode(it));
 const bytes = (max: number) => fc.string({ unit: byte, maxLength: max });
 const sendMode = fc.oneof(
@@ -34,7 +38,7 @@ const sendMode = fc.oneof(
   { weight: 1, arbitrary: fc.constant("hold" as const) },
 );
 
-const ambiguousCodings = from(
+const ambiguousCodings = oneOf(
   "Transfer-Encoding: chunked",
   "Transfer-Encoding: Chunked",
   "Transfer-Encoding:chunked ",
@@ -55,35 +59,35 @@ const ambiguousCodings = from(
   "Transfer-Encoding: chunked\r\nTransfer-Encoding: identity",
 );
 /** By Content-Length this is one value; by chunked encoding it is an empty value and a second request. */
-const twoBodies = ambiguousCodings.chain((coding) => {
+const ambiguousBodies = ambiguousCodings.chain((coding) => {
   const body = `0\r\n\r\n${SMUGGLED}`;
   const length = `Content-Length: ${body.length}`;
-  return from(`${length}\r\n${coding}`, `${coding}\r\n${length}`).map(
+  return oneOf(`${length}\r\n${coding}`, `${coding}\r\n${length}`).map(
     (headers) => `${PUT}${headers}\r\n\r\n${body}`,
   );
 });
 
-const body5 = `12345${SMUGGLED}`;
-const FULL = String(body5.length);
-const twoLengths = from(
-  `5\r\nContent-Length: ${FULL}`,
-  `${FULL}\r\nContent-Length: 5`,
-  `5, ${FULL}`,
-  `${FULL}, 5`,
-  `+${FULL}`,
-  `-${FULL}`,
-  `0x${body5.length.toString(16)}`,
-  `${FULL}.0`,
-  `${FULL} 5`,
-  `${FULL}e0`,
+const bodyWithSmuggled = `12345${SMUGGLED}`;
+const FULL_LENGTH = String(bodyWithSmuggled.length);
+const invalidLengths = oneOf(
+  `5\r\nContent-Length: ${FULL_LENGTH}`,
+  `${FULL_LENGTH}\r\nContent-Length: 5`,
+  `5, ${FULL_LENGTH}`,
+  `${FULL_LENGTH}, 5`,
+  `+${FULL_LENGTH}`,
+  `-${FULL_LENGTH}`,
+  `0x${bodyWithSmuggled.length.toString(16)}`,
+  `${FULL_LENGTH}.0`,
+  `${FULL_LENGTH} 5`,
+  `${FULL_LENGTH}e0`,
   "99999999999999999999999999",
   "",
   " ",
-  `\x0b${FULL}`,
-).map((length) => `${PUT}Content-Length: ${length}\r\n\r\n${body5}`);
+  `\x0b${FULL_LENGTH}`,
+).map((length) => `${PUT}Content-Length: ${length}\r\n\r\n${bodyWithSmuggled}`);
 
 /** Malformed chunk sizes, after which a lenient parser could read the body as a request. */
-const chunkTricks = from(
+const chunkTricks = oneOf(
   "0x5",
   "-1",
   "+5",
@@ -97,16 +101,16 @@ const chunkTricks = from(
   `5;${"e".repeat(20_000)}`,
 ).map((size) => `${PUT}Transfer-Encoding: chunked\r\n\r\n${size}\r\n12345\r\n0\r\n\r\n`);
 
-const trailers = from("KV-Write-Id: x", "Content-Length: 0", "a: b", "a\x00: b", " folded").map(
+const trailers = oneOf("KV-Write-Id: x", "Content-Length: 0", "a: b", "a\x00: b", " folded").map(
   (field) => `${PUT}Transfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n${field}\r\n\r\n`,
 );
 
 const lineEnds = fc
-  .tuple(from("\n", "\r", "\r\r\n", "\n\r", "\x0b\r\n"), from("\n", "\r", "\r\n"))
+  .tuple(oneOf("\n", "\r", "\r\r\n", "\n\r", "\x0b\r\n"), oneOf("\n", "\r", "\r\n"))
   .map(([a, b]) => `GET /v1/kv/default/k HTTP/1.1${a}Host: n1${b}X: y${a}${b}`);
 
 const badBytes = fc
-  .tuple(from("\x00", "\x01", "\x0b", "\x7f", "\x80", "\xff", "\x1b[31m"), fc.nat(4))
+  .tuple(oneOf("\x00", "\x01", "\x0b", "\x7f", "\x80", "\xff", "\x1b[31m"), fc.nat(4))
   .map(([bad, at]) => {
     const parts = ["GET /v1/kv/default/k", " HTTP/1.1\r\nHost: n", "1\r\nX", ": y", "z\r\n\r\n"];
     return parts.map((part, index) => (index === at ? part + bad : part)).join("");
@@ -114,8 +118,8 @@ const badBytes = fc
 
 const targets = fc
   .tuple(
-    from("GET", "PUT", "DELETE", "HEAD", "OPTIONS", "TRACE", "CONNECT", "get", "G\x00T", "PRI"),
-    from(
+    oneOf("GET", "PUT", "DELETE", "HEAD", "OPTIONS", "TRACE", "CONNECT", "get", "G\x00T", "PRI"),
+    oneOf(
       "http://elsewhere/v1/kv/default/k",
       "http://n1@elsewhere:99999/metrics",
       "http:///livez",
@@ -131,16 +135,20 @@ const targets = fc
       `/v1/kv/default/k?${"x".repeat(9_000)}`,
       "\\v1\\kv\\default\\k",
     ),
-    from("HTTP/1.1", "HTTP/1.0", "HTTP/0.9", "HTTP/2.0", "HTTP/1.2", "http/1.1", "HTTP/1.1 x", ""),
+    oneOf("HTTP/1.1", "HTTP/1.0", "HTTP/0.9", "HTTP/2.0", "HTTP/1.2", "http/1.1", "HTTP/1.1 x", ""),
   )
   .map(([method, target, version]) => `${method} ${target} ${version}\r\n${HOST}\r\n`);
 
-const dots = from(".", "..", "%2e", "%2E%2e", ".%2e");
+const dots = oneOf(".", "..", "%2e", "%2E%2e", ".%2e");
 /** Dot segments, which URL libraries and proxies rewrite. The node must reject them. */
 const dotPaths = fc
-  .tuple(from("", "a/", "a%2F"), dots, from("", "/b", "/metrics", "%2fmetrics", "/..%2f../metrics"))
+  .tuple(
+    oneOf("", "a/", "a%2F"),
+    dots,
+    oneOf("", "/b", "/metrics", "%2fmetrics", "/..%2f../metrics"),
+  )
   .map(([before, dot, after]) => `${before}${dot}${after}`);
-const oddPaths = from(
+const oddPaths = oneOf(
   "%",
   "%F",
   "%FF",
@@ -161,7 +169,7 @@ const oddPaths = from(
 const getOf = (path: string): string => `GET /v1/kv/default/${path} HTTP/1.1\r\n${HOST}\r\n`;
 const key64 = fc
   .oneof(
-    from("", "=", "YQ==", "Y Q", "Y", "YR", "-_-_", "../metrics", "%2e%2e", "Lg", "Li4", "AA"),
+    oneOf("", "=", "YQ==", "Y Q", "Y", "YR", "-_-_", "../metrics", "%2e%2e", "Lg", "Li4", "AA"),
     bytes(12),
   )
   .map((path) => `GET /v1/kv64/default/${path} HTTP/1.1\r\n${HOST}\r\n`);
@@ -169,14 +177,14 @@ const key64 = fc
 const floods = fc
   .tuple(
     fc.integer({ min: 1, max: 4_500 }),
-    from("a:", "Cookie: x", "KV-Session: y", "Host: n1", "Content-Length: 0"),
+    oneOf("a:", "Cookie: x", "KV-Session: y", "Host: n1", "Content-Length: 0"),
   )
   .map(([count, header]) => `${GET}${`${header}\r\n`.repeat(count).slice(0, 200_000)}\r\n`);
 const longHeaders = fc
   .integer({ min: 10_000, max: 100_000 })
   .map((length) => `${GET}X: ${"x".repeat(length)}\r\n\r\n`);
 
-const oversized = from(
+const oversized = oneOf(
   `${PUT}Content-Length: 9999999999\r\n\r\nx`,
   `${PUT}Content-Length: 1048577\r\n\r\n${"x".repeat(1_048_577)}`,
   `${PUT}Content-Length: 1048577\r\nExpect: 100-continue\r\n\r\n`,
@@ -189,7 +197,7 @@ const oversized = from(
 const valid = `${PUT}Content-Length: 5\r\nKV-Write-Id: w\r\nContent-Type: text/plain\r\n\r\nvalue`;
 const truncated = fc.integer({ min: 0, max: valid.length - 1 }).map((at) => valid.slice(0, at));
 const mutated = fc
-  .array(fc.tuple(fc.nat(valid.length - 1), byte, from("replace", "insert", "remove")), {
+  .array(fc.tuple(fc.nat(valid.length - 1), byte, oneOf("replace", "insert", "remove")), {
     minLength: 1,
     maxLength: 4,
   })
@@ -202,7 +210,7 @@ const mutated = fc
   });
 const garbage = fc.oneof(
   bytes(200),
-  from(
+  oneOf(
     "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03",
     "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
     "\r\n".repeat(500),
@@ -212,9 +220,9 @@ const garbage = fc.oneof(
 );
 const parameters = fc
   .tuple(
-    from("r", "w", "timeout", "ttl", "durability", "version", "explain", "__proto__"),
+    oneOf("r", "w", "timeout", "ttl", "durability", "version", "explain", "__proto__"),
     bytes(6),
-    from("PUT", "GET", "DELETE"),
+    oneOf("PUT", "GET", "DELETE"),
   )
   .map(([name, value, method]) => {
     const query = [...Buffer.from(`${name}=${value}`, "latin1")]
@@ -224,7 +232,7 @@ const parameters = fc
   });
 const kvHeaders = fc
   .tuple(
-    from(
+    oneOf(
       "KV-Write-Id",
       "KV-Attempt",
       "KV-Context",
@@ -242,8 +250,8 @@ const kvHeaders = fc
   );
 
 const KINDS: Readonly<Record<string, fc.Arbitrary<string>>> = {
-  twoBodies,
-  twoLengths,
+  twoBodies: ambiguousBodies,
+  twoLengths: invalidLengths,
   chunkTricks,
   trailers,
   lineEnds,
@@ -314,12 +322,12 @@ async function expectServing(): Promise<void> {
 
 /** The problems with the node's responses to one case, each with the case attached. */
 function problemsOf(one: InputResult): readonly string[] {
-  const answers = parseResponses(one);
-  const problems = answers.flatMap((answer) => responseViolation(answer) ?? []);
+  const responses = parseResponses(one);
+  const problems = responses.flatMap((response) => responseViolation(response) ?? []);
   // On a busy machine the request may time out instead.
   const isRefusal = ({ body }: ParsedResponse): boolean =>
     /"(key-invalid|request-timeout)"/.test(body);
-  if (one.kind === "dotPaths" && !answers.every(isRefusal)) {
+  if (one.kind === "dotPaths" && !responses.every(isRefusal)) {
     problems.push("a path with dots was read as another one");
   }
   const { bytes, received } = one;
@@ -353,7 +361,7 @@ test(`${CASES} malformed requests each get a well-formed response or a closed co
 });
 
 /** Invalid tokens: a real one with a bit flipped, truncated or extended; random bytes; one issued for something else. */
-function forgeries(issued: string, elsewhere: string): fc.Arbitrary<string> {
+function forgeries(issued: string, otherToken: string): fc.Arbitrary<string> {
   const token = fromBase64url(issued) ?? new Uint8Array();
   const flipped = fc.tuple(fc.nat(token.byteLength - 1), fc.nat(7)).map(([at, bit]) => {
     const changed = Uint8Array.from(token);
@@ -364,8 +372,8 @@ function forgeries(issued: string, elsewhere: string): fc.Arbitrary<string> {
   const longer = fc
     .uint8Array({ minLength: 1, maxLength: 3_500 })
     .map((more) => base64url(Buffer.concat([token, more])));
-  const made = fc.uint8Array({ maxLength: 200 }).map(base64url);
-  return fc.oneof(flipped, flipped, cut, longer, made, fc.constant(elsewhere));
+  const random = fc.uint8Array({ maxLength: 200 }).map(base64url);
+  return fc.oneof(flipped, flipped, cut, longer, random, fc.constant(otherToken));
 }
 
 test("300 forged causal contexts are all rejected without a write", async () => {
@@ -381,14 +389,14 @@ test("300 forged causal contexts are all rejected without a write", async () => 
     String(other.headers["kv-context"]),
   );
   for (const context of generateCases(forged, 300)) {
-    const answer = await send({
+    const response = await send({
       port,
       target,
       method: "PUT",
       body: "forged",
       headers: { "kv-context": context },
     });
-    expect([context, JSON.parse(answer.body)]).toEqual([
+    expect([context, JSON.parse(response.body)]).toEqual([
       context,
       expect.objectContaining({ status: 400, code: "context-invalid" }),
     ]);

@@ -24,8 +24,8 @@ import {
   openSocketCount,
   sendMalformedInputs,
   tally,
-} from "../support/processes/barrage.ts";
-import type { MalformedInput } from "../support/processes/barrage.ts";
+} from "../support/processes/malformed-input.ts";
+import type { MalformedInput } from "../support/processes/malformed-input.ts";
 import { membersOf, startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
@@ -145,10 +145,10 @@ test(`${HANDSHAKE_CASES} unauthenticated peer connections are all rejected and c
     );
     expect(inputResults).toHaveLength(HANDSHAKE_CASES);
     expect(inputResults.filter(({ received }) => / 101 /.test(received))).toEqual([]);
-    const odd = inputResults.filter(
+    const unexpected = inputResults.filter(
       ({ received }) => !/^($|HTTP\/1\.1 (200|400|403|408|431) )/.test(received),
     );
-    expect(odd).toEqual([]);
+    expect(unexpected).toEqual([]);
     await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node.pid));
     await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
       heapUsedBytes(node.url),
@@ -182,8 +182,8 @@ const flippedBodies = fc
   .tuple(fc.nat(0xffffffff), message)
   .map(([correlation, { envelope, request }]) => {
     // Use the cluster's epoch, so that the request passes the epoch check.
-    const around = { ...envelope, epoch };
-    return frame(correlation, requestBytes({ envelope: around, request }));
+    const validEnvelope = { ...envelope, epoch };
+    return frame(correlation, requestBytes({ envelope: validEnvelope, request }));
   })
   .map((validBytes) => validBytes.subarray(FRAME_HEADER_BYTES))
   .chain((body) => flips(body.byteLength).map((changes) => framed(flippedBytes(body, changes))));

@@ -38,22 +38,22 @@ test.skipIf(!needs("faketime"))(
       0,
     );
     // A new cluster finalises itself shortly after its start, and a touch is refused until then.
-    const touched = async () =>
+    const touchStatus = async () =>
       (await fetch(`${url}/v1/kv/locks/none?ttl=1`, { method: "PATCH" })).status;
-    await expect.poll(touched, { timeout: TIMEOUT_MS }).toBe(404);
+    await expect.poll(touchStatus, { timeout: TIMEOUT_MS }).toBe(404);
 
-    for (const [name, before, after] of [
+    for (const [name, hoursBefore, hoursAfter] of [
       ["back", 1, 0],
       ["forward", 0, 1],
     ] as const) {
       const first = await acquire(url, name);
-      await setClocks(`+${after}h`);
+      await setClocks(`+${hoursAfter}h`);
       const second = await acquire(cluster.node("n2").url, name);
       const heldMs = second.grantedAt - first.sentAt;
       await annotate(
         `clocks set ${name}: the lock was granted again after ${Math.round(heldMs)} ms`,
       );
-      expect([first.hoursAhead, second.hoursAhead]).toEqual([before, after]);
+      expect([first.hoursAhead, second.hoursAhead]).toEqual([hoursBefore, hoursAfter]);
       expect(heldMs).toBeGreaterThanOrEqual(LEASE_MS);
     }
   },

@@ -7,25 +7,25 @@ import { PROJECT } from "../support/project.ts";
 import { kv } from "../support/processes/real-kv.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
-const SHORT = ["--rate", "50", "--keys", "50", "--request-timeout-max-ms", "3000"];
+const SHORT_RUN_FLAGS = ["--rate", "50", "--keys", "50", "--request-timeout-max-ms", "3000"];
 
 test.each([
   ["a cluster with a dead node is reconfigured", "dead", 6],
   ["a cluster grows from one node to five and shrinks", "growth", 5],
 ])(
   "no request fails and no acknowledged write is lost while %s",
-  async (_, only, count) => {
+  async (_, scenarioName, stepCount) => {
     const out = temporaryFolder();
     const main = join(PROJECT, "dist/bench/members/main.js");
-    const ran = await kv([main, "--only", only, ...SHORT, "--out", out], {
+    const result = await kv([main, "--only", scenarioName, ...SHORT_RUN_FLAGS, "--out", out], {
       command: process.execPath,
     });
-    expect(ran.stderr).not.toContain("ended with");
+    expect(result.stderr).not.toContain("ended with");
     const { scenarios } = JSON.parse(await readFile(join(out, "members.json"), "utf8")) as Members;
     const steps = scenarios.flatMap((scenario) => scenario.steps);
     const outcomes = steps.map(({ name, failures, missing }) => [name, failures, missing]);
     expect(outcomes).toEqual(steps.map(({ name }) => [name, {}, 0]));
-    expect(steps).toHaveLength(count);
-    expect(ran.exitCode).toBe(0);
+    expect(steps).toHaveLength(stepCount);
+    expect(result.exitCode).toBe(0);
   },
 );

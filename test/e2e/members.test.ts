@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
 import { startCluster, membersOf } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { healthyStatus } from "../support/processes/healthy.ts";
+import { waitUntilHealthy } from "../support/processes/healthy.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 import { kv } from "../support/processes/shell.ts";
 
@@ -21,10 +21,10 @@ async function textOf(client: KvClient, key: string, r?: "one"): Promise<string>
 }
 
 /** Writes and reads back until aborted, unaware of membership changes. @returns the number of rounds */
-async function writeAndReadBack(urls: readonly string[], end: AbortSignal): Promise<number> {
+async function writeAndReadBack(urls: readonly string[], stop: AbortSignal): Promise<number> {
   await using client = clientOf(...urls);
   for (let count = 0; ; count++) {
-    if (end.aborted) return count;
+    if (stop.aborted) return count;
     const key = `counter-${count % COUNTERS}`;
     await client.put(key, String(count));
     expect([key, await textOf(client, key)]).toEqual([key, String(count)]);
@@ -47,9 +47,9 @@ async function readinessOf({ url }: ClusterNode): Promise<readonly [number, unkn
 
 /** Runs a membership change under client load. @returns the number of write-and-read rounds */
 async function underLoad(urls: readonly string[], change: () => Promise<void>): Promise<number> {
-  const end = new AbortController();
-  const changed = change().finally(() => end.abort());
-  const [count] = await Promise.all([writeAndReadBack(urls, end.signal), changed]);
+  const stop = new AbortController();
+  const changed = change().finally(() => stop.abort());
+  const [count] = await Promise.all([writeAndReadBack(urls, stop.signal), changed]);
   return count;
 }
 
@@ -67,14 +67,14 @@ test("no key is lost and no read is stale while a fourth node joins and the firs
   const unready = await waitFor("n4 to respond on /readyz", () => readinessOf(n4));
   expect(unready).toMatchObject([503, { detail: expect.stringContaining("the node is new") }]);
 
-  const served = await underLoad(cluster.urls, async () => {
+  const rounds = await underLoad(cluster.urls, async () => {
     const own = (await membersOf(n4)).find(({ id }) => id === "n4");
     const added = await kv(["member", "add", `n4=${own?.peerAddress}`, "--wait"], { env });
     expect([added.exitCode, added.stderr]).toEqual([0, expect.stringMatching(/n4 is a member\n$/)]);
     // R=1 reads n4's own disk; a quorum read would hide keys that it has not copied.
     expect(await wrongKeysAt(n4, "one")).toEqual([]);
     for (const node of [n1, ...others]) expect(await wrongKeysAt(node)).toEqual([]);
-    await healthyStatus(env);
+    await waitUntilHealthy(env);
     const removed = await kv(["member", "rm", "n1", "--yes", "--wait"], { env });
     expect([removed.exitCode, removed.stderr]).toEqual([
       0,
@@ -82,7 +82,7 @@ test("no key is lost and no read is stale while a fourth node joins and the firs
     ]);
     for (const node of others) expect(await wrongKeysAt(node)).toEqual([]);
   });
-  expect(served).toBeGreaterThan(COUNTERS);
+  expect(rounds).toBeGreaterThan(COUNTERS);
 
   expect(await readinessOf(n1)).toMatchObject([503, { detail: "the node has left the cluster" }]);
   await n1.stop();

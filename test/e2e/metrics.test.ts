@@ -15,9 +15,9 @@ describe.skipIf(!needs("promtool"))("/metrics of a real node", () => {
   test("exports every kv_ family, and they pass promtool check metrics", async () => {
     await using cluster = await startCluster({ nodes: 3 });
     const [url = ""] = cluster.urls;
-    const at = `${url}/v1/kv/default`;
-    await fetch(`${at}/k`, { method: "PUT", body: "v" });
-    await fetch(`${at}/k`);
+    const bucketUrl = `${url}/v1/kv/default`;
+    await fetch(`${bucketUrl}/k`, { method: "PUT", body: "v" });
+    await fetch(`${bucketUrl}/k`);
     await fetch(`${url}/v1/kv/no-such-bucket/k`);
     // On a busy machine a peer may be suspect for a moment.
     await expect

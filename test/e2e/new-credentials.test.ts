@@ -2,14 +2,14 @@ import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
-import { startFront } from "../support/front/front.ts";
-import { NGINX } from "../support/front/front-programs.ts";
-import { NODE_NAMES } from "../support/front/front-tls.ts";
+import { startProxy } from "../support/proxy/proxy.ts";
+import { NGINX } from "../support/proxy/proxy-programs.ts";
+import { NODE_NAMES } from "../support/proxy/proxy-tls.ts";
 import { needs } from "../support/needs.ts";
 import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
-import { healthyStatus } from "../support/processes/healthy.ts";
+import { waitUntilHealthy } from "../support/processes/healthy.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
@@ -18,7 +18,7 @@ const PAUSE_MS = 5;
 const BUCKET = "carts";
 
 /** Workers that keep writing new keys. Each also overwrites one key of its own, with the causal context that it read. */
-class Service {
+class ClientLoad {
   readonly acknowledged = new Map<string, string>();
   readonly failures: unknown[] = [];
   #client: KvClient;
@@ -44,14 +44,14 @@ class Service {
     await Promise.all(this.#workers);
   }
 
-  async #work(own: string): Promise<void> {
+  async #work(ownKey: string): Promise<void> {
     for (let count = 0; !this.#stopping.signal.aborted; count += 1) {
       const value = String(count);
       try {
-        await this.#client.put(`${own}-${count}`, value);
-        this.acknowledged.set(`${own}-${count}`, value);
-        const { context } = await this.#client.get(own, { bucket: BUCKET });
-        await this.#client.put(own, value, { bucket: BUCKET, context });
+        await this.#client.put(`${ownKey}-${count}`, value);
+        this.acknowledged.set(`${ownKey}-${count}`, value);
+        const { context } = await this.#client.get(ownKey, { bucket: BUCKET });
+        await this.#client.put(ownKey, value, { bucket: BUCKET, context });
       } catch (error) {
         this.failures.push(error);
       }
@@ -69,7 +69,7 @@ async function restartAll(
   for (const node of Object.values(nodes)) {
     await node.stop();
     node.start({ env });
-    await healthyStatus(operator);
+    await waitUntilHealthy(operator);
   }
 }
 
@@ -79,9 +79,9 @@ const secureUrls = ({ urls }: Cluster): readonly string[] =>
 test.skipIf(!needs("openssl"))(
   "no request fails while rolling restarts rotate the secret and then enable TLS",
   async () => {
-    const authority = CertificateAuthority.create(temporaryFolder(), "authority");
-    const { cert, key } = authority.issue("IP:127.0.0.1");
-    const ca = await readFile(authority.ca, "utf8");
+    const testCa = CertificateAuthority.create(temporaryFolder(), "authority");
+    const { cert, key } = testCa.issue("IP:127.0.0.1");
+    const ca = await readFile(testCa.ca, "utf8");
     await using cluster = await startCluster({
       nodes: 3,
       nodeEnv: () => ({ KV_SECRET: "the old one" }),
@@ -93,22 +93,22 @@ test.skipIf(!needs("openssl"))(
     await plainClient.admin.putBucket(BUCKET, { mode: "siblings" });
     await plainClient.put("kept", "before", { bucket: BUCKET });
     const { context } = await plainClient.get("kept", { bucket: BUCKET });
-    const service = new Service(plainClient);
+    const load = new ClientLoad(plainClient);
 
-    const renewed = { KV_SECRET: "the new one" };
-    await restartAll(cluster, { ...renewed, KV_SECRET_FORMER: "the old one" }, plainEnv);
-    await service.client.put("kept", "after", { bucket: BUCKET, context });
-    await restartAll(cluster, renewed, plainEnv);
+    const newSecret = { KV_SECRET: "the new one" };
+    await restartAll(cluster, { ...newSecret, KV_SECRET_FORMER: "the old one" }, plainEnv);
+    await load.client.put("kept", "after", { bucket: BUCKET, context });
+    await restartAll(cluster, newSecret, plainEnv);
 
-    const tls = { ...renewed, KV_TLS_CERT: cert, KV_TLS_KEY: key, KV_TLS_CA: authority.ca };
+    const tls = { ...newSecret, KV_TLS_CERT: cert, KV_TLS_KEY: key, KV_TLS_CA: testCa.ca };
     await restartAll(cluster, { ...tls, KV_TLS_OPTIONAL: "all" }, plainEnv);
-    service.use(secureClient);
-    await restartAll(cluster, tls, { KV_ENDPOINTS: secure.join(), KV_CA: authority.ca });
+    load.use(secureClient);
+    await restartAll(cluster, tls, { KV_ENDPOINTS: secure.join(), KV_CA: testCa.ca });
 
-    await service.stop();
-    expect(service.failures).toEqual([]);
-    expect(service.acknowledged.size).toBeGreaterThan(100);
-    for (const [name, value] of service.acknowledged) {
+    await load.stop();
+    expect(load.failures).toEqual([]);
+    expect(load.acknowledged.size).toBeGreaterThan(100);
+    for (const [name, value] of load.acknowledged) {
       const reading = await secureClient.get(name);
       expect([name, reading.kind === "value" && reading.text()]).toEqual([name, value]);
     }
@@ -131,40 +131,40 @@ test.skipIf(!needs("openssl"))(
 test.skipIf(!needs("openssl") || !needs("nginx"))(
   "no request fails while one reload switches nginx to TLS towards the nodes",
   async () => {
-    const authority = CertificateAuthority.create(temporaryFolder(), "authority");
-    const { cert, key } = authority.issue(NODE_NAMES);
+    const testCa = CertificateAuthority.create(temporaryFolder(), "authority");
+    const { cert, key } = testCa.issue(NODE_NAMES);
     await using cluster = await startCluster({ nodes: 3 });
     const [one = "", two = "", three = ""] = cluster.urls.map((url) => new URL(url).host);
-    const nginx = await startFront(NGINX, { upstreams: [one, two, three] });
+    const nginx = await startProxy(NGINX, { upstreams: [one, two, three] });
     onTestFinished(() => nginx.stop());
     await using operator = new KvClient({ endpoints: cluster.urls });
     await operator.putBucket(BUCKET, { mode: "siblings" });
     // Without batches, the access log shows the status of every call.
     await using client = new KvClient({ endpoints: [nginx.url], autoBatch: false });
-    const service = new Service(client);
+    const load = new ClientLoad(client);
 
-    const tls = { KV_TLS_CERT: cert, KV_TLS_KEY: key, KV_TLS_CA: authority.ca };
+    const tls = { KV_TLS_CERT: cert, KV_TLS_KEY: key, KV_TLS_CA: testCa.ca };
     const plainEnv = { KV_ENDPOINTS: cluster.urls.join() };
     await restartAll(cluster, { ...tls, KV_TLS_OPTIONAL: "all" }, plainEnv);
     await nginx.reload({
-      upstreamTls: { ca: authority.ca, name: "quorate", certificate: authority.issue("DNS:nginx") },
+      upstreamTls: { ca: testCa.ca, name: "quorate", certificate: testCa.issue("DNS:nginx") },
       edits: [["nginx is up", 1, "nginx is up and reloaded"]],
     });
     await waitFor("nginx has reloaded", async () => {
       const response = await fetch(`${nginx.url}/healthz`, { headers: { connection: "close" } });
       return (await response.text()).includes("reloaded") || undefined;
     });
-    const secureEnv = { KV_ENDPOINTS: secureUrls(cluster).join(), KV_CA: authority.ca };
+    const secureEnv = { KV_ENDPOINTS: secureUrls(cluster).join(), KV_CA: testCa.ca };
     await restartAll(cluster, tls, secureEnv);
 
-    await service.stop();
-    expect(service.failures).toEqual([]);
-    expect(service.acknowledged.size).toBeGreaterThan(100);
-    for (const [name, value] of service.acknowledged) {
+    await load.stop();
+    expect(load.failures).toEqual([]);
+    expect(load.acknowledged.size).toBeGreaterThan(100);
+    for (const [name, value] of load.acknowledged) {
       const reading = await client.get(name);
       expect([name, reading.kind === "value" && reading.text()]).toEqual([name, value]);
     }
-    const logLines = await nginx.accessLog(service.acknowledged.size);
+    const logLines = await nginx.accessLog(load.acknowledged.size);
     expect(new Set(logLines.map(({ status }) => Number(status)))).toEqual(new Set([200, 204, 404]));
   },
 );

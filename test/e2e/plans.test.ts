@@ -3,16 +3,16 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
-import { formerRelease } from "../support/former/release.ts";
+import { previousRelease } from "../support/previous-release/release.ts";
 import { needsCommit } from "../support/needs.ts";
 import { peerAddressOf, startCluster } from "../support/processes/cluster.ts";
-import { healthyStatus } from "../support/processes/healthy.ts";
+import { waitUntilHealthy } from "../support/processes/healthy.ts";
 import { kv } from "../support/processes/shell.ts";
 
 const KEYS = Array.from({ length: 50 }, (_, at) => `key-${at}`);
 
 /** The commit of release 0.2.0, whose command does not support plans. */
-const EARLIER = "9ea633b7";
+const RELEASE_0_2_0 = "9ea633b7";
 
 const run = promisify(execFile);
 
@@ -40,18 +40,18 @@ test("one rebalance replaces a dead node and raises N from 2 to 3 without losing
   for (const bucket of ["default", "pairs"]) {
     await Promise.all(KEYS.map((key) => client.put(key, key, { bucket })));
   }
-  const vacant = await peerAddressOf(n4);
+  const unusedAddress = await peerAddressOf(n4);
   await n4.kill();
   n5.start();
 
   const joining = `n5=${await peerAddressOf(n5)}`;
   const change = ["--add", joining, "--dead", "n4", "--n", "pairs=3", "--weight", "n5=2"];
-  const made = await kv(["plan", "make", ...change, "--yes", "--wait"], { env });
-  expect([made.exitCode, made.stderr]).toEqual([
+  const applied = await kv(["plan", "make", ...change, "--yes", "--wait"], { env });
+  expect([applied.exitCode, applied.stderr]).toEqual([
     0,
     expect.stringMatching(/the change is complete\n$/),
   ]);
-  expect(made.stdout.toString()).toMatch(
+  expect(applied.stdout.toString()).toMatch(
     /^n5 joins, n4 is removed as dead, bucket 'pairs' gets N=3\n/,
   );
   const { members } = await client.admin.members();
@@ -63,10 +63,10 @@ test("one rebalance replaces a dead node and raises N from 2 to 3 without losing
   ]);
   expect((await client.admin.bucket("pairs")).n).toBe(3);
   for (const bucket of ["default", "pairs"]) expect(await lostKeys(urls, bucket)).toEqual([]);
-  await healthyStatus(env);
+  await waitUntilHealthy(env);
 
   // No node listens there, so this plan cannot complete before it is cancelled.
-  expect((await kv(["member", "add", `n6=${vacant}`], { env })).exitCode).toBe(0);
+  expect((await kv(["member", "add", `n6=${unusedAddress}`], { env })).exitCode).toBe(0);
   expect((await kv(["member", "set", "n1", "--zone", "far"], { env })).exitCode).toBe(0);
   const cancelled = await kv(["plan", "cancel"], { env });
   expect([cancelled.exitCode, cancelled.stderr]).toEqual([
@@ -76,7 +76,7 @@ test("one rebalance replaces a dead node and raises N from 2 to 3 without losing
   expect((await client.admin.plan()).plan).toBeNull();
 });
 
-test.skipIf(!needsCommit(EARLIER))(
+test.skipIf(!needsCommit(RELEASE_0_2_0))(
   "kv of release 0.2.0 adds and removes a member, and waits until that is done",
   async () => {
     await using cluster = await startCluster({ nodes: 3, joiners: 1 });
@@ -84,15 +84,17 @@ test.skipIf(!needsCommit(EARLIER))(
     n4.start();
     const member = `n4=${await peerAddressOf(n4)}`;
     const env = { ...process.env, KV_ENDPOINTS: [...cluster.urls, n4.url].join() };
-    const former = (...argv: readonly string[]) =>
+    const runOldKv = (...argv: readonly string[]) =>
       run(
         process.execPath,
-        [formerRelease(EARLIER).main, ...argv, "--wait", "--timeout", "60000"],
+        [previousRelease(RELEASE_0_2_0).main, ...argv, "--wait", "--timeout", "60000"],
         {
           env,
         },
       );
-    expect((await former("member", "add", member)).stderr).toMatch(/n4 is a member\n$/);
-    expect((await former("member", "rm", "n4", "--yes")).stderr).toMatch(/n4 is not a member.*\n$/);
+    expect((await runOldKv("member", "add", member)).stderr).toMatch(/n4 is a member\n$/);
+    expect((await runOldKv("member", "rm", "n4", "--yes")).stderr).toMatch(
+      /n4 is not a member.*\n$/,
+    );
   },
 );

@@ -9,11 +9,11 @@ import { KvClient } from "../../src/client/client.ts";
 import type { Reading } from "../../src/client/client.ts";
 import { FORMAT_RELEASE } from "../../src/core/releases/features.ts";
 import { kvMain } from "../support/build-of.ts";
-import { formerRelease, needsFormer } from "../support/former/release.ts";
+import { previousRelease, needsPreviousReleases } from "../support/previous-release/release.ts";
 import { needs } from "../support/needs.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster, ClusterOptions } from "../support/processes/cluster.ts";
-import { kv, RealKv } from "../support/processes/real-kv.ts";
+import { kv, Subprocess } from "../support/processes/real-kv.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { untilFinalised } from "./backup/until-final.ts";
 
@@ -93,7 +93,7 @@ test("reads the data directory and the export of 0.1.0: buckets, values, sibling
   await client.put("text", "changed");
   await client.delete("job", { bucket: "jobs" });
   const env = { KV_ENDPOINTS: cluster.urls.join(",") };
-  const { exitCode, stderr } = await new RealKv(["import", ROWS, "-q"], { env }).ended;
+  const { exitCode, stderr } = await new Subprocess(["import", ROWS, "-q"], { env }).ended;
   expect([exitCode, stderr]).toEqual([0, ""]);
   expect(await readAll(client)).toEqual(CONTENTS);
   await cluster.stop();
@@ -105,23 +105,25 @@ test.each([
   { commit: "c877369", final: null },
   { commit: "9ea633b7", final: "0.2.0" },
   { commit: "ff792800", final: "0.3.0", single: 2 },
-  { commit: RELEASE_0_4.commit, final: "0.4.0", single: 2, wanted: CONTENTS_WITH_FEED },
-  { commit: RELEASE_0_5.commit, final: "0.5.0", single: 2, wanted: CONTENTS_WITH_FEED },
+  { commit: RELEASE_0_4.commit, final: "0.4.0", single: 2, expected: CONTENTS_WITH_FEED },
+  { commit: RELEASE_0_5.commit, final: "0.5.0", single: 2, expected: CONTENTS_WITH_FEED },
   {
     commit: RELEASE_0_6.commit,
     final: "0.6.0",
     single: 2,
-    wanted: CONTENTS_WITH_FEED,
-    others: ["leases"],
+    expected: CONTENTS_WITH_FEED,
+    extraBuckets: ["leases"],
   },
 ])(
   "data directories written by release commit $commit are read intact before and after the upgrade is finalised",
-  async ({ commit, final, single = 1, wanted = CLUSTER_CONTENTS, others = [] }) => {
-    await using cluster = await storedCluster(commit);
+  async ({ commit, final, single = 1, expected = CLUSTER_CONTENTS, extraBuckets = [] }) => {
+    await using cluster = await startFixtureCluster(commit);
     await using client = new KvClient({ endpoints: cluster.urls });
-    expect(await readAll(client, wanted)).toEqual(wanted);
+    expect(await readAll(client, expected)).toEqual(expected);
     const { buckets, removed } = await client.admin.buckets();
-    expect(buckets.map(({ name }) => name)).toEqual([...Object.keys(wanted), ...others].sort());
+    expect(buckets.map(({ name }) => name)).toEqual(
+      [...Object.keys(expected), ...extraBuckets].sort(),
+    );
     expect(removed).toEqual(["gone"]);
     expect(buckets.find(({ name }) => name === "single")?.n).toBe(single);
 
@@ -130,10 +132,10 @@ test.each([
     expect(status.upgrade).toMatchObject({ release: FORMAT_RELEASE, final, awaited: null });
     await client.admin.finaliseUpgrade(FORMAT_RELEASE);
     await client.put("large", "f".repeat(20_000));
-    expect(await readAll(client, wanted)).toEqual(wanted);
+    expect(await readAll(client, expected)).toEqual(expected);
     await Promise.all(Object.values(cluster.nodes).map((node) => node.restart()));
     await cluster.recoverNodes();
-    expect(await readAll(client, wanted)).toEqual(wanted);
+    expect(await readAll(client, expected)).toEqual(expected);
     await cluster.stop();
   },
 );
@@ -141,11 +143,11 @@ test.each([
 test.each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
   "a full and an incremental backup of $version are restored completely",
   async ({ commit }) => {
-    const stored = await storedFiles(commit);
+    const fixture = await unpackFixture(commit);
     await using cluster = await startCluster({ nodes: 3 });
     await using client = new KvClient({ endpoints: cluster.urls });
     await untilFinalised(cluster, client);
-    const restore = ["backup", "restore", join(stored, "increment"), "-e", cluster.urls.join()];
+    const restore = ["backup", "restore", join(fixture, "increment"), "-e", cluster.urls.join()];
     expect(await kv(restore)).toMatchObject({ exitCode: 0 });
     expect(await readAll(client, CONTENTS_WITH_FEED)).toEqual(CONTENTS_WITH_FEED);
   },
@@ -154,13 +156,13 @@ test.each([RELEASE_0_4, RELEASE_0_5, RELEASE_0_6])(
 test.each([RELEASE_0_5, RELEASE_0_6])(
   "an export of $version is imported completely",
   async ({ commit }) => {
-    const stored = await storedFiles(commit);
+    const fixture = await unpackFixture(commit);
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls });
     await client.admin.putBucket("carts", { mode: "siblings" });
     await client.admin.putBucket("jobs", { mode: "strong" });
     for (const bucket of ["single", "news"]) await client.admin.putBucket(bucket, {});
-    const imported = await kv(["import", join(stored, "export.jsonl"), "-e", cluster.urls.join()]);
+    const imported = await kv(["import", join(fixture, "export.jsonl"), "-e", cluster.urls.join()]);
     expect(imported).toMatchObject({ exitCode: 0 });
     expect(await readAll(client, CONTENTS_WITH_FEED)).toEqual(CONTENTS_WITH_FEED);
   },
@@ -176,12 +178,12 @@ test.skipIf(!needs("faketime")).each([
   "a subscriber resumes from a $cursor of $version, and receives a later delete",
   async ({ commit, cursor, unread }) => {
     const behindSeconds = Math.ceil((Date.now() - RESUME_AT) / 1_000);
-    const stored = await storedFiles(commit);
-    await using cluster = await startClusterOn(stored, {
+    const fixture = await unpackFixture(commit);
+    await using cluster = await startClusterOn(fixture, {
       wrap: () => ["faketime", "-f", `-${behindSeconds}s`],
     });
     await using client = new KvClient({ endpoints: cluster.urls });
-    let since = (await readFile(join(stored, cursor), "utf8")).trim();
+    let since = (await readFile(join(fixture, cursor), "utf8")).trim();
     const received = new Map<unknown, string>();
     for (let isCurrent = false; !isCurrent;) {
       const page = await client.changesPage("news", { since, values: true });
@@ -199,11 +201,11 @@ test.skipIf(!needs("faketime")).each([
 );
 
 test("counters, leases and tokens of 0.6.0 keep working", async () => {
-  const stored = await storedFiles(RELEASE_0_6.commit);
+  const fixture = await unpackFixture(RELEASE_0_6.commit);
   // Tokens are signed with the secret, and the stored cluster had none.
-  await using cluster = await startClusterOn(stored, { wrap: () => ["env", "-u", "KV_SECRET"] });
+  await using cluster = await startClusterOn(fixture, { wrap: () => ["env", "-u", "KV_SECRET"] });
   const token = async (name: string): Promise<string> =>
-    (await readFile(join(stored, "tokens", name), "utf8")).trim();
+    (await readFile(join(fixture, "tokens", name), "utf8")).trim();
   const send = async (path: string, init?: RequestInit): Promise<string> => {
     const response = await fetch(`${cluster.urls[0]}/v1/kv/${path}`, init);
     return `${response.status} ${(await response.text()).trim()}`;
@@ -227,12 +229,12 @@ test("counters, leases and tokens of 0.6.0 keep working", async () => {
   expect(left).toEqual(["application/octet-stream cGx1bXM="]);
 });
 
-test.skipIf(!needsFormer())(
+test.skipIf(!needsPreviousReleases())(
   "a 0.5.0 cluster is upgraded by way of 0.6.0, which refuses to start after finalisation",
   async () => {
-    const { main } = formerRelease();
+    const { main } = previousRelease();
     const upgraded = new Set<string>();
-    await using cluster = await storedCluster(RELEASE_0_5.commit, (id) =>
+    await using cluster = await startFixtureCluster(RELEASE_0_5.commit, (id) =>
       upgraded.has(id) ? kvMain(undefined) : main,
     );
     await using client = new KvClient({ endpoints: cluster.urls });
@@ -260,22 +262,25 @@ test.skipIf(!needsFormer())(
 );
 
 /** Starts nodes on the data directories that make-cluster.sh generated with this commit. */
-async function storedCluster(commit: string, main?: (id: string) => string): Promise<Cluster> {
-  return startClusterOn(await storedFiles(commit), { main });
+async function startFixtureCluster(
+  commit: string,
+  main?: (id: string) => string,
+): Promise<Cluster> {
+  return startClusterOn(await unpackFixture(commit), { main });
 }
 
 /** @returns a folder with the files that make-cluster.sh generated with this commit */
-async function storedFiles(commit: string): Promise<string> {
+async function unpackFixture(commit: string): Promise<string> {
   const folder = temporaryFolder();
   await run("tar", ["-xzf", join(RELEASED, `cluster-${commit}.tar.gz`), "-C", folder]);
   return folder;
 }
 
-function startClusterOn(stored: string, options: Partial<ClusterOptions>): Promise<Cluster> {
+function startClusterOn(fixture: string, options: Partial<ClusterOptions>): Promise<Cluster> {
   return startCluster({
     nodes: 3,
     nodeOptions: { clusterId: "quorate" },
-    data: (id) => join(stored, id),
+    data: (id) => join(fixture, id),
     ...options,
   });
 }

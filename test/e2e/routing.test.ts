@@ -15,14 +15,14 @@ test("a client discovers five nodes from one seed, routes each strong write to t
   for (const key of keys) {
     const { preferenceList } = await client.locate(key, { bucket });
     const proposer = cluster.node(preferenceList[0]?.node ?? "");
-    const coordinated = async (): Promise<number> =>
+    const proposerRequestCount = async (): Promise<number> =>
       ((await metricsOf(proposer.url)).get("kv_requests_total") ?? []).reduce((a, b) => a + b, 0);
-    const ofFive = async (): Promise<number> => {
-      const before = await coordinated();
+    const writesReachingProposer = async (): Promise<number> => {
+      const before = await proposerRequestCount();
       for (let at = 0; at < 5; at++) await client.put(key, "v", { bucket });
-      return (await coordinated()) - before;
+      return (await proposerRequestCount()) - before;
     };
-    await expect.poll(ofFive, { timeout: 90_000 }).toBe(5);
+    await expect.poll(writesReachingProposer, { timeout: 90_000 }).toBe(5);
   }
   // Behind a proxy, a client is told not to contact the nodes directly.
   const proxied = await fetch(`${url}/v1/routing/${bucket}`, { headers: { via: "1.1 proxy" } });

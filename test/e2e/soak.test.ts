@@ -14,12 +14,12 @@ beforeEach(() => {
 
 test("a short soak run restarts a node under load, fails no request, and writes its reports", async () => {
   const main = join(PROJECT, "dist/bench/soak/main.js");
-  const shape = ["--minutes", "0.2", "--rate", "50", "--restart-seconds", "4"];
-  const ran = await kv([main, ...shape, "--sample-seconds", "2", "--out", out], {
+  const loadFlags = ["--minutes", "0.2", "--rate", "50", "--restart-seconds", "4"];
+  const result = await kv([main, ...loadFlags, "--sample-seconds", "2", "--out", out], {
     command: process.execPath,
   });
-  expect(ran.stderr).not.toContain("Error");
-  expect(ran).toMatchObject({ exitCode: 0 });
+  expect(result.stderr).not.toContain("Error");
+  expect(result).toMatchObject({ exitCode: 0 });
   const soak = JSON.parse(await readFile(join(out, "soak.json"), "utf8")) as Soak;
   expect(soak.failed).toBe(0);
   expect(soak.restarts.length).toBeGreaterThan(0);

@@ -6,9 +6,9 @@ import type { ClientOptions, Merge } from "../../src/client/client.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { startFront } from "../support/front/front.ts";
-import type { Front } from "../support/front/front.ts";
-import { describeFronts } from "../support/front/fronts.ts";
+import { startProxy } from "../support/proxy/proxy.ts";
+import type { RunningProxy } from "../support/proxy/proxy.ts";
+import { describeEachProxy } from "../support/proxy/each-proxy.ts";
 import { textOf } from "../support/reading.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 import { kv } from "../support/processes/shell.ts";
@@ -23,23 +23,23 @@ const LONG_TIMEOUT = { bucket: BUCKET, timeoutMs: 20_000, roundsMax: 1_000 } as 
 
 let cluster: Cluster;
 let nodes: readonly [ClusterNode, ClusterNode, ClusterNode];
-let front: Front | undefined;
+let proxy: RunningProxy | undefined;
 const clients: KvClient[] = [];
 beforeAll(async () => {
   // Anti-entropy is off, so a stale replica stays stale until a read or a repair.
   cluster = await startCluster({ nodes: 3, nodeOptions: { antiEntropyKeysPerSecond: "0" } });
   nodes = [cluster.node("n1"), cluster.node("n2"), cluster.node("n3")];
-  await open({ endpoints: cluster.urls }).putBucket(BUCKET, { mode: "strong" });
+  await openClient({ endpoints: cluster.urls }).putBucket(BUCKET, { mode: "strong" });
 });
 beforeEach(() => cluster.recoverNodes());
 afterEach(async () => {
   await Promise.all(clients.splice(0).map((client) => client.close()));
-  await front?.stop();
-  front = undefined;
+  await proxy?.stop();
+  proxy = undefined;
 });
 afterAll(() => cluster.stop());
 
-function open(options: ClientOptions): KvClient {
+function openClient(options: ClientOptions): KvClient {
   const client = new KvClient(options);
   clients.push(client);
   return client;
@@ -49,9 +49,9 @@ const plusOne: Merge = ([hits]) =>
   String(Number(new TextDecoder().decode(hits?.value ?? undefined)) + 1);
 
 /** Clients that increment a key until they are stopped. */
-class Counting {
+class IncrementLoad {
   acknowledged = 0;
-  inDoubt = 0;
+  unknown = 0;
   #stopped = false;
   readonly #key: string;
   readonly #ended: Promise<unknown>;
@@ -68,12 +68,12 @@ class Counting {
         this.acknowledged += 1;
       } catch (error) {
         if (!(error instanceof KvError)) throw error;
-        if (error.outcome === "unknown") this.inDoubt += 1;
+        if (error.outcome === "unknown") this.unknown += 1;
       }
     }
   }
 
-  more(count: number): Promise<true> {
+  waitForIncrements(count: number): Promise<true> {
     const goal = this.acknowledged + count;
     return waitFor(`${count} more increments`, () => this.acknowledged >= goal || undefined);
   }
@@ -84,38 +84,41 @@ class Counting {
   }
 }
 
-interface Counted {
+interface IncrementCounts {
   readonly total: number;
   readonly acknowledged: number;
-  readonly inDoubt: number;
+  readonly unknown: number;
 }
 
 /** Repeatedly kills and restarts the key's proposer while clients increment the key. */
-async function countUnderKills(key: string, endpoints: readonly string[]): Promise<Counted> {
-  const counting = new Counting(
+async function countUnderKills(
+  key: string,
+  endpoints: readonly string[],
+): Promise<IncrementCounts> {
+  const counting = new IncrementLoad(
     key,
-    Array.from({ length: CLIENTS }, () => open({ endpoints })),
+    Array.from({ length: CLIENTS }, () => openClient({ endpoints })),
   );
-  const observer = open({ endpoints: cluster.urls });
+  const observer = openClient({ endpoints: cluster.urls });
   const { preferenceList } = await observer.locate(key, LONG_TIMEOUT);
   const proposer = nodes.find(({ id }) => id === preferenceList[0]?.node);
   if (proposer === undefined) throw new Error("the key has no proposer");
   for (let kills = 0; kills < KILLS; kills += 1) {
-    await counting.more(INCREMENTS);
+    await counting.waitForIncrements(INCREMENTS);
     await proposer.kill();
-    await counting.more(INCREMENTS);
+    await counting.waitForIncrements(INCREMENTS);
     await cluster.recoverNodes();
   }
   await counting.stop();
-  const { acknowledged, inDoubt } = counting;
+  const { acknowledged, unknown } = counting;
   const total = Number(textOf(await observer.get(key, LONG_TIMEOUT)));
-  console.info(`${total} counted, ${acknowledged} acknowledged, ${inDoubt} unknown`);
-  return { total, acknowledged, inDoubt };
+  console.info(`${total} counted, ${acknowledged} acknowledged, ${unknown} unknown`);
+  return { total, acknowledged, unknown };
 }
 
-function expectEachOnce({ total, acknowledged, inDoubt }: Counted): void {
+function expectNoLostOrDuplicateIncrement({ total, acknowledged, unknown }: IncrementCounts): void {
   expect(total).toBeGreaterThanOrEqual(acknowledged);
-  expect(total).toBeLessThanOrEqual(acknowledged + inDoubt);
+  expect(total).toBeLessThanOrEqual(acknowledged + unknown);
 }
 
 /** Whether the client got the lock, and the ETag that it has now. */
@@ -123,12 +126,12 @@ async function tryLock(
   client: KvClient,
   key: string,
   holder: string,
-): Promise<{ readonly got: boolean; readonly etag: string | undefined }> {
+): Promise<{ readonly acquired: boolean; readonly etag: string | undefined }> {
   try {
     const { etag } = await client.put(key, holder, { bucket: BUCKET, ifAbsent: true });
-    return { got: true, etag };
+    return { acquired: true, etag };
   } catch (error) {
-    if (hasCode(error, "condition-unmet")) return { got: false, etag: error.data.etag };
+    if (hasCode(error, "condition-unmet")) return { acquired: false, etag: error.data.etag };
     throw error;
   }
 }
@@ -136,15 +139,15 @@ async function tryLock(
 describe("a strong bucket on three nodes", () => {
   test(`exactly one of ${CLIENTS} racing clients gets a lock, and only its ETag releases it (${LOCKS} locks)`, async () => {
     const racing = Array.from({ length: CLIENTS }, (_, nth) =>
-      open({ endpoints: [nodes[nth % nodes.length]?.url ?? ""] }),
+      openClient({ endpoints: [nodes[nth % nodes.length]?.url ?? ""] }),
     );
-    const client = open({ endpoints: cluster.urls });
+    const client = openClient({ endpoints: cluster.urls });
     for (let lock = 0; lock < LOCKS; lock += 1) {
       const key = `lock-${lock}`;
       const tries = await Promise.all(racing.map((one, nth) => tryLock(one, key, `c${nth}`)));
-      const holder = tries.findIndex(({ got }) => got);
+      const holder = tries.findIndex(({ acquired }) => acquired);
       const etag = tries[holder]?.etag;
-      expect(tries.map((one) => one.got)).toEqual(racing.map((_, nth) => nth === holder));
+      expect(tries.map((one) => one.acquired)).toEqual(racing.map((_, nth) => nth === holder));
       expect(new Set(tries.map((one) => one.etag))).toEqual(new Set([etag]));
       expect(textOf(await client.get(key, { bucket: BUCKET }))).toBe(`c${holder}`);
       const stolen = client.delete(key, { bucket: BUCKET, ifMatch: '"another"' });
@@ -175,15 +178,15 @@ describe("a strong bucket on three nodes", () => {
   });
 
   test(`kill -9 of the proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
-    expectEachOnce(await countUnderKills("hits", cluster.urls));
+    expectNoLostOrDuplicateIncrement(await countUnderKills("hits", cluster.urls));
   });
 });
 
-describeFronts("a strong bucket behind the proxy", (program) => {
+describeEachProxy("a strong bucket behind the proxy", (program) => {
   test(`kill -9 of the proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
     const [a, b, c] = nodes;
     const host = ({ url }: ClusterNode): string => new URL(url).host;
-    front = await startFront(program, { upstreams: [host(a), host(b), host(c)] });
-    expectEachOnce(await countUnderKills(`hits-${program.program}`, [front.url]));
+    proxy = await startProxy(program, { upstreams: [host(a), host(b), host(c)] });
+    expectNoLostOrDuplicateIncrement(await countUnderKills(`hits-${program.program}`, [proxy.url]));
   });
 });

@@ -22,7 +22,7 @@ import type { IssuedCertificate } from "../support/processes/certificate-authori
 import { memberStates, startCluster, waitConnected } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { healthyStatus } from "../support/processes/healthy.ts";
+import { waitUntilHealthy } from "../support/processes/healthy.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { needs } from "../support/needs.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
@@ -32,18 +32,18 @@ const LOOPBACK = "IP:127.0.0.1";
 
 describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clients", () => {
   let folder: string;
-  let authority: CertificateAuthority;
-  let foreign: CertificateAuthority;
-  let client: IssuedCertificate;
+  let testCa: CertificateAuthority;
+  let otherCa: CertificateAuthority;
+  let clientCertificate: IssuedCertificate;
   let cluster: Cluster;
 
   beforeAll(async () => {
     folder = await mkdtemp(folderPrefix("test"));
-    authority = CertificateAuthority.create(folder, "authority");
-    foreign = CertificateAuthority.create(folder, "foreign");
-    client = authority.issue("DNS:a-client");
-    for (const id of ["n1", "n2", "n3"]) await mount(id, authority.issue(LOOPBACK));
-    await trust(authority);
+    testCa = CertificateAuthority.create(folder, "authority");
+    otherCa = CertificateAuthority.create(folder, "foreign");
+    clientCertificate = testCa.issue("DNS:a-client");
+    for (const id of ["n1", "n2", "n3"]) await mount(id, testCa.issue(LOOPBACK));
+    await trust(testCa);
     cluster = await startCluster({
       nodes: 3,
       // A node that waited for a silent client's handshake to time out would be killed instead of stopping cleanly.
@@ -69,7 +69,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
   async function mount(
     id: string,
     { cert, key }: IssuedCertificate,
-    ca = authority.ca,
+    ca = testCa.ca,
   ): Promise<void> {
     const at = join(folder, id);
     await mkdir(at, { recursive: true });
@@ -87,40 +87,44 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
   const runKv = (
     argv: readonly string[],
     files: Partial<IssuedCertificate> & { readonly ca?: string; readonly "token-file"?: string },
-    of = "n1",
+    nodeId = "n1",
   ) =>
     kv([
       ...argv,
-      ...(argv.includes("-e") ? [] : ["-e", cluster.node(of).url]),
+      ...(argv.includes("-e") ? [] : ["-e", cluster.node(nodeId).url]),
       ...Object.entries(files).flatMap(([name, file]) => [`--${name}`, file]),
     ]);
 
   test("kv writes through one node and reads through another, and kv status reports a healthy cluster", async () => {
-    const env = { KV_CA: authority.ca, KV_CERT: client.cert, KV_KEY: client.key };
+    const env = {
+      KV_CA: testCa.ca,
+      KV_CERT: clientCertificate.cert,
+      KV_KEY: clientCertificate.key,
+    };
     const put = await kv(["put", "k", "v", "-w", "3", "-e", cluster.node("n1").url], { env });
     expect(put.stderr).toContain("3 acknowledged");
     const get = await kv(["get", "k", "-e", cluster.node("n2").url], { env });
     expect(get.stdout.toString()).toBe("v");
-    const status = await healthyStatus({ ...env, KV_ENDPOINTS: cluster.urls.join() });
+    const status = await waitUntilHealthy({ ...env, KV_ENDPOINTS: cluster.urls.join() });
     expect(status).toContain("3 of 3 endpoints ready");
   });
 
   test("a client with a missing or untrusted certificate is rejected with the reason", async () => {
-    const none = await runKv(["put", "k", "x"], { ca: authority.ca });
+    const none = await runKv(["put", "k", "x"], { ca: testCa.ca });
     expect(none).toMatchObject({ exitCode: 7 });
     expect(none.stderr).toContain("no certificate was sent [forbidden]");
-    const wrong = await runKv(["get", "k"], { ca: authority.ca, ...foreign.issue(LOOPBACK) });
+    const wrong = await runKv(["get", "k"], { ca: testCa.ca, ...otherCa.issue(LOOPBACK) });
     expect(wrong).toMatchObject({ exitCode: 7 });
     expect(wrong.stderr).toMatch(/the certificate was rejected: \w+ \[forbidden\]/);
   });
 
   test("a TLS session without a client certificate is still rejected when it is resumed", async () => {
-    const first = await dial(cluster.node("n1").url, { ca: await text(authority.ca) });
+    const first = await dial(cluster.node("n1").url, { ca: await readText(testCa.ca) });
     const session = once(first, "session");
     expect(await statusOf(first, "/v1/cluster")).toBe(403);
     const [ticket] = (await session) as [Buffer];
     const again = await dial(cluster.node("n1").url, {
-      ca: await text(authority.ca),
+      ca: await readText(testCa.ca),
       session: ticket,
     });
     expect(again.isSessionReused()).toBe(true);
@@ -135,7 +139,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     await writeFile(token, stdout);
     await cluster.node("n3").restart({ env: { KV_USERS: users } });
     await waitConnected(cluster.node("n3"));
-    const own = { ca: authority.ca, ...client };
+    const own = { ca: testCa.ca, ...clientCertificate };
     expect(await runKv(["get", "k"], own, "n3")).toMatchObject({ exitCode: 0 });
     const put = await runKv(["put", "k", "x"], own, "n3");
     expect(put).toMatchObject({ exitCode: 7 });
@@ -154,18 +158,18 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
 
   test("health probes and error pages need no client certificate", async () => {
     for (const path of ["/livez", "/readyz", "/v1/errors/forbidden"]) {
-      const socket = await dial(cluster.node("n1").url, { ca: await text(authority.ca) });
+      const socket = await dial(cluster.node("n1").url, { ca: await readText(testCa.ca) });
       expect(await statusOf(socket, path)).toBe(200);
     }
   });
 
   test("a client that does not trust the CA fails with not-applied, and kv suggests --ca", async () => {
-    const ran = await runKv(["put", "k", "x"], {});
-    expect(ran).toMatchObject({ exitCode: 8 });
-    expect(ran.stderr).toMatch(/certificate is not trusted: https.*\[certificate-untrusted\]/);
-    expect(ran.stderr).toContain("--ca");
-    await using stranger = new KvClient({ endpoints: cluster.urls });
-    const error: unknown = await stranger.put("k", "x").catch((reason: unknown) => reason);
+    const result = await runKv(["put", "k", "x"], {});
+    expect(result).toMatchObject({ exitCode: 8 });
+    expect(result.stderr).toMatch(/certificate is not trusted: https.*\[certificate-untrusted\]/);
+    expect(result.stderr).toContain("--ca");
+    await using untrusted = new KvClient({ endpoints: cluster.urls });
+    const error: unknown = await untrusted.put("k", "x").catch((reason: unknown) => reason);
     expect(hasCode(error, "certificate-untrusted") && error.outcome).toBe("not-applied");
   });
 
@@ -186,35 +190,35 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
 
   test("a peer without TLS, or without a member's certificate, cannot connect", async () => {
     const [n1, n3] = [cluster.node("n1"), cluster.node("n3")];
-    const stranger = foreign.issue(LOOPBACK);
+    const untrusted = otherCa.issue(LOOPBACK);
     const names = ["KV_TLS_CA", "KV_TLS_CLIENTS", "KV_TLS_CERT", "KV_TLS_KEY"];
     const plain = Object.fromEntries(names.map((name) => [name, undefined]));
-    for (const [issued, env, toN1, toN3] of [
-      [stranger, {}, /unable to verify/, /refused: the certificate was rejected/],
-      [client, {}, /does not match/, /refused: .* does not match/],
-      [client, plain, /wrong version number/, /other side closed/],
+    for (const [issued, env, loggedByN1, loggedByN3] of [
+      [untrusted, {}, /unable to verify/, /refused: the certificate was rejected/],
+      [clientCertificate, {}, /does not match/, /refused: .* does not match/],
+      [clientCertificate, plain, /wrong version number/, /other side closed/],
     ] as const) {
       await n3.stop();
       await mount("n3", issued);
       n3.start({ env });
-      await waitForLog(n1, toN1);
-      await waitForLog(n3, toN3);
+      await waitForLog(n1, loggedByN1);
+      await waitForLog(n3, loggedByN3);
       expect((await memberStates(n1)).get("n3")).toBe("unreachable");
     }
-    await mount("n3", authority.issue(LOOPBACK));
+    await mount("n3", testCa.issue(LOOPBACK));
     await n3.restart();
     await waitConnected(n3);
   });
 
   test("renewed certificates are loaded without a restart, and a mismatched pair is ignored", async () => {
     const servedSerial = async () => {
-      const socket = await dial(cluster.node("n1").url, { ca: await text(authority.ca) });
+      const socket = await dial(cluster.node("n1").url, { ca: await readText(testCa.ca) });
       const { serialNumber } = socket.getPeerCertificate();
       socket.destroy();
       return serialNumber;
     };
     const before = await servedSerial();
-    const [renewed, other] = [authority.issue(LOOPBACK), authority.issue(LOOPBACK)];
+    const [renewed, other] = [testCa.issue(LOOPBACK), testCa.issue(LOOPBACK)];
     await mount("n1", { cert: renewed.cert, key: other.key });
     await waitForLog(cluster.node("n1"), /the new certificates cannot be used/);
     expect(await servedSerial()).toBe(before);
@@ -227,7 +231,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
 
   test("the CA is rotated in three steps without a restart", async () => {
     const both = join(folder, "both.pem");
-    await writeFile(both, (await text(authority.ca)) + (await text(foreign.ca)));
+    await writeFile(both, (await readText(testCa.ca)) + (await readText(otherCa.ca)));
     const nodes = Object.values(cluster.nodes);
     const mountOnAll = async (issuer: CertificateAuthority, ca: string) => {
       const renewals = nodes.map((one) => renewalsOf(one));
@@ -237,15 +241,15 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
         () => nodes.every((one, at) => renewalsOf(one) > (renewals[at] ?? 0)) || undefined,
       );
     };
-    await mountOnAll(authority, both);
-    await mountOnAll(foreign, both);
-    await mountOnAll(foreign, foreign.ca);
-    await trust(foreign);
+    await mountOnAll(testCa, both);
+    await mountOnAll(otherCa, both);
+    await mountOnAll(otherCa, otherCa.ca);
+    await trust(otherCa);
     // A restart forces new connections in both directions.
     await cluster.node("n3").restart();
     for (const one of nodes) await waitConnected(one);
-    const former = { ca: foreign.ca, ...client };
-    expect(await runKv(["get", "k"], former)).toMatchObject({ exitCode: 7 });
+    const oldCertificate = { ca: otherCa.ca, ...clientCertificate };
+    expect(await runKv(["get", "k"], oldCertificate)).toMatchObject({ exitCode: 7 });
   });
 });
 
@@ -258,12 +262,16 @@ async function waitForLog(node: ClusterNode, what: RegExp): Promise<void> {
   await waitFor(`${String(what)} of ${node.id}`, () => what.test(node.log()) || undefined);
 }
 
-const text = (file: string): Promise<string> => readFile(file, "utf8");
+const readText = (file: string): Promise<string> => readFile(file, "utf8");
 
 /** Makes the tests' own `fetch` calls trust this CA and present a certificate from it. */
-async function trust(authority: CertificateAuthority): Promise<void> {
-  const { cert, key } = authority.issue("DNS:the-tests");
-  const connect = { ca: await text(authority.ca), cert: await text(cert), key: await text(key) };
+async function trust(testCa: CertificateAuthority): Promise<void> {
+  const { cert, key } = testCa.issue("DNS:the-tests");
+  const connect = {
+    ca: await readText(testCa.ca),
+    cert: await readText(cert),
+    key: await readText(key),
+  };
   setGlobalDispatcher(new Agent({ connect }));
 }
 

@@ -4,31 +4,31 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { Upgrade } from "../../bench/upgrade/run.ts";
-import { needsFormer } from "../support/former/release.ts";
+import { needsPreviousReleases } from "../support/previous-release/release.ts";
 import { needs } from "../support/needs.ts";
 import { PROJECT } from "../support/project.ts";
 import { kv } from "../support/processes/real-kv.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
-const canRun = needsFormer() && needs("nginx") && needs("openssl");
+const canRun = needsPreviousReleases() && needs("nginx") && needs("openssl");
 
 test.skipIf(!canRun)(
   "no request fails while a cluster is upgraded, rolled back, upgraded again and finalised (TLS, users, nginx)",
   async () => {
     const out = temporaryFolder();
     const main = join(PROJECT, "dist/bench/upgrade/main.js");
-    const ran = await kv([main, "--rate", "50", "--nginx", "former", "--out", out], {
+    const result = await kv([main, "--rate", "50", "--nginx", "former", "--out", out], {
       command: process.execPath,
     });
     const { stages } = JSON.parse(await readFile(join(out, "upgrade.json"), "utf8")) as Upgrade;
     const outcomes = stages.map(({ name, failures, missing }) => [name, failures, missing]);
     // stderr shows the latencies, and whether the machine also stalled the load driver.
-    expect(outcomes, ran.stderr).toEqual([
+    expect(outcomes, result.stderr).toEqual([
       ["upgraded", {}, 0],
       ["taken back", {}, 0],
       ["upgraded again", {}, 0],
       ["made final", {}, 0],
     ]);
-    expect(ran.exitCode).toBe(0);
+    expect(result.exitCode).toBe(0);
   },
 );

@@ -8,7 +8,7 @@ import type { Results } from "./harness/judge.ts";
 /** Built by `npm test` beforehand. */
 const MAIN = join(PROJECT, "dist/test/jepsen-like/main.js");
 
-interface JepsenEnded {
+interface JepsenResult {
   readonly status: number | null;
   readonly output: string;
   /** The results of each run that left a directory. */
@@ -16,7 +16,7 @@ interface JepsenEnded {
 }
 
 /** Runs `npm run jepsen -- …` in a child process, which writes its runs to the directory `out`. */
-export function jepsen(out: string, ...args: readonly string[]): JepsenEnded {
+export function runJepsen(out: string, ...args: readonly string[]): JepsenResult {
   const run = spawnSync(process.execPath, [MAIN, ...args, "--out", out], { encoding: "utf8" });
   const results = (): readonly Results[] =>
     readdirSync(out, { withFileTypes: true })

@@ -17,30 +17,30 @@ import { temporaryFolder } from "../support/temporary-folder.ts";
 
 describe.skipIf(!needsSmallDisks() || !needsNetwork())("cleanup before a run", () => {
   test("removes the processes, mounts and networks of a dead test process, but not those of a live one", async () => {
-    const dead = spawnSync("true").pid;
-    const mountOf = (owner: number): string => {
+    const deadPid = spawnSync("true").pid;
+    const createMount = (owner: number): string => {
       const path = join(tmpdir(), `quorate-disk-${owner}-leftover`, "mounted");
       mkdirSync(path, { recursive: true });
       run("mount", "-t", "tmpfs", "quorate-test", path);
       return path;
     };
-    const nodeOf = (owner: number) =>
+    const spawnOwnedProcess = (owner: number) =>
       spawn("sleep", ["60"], { env: { ...process.env, [OWNER_VARIABLE]: String(owner) } });
-    const [left, mine] = [mountOf(dead), mountOf(process.pid)];
-    const [orphan, child] = [nodeOf(dead), nodeOf(process.pid)];
+    const [orphanedMount, liveMount] = [createMount(deadPid), createMount(process.pid)];
+    const [orphan, child] = [spawnOwnedProcess(deadPid), spawnOwnedProcess(process.pid)];
     const ended = once(orphan, "exit");
-    run("ip", "netns", "add", `qt${dead}-n1`);
-    run("ip", "link", "add", `qt${dead}`, "type", "bridge");
+    run("ip", "netns", "add", `qt${deadPid}-n1`);
+    run("ip", "link", "add", `qt${deadPid}`, "type", "bridge");
 
     setup();
 
     expect(await ended).toEqual([null, "SIGKILL"]);
-    expect(existsSync(left)).toBe(false);
-    expect(run("ip", "-o", "link", "show")).not.toContain(`qt${dead}:`);
-    expect(run("ip", "netns", "list")).not.toContain(`qt${dead}-n1`);
-    expect(existsSync(mine)).toBe(true);
+    expect(existsSync(orphanedMount)).toBe(false);
+    expect(run("ip", "-o", "link", "show")).not.toContain(`qt${deadPid}:`);
+    expect(run("ip", "netns", "list")).not.toContain(`qt${deadPid}-n1`);
+    expect(existsSync(liveMount)).toBe(true);
     expect(child.kill()).toBe(true);
-    removeFolder(dirname(mine));
+    removeFolder(dirname(liveMount));
   });
 });
 
@@ -52,17 +52,19 @@ test.skipIf(!needsLoopDisks() || !needsNetwork())(
     const main = join(PROJECT, "dist/test/jepsen-like/main.js");
     const harness = spawn(process.execPath, [main, "run", ...faults], { stdio: "ignore" });
     const ended = once(harness, "exit");
-    const traces = (): readonly string[] => [
+    const systemResources = (): readonly string[] => [
       ...run("ip", "netns", "list").split("\n"),
       ...readFileSync("/proc/self/mounts", "utf8").split("\n"),
       ...run("ps", "-eo", "args").split("\n"),
     ];
-    const ofRun = (): readonly string[] =>
-      traces().filter((line) => new RegExp(`(qt|quorate-[a-z]+-)${harness.pid}-`).test(line));
-    while (!ofRun().some((line) => line.includes("serve"))) await sleep(100);
+    const resourcesOfRun = (): readonly string[] =>
+      systemResources().filter((line) =>
+        new RegExp(`(qt|quorate-[a-z]+-)${harness.pid}-`).test(line),
+      );
+    while (!resourcesOfRun().some((line) => line.includes("serve"))) await sleep(100);
     harness.kill("SIGINT");
     expect(await ended).toEqual([130, null]);
-    expect(ofRun()).toEqual([]);
+    expect(resourcesOfRun()).toEqual([]);
     const [folder = ""] = readdirSync(out);
     expect(readFileSync(join(out, folder, "report.html"), "utf8")).toContain("exited with 130");
   },

@@ -7,7 +7,7 @@ import { Command, InvalidArgumentError } from "commander";
 import { majority } from "../../src/core/buckets/bucket.ts";
 import { exitOnSignals, setup as sweepLeftovers } from "../support/processes/leftovers.ts";
 import { checkRequirements, requirementsText } from "./harness/doctor.ts";
-import { checkAgain, replay, runAndJudge } from "./harness/commands.ts";
+import { checkAgain, replay, runAndCheck } from "./harness/commands.ts";
 import { MATRICES, runMatrix } from "./harness/matrix.ts";
 import type { Shard } from "./harness/matrix.ts";
 import { RELEASES } from "./harness/run-options.ts";
@@ -140,7 +140,7 @@ program
   .option("--mutant <NAME>", "run this mutant, a build with a deliberate bug")
   .option("--out <FOLDER>", "parent directory for the run's files", RUNS)
   .action(async ({ out, ...options }: RunOptions & { out: string }) => {
-    process.exitCode = (await runAndJudge(checked(options), out)) ? 0 : 1;
+    process.exitCode = (await runAndCheck(checked(options), out)) ? 0 : 1;
   });
 
 program

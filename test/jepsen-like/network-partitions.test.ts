@@ -20,7 +20,7 @@ const N3_LINKS: readonly Link[] = [
 ];
 
 /** On a busy machine a peer may be suspect for a moment. */
-const REACHED = expect.stringMatching(/^(connected|suspect)$/) as unknown;
+const REACHABLE = expect.stringMatching(/^(connected|suspect)$/) as unknown;
 
 let network: Network;
 let cluster: Cluster;
@@ -34,54 +34,54 @@ async function recordStatesAndHeal(): Promise<void> {
   network.heal();
 }
 
-describe.skipIf(!needsNetwork())(
-  "network partitions under load (N=3 R=W=2)",
-  () => {
-    beforeAll(async () => {
-      network = new Network(IDS);
-      cluster = await startCluster({ nodes: IDS.length, ...network.placement });
-    });
+describe.skipIf(!needsNetwork())("network partitions under load (N=3 R=W=2)", () => {
+  beforeAll(async () => {
+    network = new Network(IDS);
+    cluster = await startCluster({ nodes: IDS.length, ...network.placement });
+  });
 
-    afterAll(async () => {
-      await cluster?.stop();
-      network?.[Symbol.dispose]();
-    });
+  afterAll(async () => {
+    await cluster?.stop();
+    network?.[Symbol.dispose]();
+  });
 
-    test.each([
-      { name: "n1 → n3", links: [N1_TO_N3] },
-      { name: "n3 → n1", links: [N3_TO_N1] },
-      { name: "n1 ↔ n3", links: [N1_TO_N3, N3_TO_N1] },
-    ])(`clients of all nodes are unaffected while the link $name is down for ${SECONDS} s`, async ({ links }) => {
+  test.each([
+    { name: "n1 → n3", links: [N1_TO_N3] },
+    { name: "n3 → n1", links: [N3_TO_N1] },
+    { name: "n1 ↔ n3", links: [N1_TO_N3, N3_TO_N1] },
+  ])(
+    `clients of all nodes are unaffected while the link $name is down for ${SECONDS} s`,
+    async ({ links }) => {
       const begin = (): void => links.forEach((link) => network.cut(link));
       const fault = { ms: PARTITION_MS, begin, end: recordStatesAndHeal };
       expectLimitedClientImpact(await runFault(fault, cluster.urls));
-      expect(reportedN3States).toEqual([expect.not.stringMatching(/^connected$/), REACHED]);
+      expect(reportedN3States).toEqual([expect.not.stringMatching(/^connected$/), REACHABLE]);
       await waitConnected(cluster.node("n1"));
-    });
+    },
+  );
 
-    test(`clients of n1 and n2 are unaffected while n3 is isolated for ${SECONDS} s`, async () => {
-      const begin = (): void => N3_LINKS.forEach((link) => network.cut(link));
-      const fault = { ms: PARTITION_MS, begin, end: recordStatesAndHeal };
-      expectLimitedClientImpact(await runFault(fault, othersThanN3()));
-      expect(reportedN3States).not.toContain("connected");
-      await waitConnected(cluster.node("n1"));
-      await waitConnected(cluster.node("n2"));
-    });
+  test(`clients of n1 and n2 are unaffected while n3 is isolated for ${SECONDS} s`, async () => {
+    const begin = (): void => N3_LINKS.forEach((link) => network.cut(link));
+    const fault = { ms: PARTITION_MS, begin, end: recordStatesAndHeal };
+    expectLimitedClientImpact(await runFault(fault, urlsOfN1AndN2()));
+    expect(reportedN3States).not.toContain("connected");
+    await waitConnected(cluster.node("n1"));
+    await waitConnected(cluster.node("n2"));
+  });
 
-    test(`clients of n1 and n2 are unaffected while n3 restarts and n1 cannot connect to it`, async () => {
-      const begin = async (): Promise<void> => {
-        network.cut(N1_TO_N3, "connects");
-        await cluster.node("n3").restart();
-      };
-      expectLimitedClientImpact(
-        await runFault({ ms: PARTITION_MS, begin, end: recordStatesAndHeal }, othersThanN3()),
-      );
-      expect(reportedN3States).toEqual([expect.not.stringMatching(/^connected$/), REACHED]);
-      await waitConnected(cluster.node("n1"));
-    });
-  },
-);
+  test(`clients of n1 and n2 are unaffected while n3 restarts and n1 cannot connect to it`, async () => {
+    const begin = async (): Promise<void> => {
+      network.cut(N1_TO_N3, "connects");
+      await cluster.node("n3").restart();
+    };
+    expectLimitedClientImpact(
+      await runFault({ ms: PARTITION_MS, begin, end: recordStatesAndHeal }, urlsOfN1AndN2()),
+    );
+    expect(reportedN3States).toEqual([expect.not.stringMatching(/^connected$/), REACHABLE]);
+    await waitConnected(cluster.node("n1"));
+  });
+});
 
-function othersThanN3(): readonly string[] {
+function urlsOfN1AndN2(): readonly string[] {
   return [cluster.node("n1").url, cluster.node("n2").url];
 }

@@ -1,6 +1,6 @@
 // The shortest Jepsen-style run: clients record a history under faults, and the checkers' verdict "true" means valid.
 import { beforeEach, expect, test } from "vitest";
-import { jepsen } from "./jepsen-process.ts";
+import { runJepsen } from "./jepsen-process.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
 let out = "";
@@ -9,7 +9,7 @@ beforeEach(() => {
 });
 
 test("three real nodes violate no guarantee while they are killed and restarted", () => {
-  const { status, output, results } = jepsen(out, "run", "--faults", "kill", "--time", "8");
+  const { status, output, results } = runJepsen(out, "run", "--faults", "kill", "--time", "8");
   expect(status, output).toBe(0);
   expect(results().map(({ verdict }) => verdict)).toEqual(["true"]);
 });

@@ -15,12 +15,12 @@ const RUNNING_MS = 100;
 
 let cluster: Cluster;
 let n3: ClusterNode;
-let healthy: readonly string[];
+let healthyUrls: readonly string[];
 
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   n3 = cluster.node("n3");
-  healthy = cluster.urls.filter((url) => url !== n3.url);
+  healthyUrls = cluster.urls.filter((url) => url !== n3.url);
 });
 
 afterAll(() => cluster?.stop());
@@ -32,7 +32,7 @@ describe("clients of the two healthy nodes (N=3 R=W=2)", () => {
       begin: () => n3.kill(),
       end: () => n3.restart(),
     };
-    expectLimitedClientImpact(await runFault(fault, healthy));
+    expectLimitedClientImpact(await runFault(fault, healthyUrls));
   });
 
   test("are unaffected while n3 is paused for 20 s and resumed", async () => {
@@ -41,7 +41,7 @@ describe("clients of the two healthy nodes (N=3 R=W=2)", () => {
       begin: () => n3.pause(),
       end: () => n3.resume(),
     };
-    expectLimitedClientImpact(await runFault(fault, healthy));
+    expectLimitedClientImpact(await runFault(fault, healthyUrls));
   });
 
   test(`are unaffected while n3 runs for only ${RUNNING_MS} of every ${RUNNING_MS + STOPPED_MS} ms`, async () => {
@@ -53,7 +53,7 @@ describe("clients of the two healthy nodes (N=3 R=W=2)", () => {
       },
       end: () => stuttering,
     };
-    expectLimitedClientImpact(await runFault(fault, healthy));
+    expectLimitedClientImpact(await runFault(fault, healthyUrls));
   });
 
   test.skipIf(!needsFsyncFaults())(
@@ -65,7 +65,7 @@ describe("clients of the two healthy nodes (N=3 R=W=2)", () => {
         begin: () => n3.restart({ wrap: slowFsync({ delayMs: SLOW_FSYNC_MS }) }),
         end: () => n3.restart(),
       };
-      expectLimitedClientImpact(await runFault(fault, healthy));
+      expectLimitedClientImpact(await runFault(fault, healthyUrls));
     },
   );
 });
@@ -77,13 +77,13 @@ describe("64 clients on all nodes", () => {
       begin: () => n3.kill(),
       end: () => n3.restart(),
     };
-    const { failed, broken, slow } = await runFault(fault, cluster.urls);
+    const { failed, violations, slow } = await runFault(fault, cluster.urls);
     const allowed = ["unreachable", "write-unknown", "starting-or-draining"];
     const unexpected = failed.filter(
       ({ node, error = "" }) => node !== n3.url || !allowed.includes(error),
     );
     expect(unexpected).toEqual([]);
-    expect(broken).toEqual([]);
+    expect(violations).toEqual([]);
     expect(slow).toEqual([]);
   });
 });

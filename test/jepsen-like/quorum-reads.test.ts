@@ -4,7 +4,7 @@ import { startCluster } from "../support/processes/cluster.ts";
 import type { Cluster } from "../support/processes/cluster.ts";
 import { textOf } from "../support/reading.ts";
 
-const KEYS = 200;
+const WRITES = 200;
 
 let cluster: Cluster;
 let clients: Map<string, KvClient>;
@@ -32,7 +32,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-function via(id: string): KvClient {
+function clientOf(id: string): KvClient {
   const client = clients.get(id);
   if (client === undefined) throw new Error(`no node ${id}`);
   return client;
@@ -46,12 +46,12 @@ describe("R + W > N", () => {
   ] as const) {
     test(`every acknowledged write is immediately visible through every node (N=3 R=${r} W=${w})`, async () => {
       const ids = [...clients.keys()];
-      for (let i = 0; i < KEYS; i++) {
+      for (let i = 0; i < WRITES; i++) {
         const key = `r${r}w${w}-${i % 20}`;
         const value = `value-${i}`;
         const writer = ids[i % ids.length] ?? "";
-        await via(writer).put(key, value, { w });
-        const reads = await Promise.all(ids.map((id) => via(id).get(key, { r })));
+        await clientOf(writer).put(key, value, { w });
+        const reads = await Promise.all(ids.map((id) => clientOf(id).get(key, { r })));
         expect(reads.map((found) => textOf(found))).toEqual([value, value, value]);
       }
     });
@@ -60,20 +60,20 @@ describe("R + W > N", () => {
 
 describe("R = W = 1", () => {
   test("a read may be stale: a node that missed a write answers from its own replica", async () => {
-    const missed = cluster.nodes["n3"];
-    if (missed === undefined) throw new Error("no node n3");
-    await via("n1").put("stale", "old", { w: 3 });
-    await missed.kill();
-    await via("n1").put("stale", "new", { w: 1 });
-    await missed.restart();
+    const staleNode = cluster.nodes["n3"];
+    if (staleNode === undefined) throw new Error("no node n3");
+    await clientOf("n1").put("stale", "old", { w: 3 });
+    await staleNode.kill();
+    await clientOf("n1").put("stale", "new", { w: 1 });
+    await staleNode.restart();
 
-    const stale = await via("n3").get("stale", { r: 1 });
-    const fresh = await via("n3").get("stale", { r: 2 });
+    const stale = await clientOf("n3").get("stale", { r: 1 });
+    const fresh = await clientOf("n3").get("stale", { r: 2 });
 
     expect(textOf(stale)).toBe("old");
     expect(textOf(fresh)).toBe("new");
     // Read repair waited for two replicas, which need not include this one.
-    const held = async () => textOf(await via("n3").get("stale", { r: 1 }));
-    await expect.poll(held, { timeout: 30_000 }).toBe("new");
+    const readLocally = async () => textOf(await clientOf("n3").get("stale", { r: 1 }));
+    await expect.poll(readLocally, { timeout: 30_000 }).toBe("new");
   });
 });

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
-import { jepsen } from "./jepsen-process.ts";
+import { runJepsen } from "./jepsen-process.ts";
 import { needsLoopDisks } from "./nemesis/loop-disk.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
@@ -19,18 +19,18 @@ test(
   "the smoke matrix injects every configured network, process, power, disk and clock fault, and finds no violation",
   { timeout: SMOKE_TIMEOUT_MS },
   () => {
-    const { status, output, results } = jepsen(out, "matrix", "smoke", "--seed", "7");
+    const { status, output, results } = runJepsen(out, "matrix", "smoke", "--seed", "7");
     expect(status, output).toBe(0);
     console.log(output);
     const runs = results();
     expect(runs.map(({ verdict }) => verdict)).not.toContain("false");
     const exits = runs.flatMap(({ nodes }) => nodes.flatMap((node) => node.exits));
     expect(exits.join()).toContain("SIGKILL at ");
-    const made = readdirSync(out).flatMap((run) => {
+    const injectedFaults = readdirSync(out).flatMap((run) => {
       const lines = readFileSync(join(out, run, "faults.jsonl"), "utf8");
       return lines.match(/(?<="fault":")[^"]+/g) ?? [];
     });
-    expect(new Set(made)).toEqual(new Set(runs.flatMap(({ options }) => options.faults)));
+    expect(new Set(injectedFaults)).toEqual(new Set(runs.flatMap(({ options }) => options.faults)));
   },
 );
 
@@ -38,7 +38,15 @@ test(
 describe("R = W = 1 under network partitions", () => {
   test("passes the checks for weak quorums, but shows anomalies that R + W > N would prevent", () => {
     const weak = ["--r", "1", "--w", "1", "--faults", "partition-halves", "--links", "proxies"];
-    const { status, output, results } = jepsen(out, "run", ...weak, "--time", "20", "--seed", "3");
+    const { status, output, results } = runJepsen(
+      out,
+      "run",
+      ...weak,
+      "--time",
+      "20",
+      "--seed",
+      "3",
+    );
     expect(status, output).toBe(0);
     const [run] = results();
     expect(run?.verdict).toBe("true");
@@ -47,21 +55,21 @@ describe("R = W = 1 under network partitions", () => {
 });
 
 describe("mutants", () => {
-  function violatedBy(mutant: string, ...how: readonly string[]): string | undefined {
-    const { status, output } = jepsen(out, "run", "--mutant", mutant, ...how);
+  function violatedCheckers(mutant: string, ...flags: readonly string[]): string | undefined {
+    const { status, output } = runJepsen(out, "run", "--mutant", mutant, ...flags);
     expect(status, output).toBe(1);
     return /^not passed; violated: (.*)$/m.exec(output)?.[1];
   }
 
   test("a mutant with a non-atomic compare-and-set violates linearizability", () => {
-    const how = ["--workload", "cas-register", "--faults", "none", "--time", "2"];
-    expect(violatedBy("condition-checked-before", ...how)).toContain("linearizable-register");
+    const flags = ["--workload", "cas-register", "--faults", "none", "--time", "2"];
+    expect(violatedCheckers("condition-not-atomic", ...flags)).toContain("linearizable-register");
   });
 
   test.skipIf(!needsLoopDisks())(
     "a mutant that never fsyncs violates durability when all machines lose power",
     () => {
-      expect(violatedBy("fsync-off", "--faults", "power-all", "--time", "12")).toContain(
+      expect(violatedCheckers("fsync-off", "--faults", "power-all", "--time", "12")).toContain(
         "durability",
       );
     },
@@ -79,7 +87,7 @@ describe("the command line", () => {
       "a strong bucket always uses majorities: give --r 2",
     ],
   ])("refuses %j and names the option", (args, message) => {
-    const { status, output } = jepsen(out, "run", ...args);
+    const { status, output } = runJepsen(out, "run", ...args);
     expect(status).not.toBe(0);
     expect(output).toContain(message);
     expect(readdirSync(out)).toEqual([]);

@@ -2,24 +2,24 @@
 // The verdict "true" means that every checker passed.
 import { expect, test } from "vitest";
 import { temporaryFolder } from "../support/temporary-folder.ts";
-import { jepsen } from "./jepsen-process.ts";
+import { runJepsen } from "./jepsen-process.ts";
 
 /** Allows for node starts, joins and data transfers, which take as long as the faults. */
 const TIMEOUT_MS = 600_000;
 /** The subscriber must resume on another node more often than this, or the run proves little. */
-const MOVES_MIN = 10;
+const NODE_SWITCHES_MIN = 10;
 
 test(
   "in every mode, a subscriber's copy matches the bucket after kills, disk loss, network partitions and a join",
   { timeout: TIMEOUT_MS },
   () => {
     const out = temporaryFolder();
-    const { status, output, results } = jepsen(out, "matrix", "followers", "--seed", "1");
+    const { status, output, results } = runJepsen(out, "matrix", "followers", "--seed", "1");
     expect(status, output).toBe(0);
     console.log(output);
     const runs = results();
     expect(runs.map(({ verdict }) => verdict)).toEqual(["true", "true", "true"]);
-    const moves = runs.map(({ followed }) => followed?.moves ?? 0);
-    expect(Math.min(...moves)).toBeGreaterThan(MOVES_MIN);
+    const nodeSwitches = runs.map(({ followed }) => followed?.moves ?? 0);
+    expect(Math.min(...nodeSwitches)).toBeGreaterThan(NODE_SWITCHES_MIN);
   },
 );

@@ -1,15 +1,15 @@
 // Three Jepsen-style runs, one per bucket mode, in which a restart may switch a node between the previous release and
 // this build. The verdict "true" means that every checker passed.
 import { expect, test } from "vitest";
-import { needsFormer } from "../support/former/release.ts";
-import { jepsen } from "./jepsen-process.ts";
+import { needsPreviousReleases } from "../support/previous-release/release.ts";
+import { runJepsen } from "./jepsen-process.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
-test.skipIf(!needsFormer())(
+test.skipIf(!needsPreviousReleases())(
   "no mode violates its guarantees while nodes are upgraded and rolled back under load and faults",
   () => {
     const out = temporaryFolder();
-    const { status, output, results } = jepsen(out, "matrix", "upgrade", "--seed", "1");
+    const { status, output, results } = runJepsen(out, "matrix", "upgrade", "--seed", "1");
     expect(status, output).toBe(0);
     console.log(output);
     const runs = results();

@@ -19,7 +19,7 @@ import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../src/core/ids.ts";
 import { recordKey } from "../../src/core/record-key.ts";
-import { isGuarded, isStrong, mayLoseReads } from "./scenario/scenario.ts";
+import { hasClockGuard, isStrong, mayLoseReads } from "./scenario/scenario.ts";
 import type { Scenario } from "./scenario/scenario.ts";
 import type { World } from "./world/world.ts";
 
@@ -44,7 +44,7 @@ export function checkersOf(world: World): readonly Checker[] {
         )
       : expiry(clocks, {
           clockOffsetMaxMs,
-          decidingOn: (operation) => decidingOn(operation, world),
+          decidingOn: (operation) => expiryClocksOf(operation, world),
         });
   const clockAhead = Math.max(...machines.map((it) => it.wallOffsets.greatest));
   const byClocks = new Map<Checker, Checker>([
@@ -63,14 +63,14 @@ export function checkersOf(world: World): readonly Checker[] {
     ...(scenario.siblings === undefined ? [judged] : []),
     // Two replicas may create versions of one attempt with the same timestamp. With the clock guard
     // on, each may assign its own expiry.
-    ...(scenario.siblings !== undefined && !isGuarded(scenario) ? [ofEachSibling(judged)] : []),
+    ...(scenario.siblings !== undefined && !hasClockGuard(scenario) ? [ofEachSibling(judged)] : []),
   ];
 }
 
 /**
  * The clocks that decide whether a version has expired; undefined if the key's replicas can change.
  */
-function decidingOn({ key, node }: Operation, world: World): Deciding | undefined {
+function expiryClocksOf({ key, node }: Operation, world: World): Deciding | undefined {
   const { machines, scenario } = world;
   const coordinator = machines.find(({ id }) => id === node)?.wallOffsets;
   if (coordinator === undefined || scenario.joiners !== undefined) return undefined;

@@ -10,13 +10,13 @@ import { campaign } from "./campaigns/campaign.ts";
 import type { Failure } from "./campaigns/campaign.ts";
 import type { ChunkReport, ReportedFailure } from "./campaigns/chunk-report.ts";
 import { interruptibly, unlessAborted } from "./campaigns/interruption.ts";
-import { needsFormer } from "../support/former/release.ts";
-import { controlSeeds, huntMutants } from "./campaigns/mutants.ts";
+import { needsPreviousReleases } from "../support/previous-release/release.ts";
+import { controlSeeds, runMutants } from "./campaigns/mutants.ts";
 import { nightly } from "./campaigns/nightly.ts";
 import { SCHEDULES } from "./directed/schedules.ts";
 import { requiredStates, statesText } from "./states/required-states.ts";
-import { drawScenario } from "./scenario/scenario.ts";
-import type { Scenario, Wanted } from "./scenario/scenario.ts";
+import { generateScenario } from "./scenario/scenario.ts";
+import type { Scenario, ScenarioConstraints } from "./scenario/scenario.ts";
 import { shrink } from "./campaigns/shrink.ts";
 import { mirrorScenario } from "./mirrors/scenario.ts";
 import type { MirrorScenario } from "./mirrors/scenario.ts";
@@ -26,7 +26,7 @@ import { simulate } from "./simulate.ts";
 import { armTripwires } from "./world/tripwire.ts";
 import { checkersOf, explain, explainFindings, verdictOf } from "./campaigns/verdict.ts";
 import type { RunSummary } from "./campaigns/verdict.ts";
-import { parseSide, playAsBuilt, playSide, rowNamed } from "./weak-strong/play.ts";
+import { parseSide, runSideInProcess, runSide, rowNamed } from "./weak-strong/play.ts";
 import { parseWorkload } from "./scenario/workload-kind.ts";
 
 const FAILURES_SHOWN = 3;
@@ -131,7 +131,7 @@ function mode(): Mode | undefined {
   throw new Error(`--mode must be one of ${MODES.join(", ")}, not '${values.mode}'`);
 }
 
-function wanted(): Wanted {
+function wanted(): ScenarioConstraints {
   const { workload } = values;
   if (workload === "mirrors") return { mode: mode() };
   if ((workload === "increment" || workload === "lock") && (mode() ?? "strong") !== "strong") {
@@ -140,7 +140,7 @@ function wanted(): Wanted {
   if (workload !== undefined && workload !== "upgrade" && workload !== "batches") {
     return { mode: mode(), workload: parseWorkload(workload) };
   }
-  const upgrades = needsFormer();
+  const upgrades = needsPreviousReleases();
   if (workload === "upgrade" && !upgrades) throw new Error("the previous release cannot be built");
   return { mode: mode(), workload, upgrades };
 }
@@ -159,7 +159,7 @@ function commitText(): string {
 function scenarioOf(seed: string): Scenario | MirrorScenario {
   return values.workload === "mirrors"
     ? mirrorScenario(seed, mode())
-    : drawScenario(seed, new SeededRng(seed).fork("scenario"), settings.wanted);
+    : generateScenario(seed, new SeededRng(seed).fork("scenario"), settings.wanted);
 }
 
 function statesToReach(): readonly string[] {
@@ -291,11 +291,11 @@ async function startCampaign(name: string, signal: AbortSignal): Promise<boolean
 }
 
 /** A cell of the table in docs/reference/consistency.md. */
-async function playCell(rowName: string): Promise<boolean> {
-  const play = values["as-built"] ? playAsBuilt : playSide;
-  const { asItShould, summary } = await play(rowNamed(rowName), parseSide(values.side));
+async function runCell(rowName: string): Promise<boolean> {
+  const play = values["as-built"] ? runSideInProcess : runSide;
+  const { isAsExpected, summary } = await play(rowNamed(rowName), parseSide(values.side));
   console.log(summary);
-  return asItShould;
+  return isAsExpected;
 }
 
 async function main(now: () => number): Promise<boolean> {
@@ -303,30 +303,30 @@ async function main(now: () => number): Promise<boolean> {
     return one(JSON.parse(readFileSync(values.config, "utf8")) as Scenario | MirrorScenario);
   }
   if (values.seed !== undefined) return one(scenarioOf(values.seed));
-  return values.directed ? playAll() : interruptibly((signal) => many(now, signal));
+  return values.directed ? runSchedules() : interruptibly((signal) => many(now, signal));
 }
 
 /**
  * Runs the schedules. On the unmodified build every checker must pass; on a mutant, each schedule
  * that names it must make one of the `caught-by` checkers fail.
  */
-async function playAll(): Promise<boolean> {
+async function runSchedules(): Promise<boolean> {
   const { catching } = values;
   const caughtBy = values["caught-by"]?.split(",");
   const schedules = SCHEDULES.filter(
     ({ catches }) => catching === undefined || catches.includes(catching),
   );
-  let asItShould = schedules.length > 0;
-  for (const { name, play } of schedules) {
-    const objecting = (await play()).filter(({ verdict }) => verdict !== "true");
-    console.log(`${objecting.length === 0 ? "clean   " : "VIOLATED"} ${name}`);
-    if (objecting.length > 0) console.log(explainFindings(objecting));
-    asItShould &&=
+  let isAsExpected = schedules.length > 0;
+  for (const { name, run: runSchedule } of schedules) {
+    const failedCheckers = (await runSchedule()).filter(({ verdict }) => verdict !== "true");
+    console.log(`${failedCheckers.length === 0 ? "clean   " : "VIOLATED"} ${name}`);
+    if (failedCheckers.length > 0) console.log(explainFindings(failedCheckers));
+    isAsExpected &&=
       caughtBy === undefined
-        ? objecting.length === 0
-        : objecting.some(({ checker }) => caughtBy.includes(checker));
+        ? failedCheckers.length === 0
+        : failedCheckers.some(({ checker }) => caughtBy.includes(checker));
   }
-  return asItShould;
+  return isAsExpected;
 }
 
 // An unhandled rejection would end a real process too, so the seed has failed.
@@ -342,12 +342,12 @@ process.on("unhandledRejection", (error) => {
 const freshSeed = Date.now();
 const now = performance.now.bind(performance);
 if (values.row !== undefined) {
-  process.exitCode = (await playCell(values.row)) ? 0 : 1;
+  process.exitCode = (await runCell(values.row)) ? 0 : 1;
 } else if (values.campaign !== undefined) {
   const name = values.campaign;
   process.exitCode = (await interruptibly((signal) => startCampaign(name, signal))) ? 0 : 1;
 } else if (values.mutants || values.mutant !== undefined) {
-  process.exitCode = (await huntMutants(values.mutant)) ? 0 : 1;
+  process.exitCode = (await runMutants(values.mutant)) ? 0 : 1;
 } else {
   armTripwires();
   process.exitCode = (await main(now)) ? 0 : 1;

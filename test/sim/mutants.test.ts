@@ -2,11 +2,11 @@
 // detect it within its budget of `seeds` random runs, or by a scripted schedule if it has no budget.
 import { describe, expect, test } from "vitest";
 import { MUTANTS } from "../support/mutants/table.ts";
-import { hunt, playable } from "./campaigns/mutants.ts";
+import { runMutant, runnableMutants } from "./campaigns/mutants.ts";
 
 describe.concurrent("the simulator", () => {
-  test.for(playable())("detects the mutant %s", async ([name, mutant], { expect }) => {
-    const { caught, output } = await hunt(name, mutant);
+  test.for(runnableMutants())("detects the mutant %s", async ([name, mutant], { expect }) => {
+    const { caught, output } = await runMutant(name, mutant);
     expect(caught, output).toBe(true);
   });
 });

@@ -5,11 +5,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { SeededRng } from "../../src/testing/seeded-rng.ts";
-import { needsFormer } from "../support/former/release.ts";
+import { needsPreviousReleases } from "../support/previous-release/release.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
-import { drawScenario } from "./scenario/scenario.ts";
+import { generateScenario } from "./scenario/scenario.ts";
 import type { Scenario } from "./scenario/scenario.ts";
-import { sim } from "./campaigns/sim-process.ts";
+import { runSimulator } from "./campaigns/sim-process.ts";
 import { simulate } from "./simulate.ts";
 import { explain, verdictOf } from "./campaigns/verdict.ts";
 
@@ -18,14 +18,20 @@ const ROOT = join(import.meta.dirname, "../..");
 const SEEDS = 300;
 
 function scenarioOf(seed: string): Scenario {
-  return drawScenario(seed, new SeededRng(seed).fork("scenario"));
+  return generateScenario(seed, new SeededRng(seed).fork("scenario"));
 }
 
 describe("simulated clusters on virtual time", () => {
   test(`${SEEDS} seeds violate no guarantee, and cover every tracked fault and code path often enough`, async () => {
     const out = temporaryFolder();
     const seeds = ["--from", "1", "--seeds", String(SEEDS)];
-    const { status, output } = await sim(["--campaign", "nightly", ...seeds, "--out", out]);
+    const { status, output } = await runSimulator([
+      "--campaign",
+      "nightly",
+      ...seeds,
+      "--out",
+      out,
+    ]);
     expect(status, output).toBe(0);
   });
 
@@ -33,22 +39,29 @@ describe("simulated clusters on virtual time", () => {
     "the other nodes keep serving while one is killed, paused, partitioned or slow (%s)",
     async (mode) => {
       const args = ["--mode", mode, "--workload", "lone-faults", "--from", "1", "--seeds", "10"];
-      const { status, output } = await sim(args);
+      const { status, output } = await runSimulator(args);
       expect(status, output).toBe(0);
     },
   );
 
   test("no guarantee is violated while nodes enter and leave idle mode", async () => {
-    const { status, output } = await sim(["--workload", "rests", "--from", "1", "--seeds", "20"]);
+    const { status, output } = await runSimulator([
+      "--workload",
+      "rests",
+      "--from",
+      "1",
+      "--seeds",
+      "20",
+    ]);
     expect(status, output).toBe(0);
     expect(Number(/a node entered idle mode: (\d+)/.exec(output)?.[1])).toBeGreaterThan(200);
   });
 
-  test.skipIf(!needsFormer()).each(["lww", "siblings", "strong"])(
+  test.skipIf(!needsPreviousReleases()).each(["lww", "siblings", "strong"])(
     "no guarantee is violated during upgrades and rollbacks (%s)",
     async (mode) => {
       const args = ["--mode", mode, "--workload", "upgrade", "--from", "100", "--seeds", "15"];
-      const { status, output } = await sim(args);
+      const { status, output } = await runSimulator(args);
       expect(status, output).toBe(0);
     },
   );
@@ -59,18 +72,21 @@ describe("simulated clusters on virtual time", () => {
     ["--from", "-1"],
     ["--mode", "x"],
   ])("the invalid option %s %s makes the simulator exit with 2", async (flag, value) => {
-    const { status, output } = await sim([`${flag}=${value}`]);
+    const { status, output } = await runSimulator([`${flag}=${value}`]);
     expect(status).toBe(2);
     expect(output).toContain(`not '${value}'`);
   });
 
-  const kept = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
+  const regressionScenarios = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
     .trim()
     .split("\n");
-  test.each(kept)("regression scenario %# of kept.jsonl violates no guarantee", async (line) => {
-    const verdict = await verdictOf(() => simulate(JSON.parse(line) as Scenario));
-    expect(explain(verdict)).toBe("clean");
-  });
+  test.each(regressionScenarios)(
+    "regression scenario %# of kept.jsonl violates no guarantee",
+    async (line) => {
+      const verdict = await verdictOf(() => simulate(JSON.parse(line) as Scenario));
+      expect(explain(verdict)).toBe("clean");
+    },
+  );
 
   test.each(["1", "2", "3", "4", "5", "6", "7", "8"])(
     "seed %s gives the same run twice, event by event",

@@ -1,18 +1,18 @@
 import { checkAll } from "../../src/checker/check-all.ts";
 import type { History } from "../../src/checker/history.ts";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
-import { formerNode } from "../support/former/former-node.ts";
+import { previousReleaseNode } from "../support/previous-release/node.ts";
 import type { RunSummary } from "./campaigns/verdict.ts";
 import { checkersOf } from "./checkers.ts";
 import { Coordination } from "./coordination/coordination.ts";
 import { Workload } from "./clients/workload.ts";
-import { SingleNodeFaults } from "./nemesis/lone-faults.ts";
+import { SingleNodeFaults } from "./nemesis/single-node-faults.ts";
 import { Nemesis } from "./nemesis/nemesis.ts";
 import { BucketOwner } from "./operators/bucket-owner.ts";
 import { Subscribers } from "./operators/subscribers.ts";
 import { RangeReaders } from "./operators/range-readers.ts";
 import { Scaler } from "./operators/scaler.ts";
-import { MembershipOperator } from "./operators/steward.ts";
+import { MembershipOperator } from "./operators/membership-operator.ts";
 import { Upgrade } from "./operators/upgrade.ts";
 import { checkTrees } from "./recovery/trees.ts";
 import { checkCaughtUp } from "./recovery/caught-up.ts";
@@ -45,7 +45,7 @@ export async function simulate(
 ): Promise<Run> {
   const trace = new Trace(write);
   const { upgrade } = scenario;
-  const former = upgrade && (await formerNode());
+  const former = upgrade && (await previousReleaseNode());
   const world = new World(scenario, { trace, former });
   const { time, machines, sometimes } = world;
   for (const machine of machines) machine.start();
@@ -56,7 +56,7 @@ export async function simulate(
     await time.runUntil(isFinal, { withinMs: RUN_MS_MAX });
   }
   const nemesis = scenario.loneFaults === true ? new SingleNodeFaults(world) : new Nemesis(world);
-  const steward = new MembershipOperator(world);
+  const membership = new MembershipOperator(world);
   const owner = new BucketOwner(world);
   const operator = new Upgrade(world);
   const scaler = new Scaler(world);
@@ -69,11 +69,11 @@ export async function simulate(
   nemesis.end();
   scaler.end();
   operator.end();
-  steward.stop();
+  membership.stop();
   ranges.stop();
   await heal(world);
   await owner.end();
-  await steward.end();
+  await membership.end();
   // Peers may still be dialling the node that joined last.
   await time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
   // A node may have finished its resync when a long-lost request timed out. Its peer is then

@@ -16,7 +16,7 @@ import { PROJECT } from "./project.ts";
 
 const BUILD = join(PROJECT, "dist");
 /** `npm run build` removes it. */
-const BROKEN_BUILDS = join(BUILD, "mutants");
+const MUTANT_BUILDS = join(BUILD, "mutants");
 
 /** The entry point of `kv`: the normal build, or the build of the named mutant. */
 export function kvMain(mutant: string | undefined): string {
@@ -30,22 +30,22 @@ export function kvMain(mutant: string | undefined): string {
  */
 export function buildOf(mutant: string | undefined): string {
   if (mutant === undefined) return BUILD;
-  const folder = join(BROKEN_BUILDS, mutant);
+  const folder = join(MUTANT_BUILDS, mutant);
   if (existsSync(folder)) return folder;
   const edited = editedModules(mutant);
-  mkdirSync(BROKEN_BUILDS, { recursive: true });
-  const draft = mkdtempSync(join(BROKEN_BUILDS, "draft-"));
+  mkdirSync(MUTANT_BUILDS, { recursive: true });
+  const staging = mkdtempSync(join(MUTANT_BUILDS, "draft-"));
   for (const module of modules()) {
-    const path = join(draft, `${module}.js`);
+    const path = join(staging, `${module}.js`);
     const source = edited.get(module);
     mkdirSync(dirname(path), { recursive: true });
     if (source === undefined) linkSync(join(BUILD, `${module}.js`), path);
     else writeFileSync(path, source);
   }
   try {
-    renameSync(draft, folder);
+    renameSync(staging, folder);
   } catch (error) {
-    rmSync(draft, { recursive: true });
+    rmSync(staging, { recursive: true });
     // If the directory exists, another process created it first.
     if (!existsSync(folder)) throw error;
   }
@@ -59,15 +59,15 @@ export function buildOf(mutant: string | undefined): string {
  * nothing proves nothing.
  */
 export function editedModules(mutant: string): ReadonlyMap<string, string> {
-  const broken = MUTANTS.get(mutant);
-  if (broken === undefined) throw new Error(`there is no mutant '${mutant}'`);
+  const definition = MUTANTS.get(mutant);
+  if (definition === undefined) throw new Error(`there is no mutant '${mutant}'`);
   const edited = new Map<string, string>();
-  for (const edit of [broken, ...(broken.also ?? [])])
-    edited.set(edit.file, applied(edit, edited.get(edit.file)));
+  for (const edit of [definition, ...(definition.also ?? [])])
+    edited.set(edit.file, applyEdit(edit, edited.get(edit.file)));
   return edited;
 }
 
-function applied({ file, find, replace }: Edit, edited: string | undefined): string {
+function applyEdit({ file, find, replace }: Edit, edited: string | undefined): string {
   const source = edited ?? readFileSync(join(BUILD, `${file}.js`), "utf8");
   const occurrences = source.split(find).length - 1;
   if (occurrences === 1) return source.replace(find, () => replace);

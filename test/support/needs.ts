@@ -3,7 +3,7 @@ import process from "node:process";
 import { PROJECT } from "./project.ts";
 
 /** Debian keeps administration tools in directories that only root's PATH includes. */
-const ADMINISTRATION = ":/usr/local/sbin:/usr/sbin:/sbin";
+const SBIN_PATH = ":/usr/local/sbin:/usr/sbin:/sbin";
 
 /**
  * Checks that a program that a test runs is installed. If it is missing, the test fails in CI
@@ -12,12 +12,12 @@ const ADMINISTRATION = ":/usr/local/sbin:/usr/sbin:/sbin";
  * Usage: `describe.skipIf(!needs("nginx"))(…)`.
  */
 export function needs(program: string): boolean {
-  if (process.env["PATH"]?.endsWith(ADMINISTRATION) !== true) {
-    process.env["PATH"] = (process.env["PATH"] ?? "") + ADMINISTRATION;
+  if (process.env["PATH"]?.endsWith(SBIN_PATH) !== true) {
+    process.env["PATH"] = (process.env["PATH"] ?? "") + SBIN_PATH;
   }
   const found = spawnSync("sh", ["-c", `command -v ${program}`]).status === 0;
   if (found) return true;
-  return lacks(`'${program}' on PATH (Debian: apt-get install ${program})`);
+  return reportMissing(`'${program}' on PATH (Debian: apt-get install ${program})`);
 }
 
 /**
@@ -35,7 +35,7 @@ export function needsCommit(commit: string): boolean {
   return false;
 }
 
-function lacks(what: string): false {
+function reportMissing(what: string): false {
   const message = `this suite needs ${what}`;
   if (process.env["CI"] === "true") throw new Error(message);
   console.warn(`SKIPPED: ${message}`);

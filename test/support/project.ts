@@ -2,11 +2,11 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /** The project root, whether this file runs from the sources or from the build. */
-export const PROJECT = above(import.meta.dirname);
+export const PROJECT = findProjectRoot(import.meta.dirname);
 
-function above(folder: string): string {
+function findProjectRoot(folder: string): string {
   if (existsSync(join(folder, "package.json"))) return folder;
   const parent = dirname(folder);
   if (parent === folder) throw new Error("no parent directory has a package.json");
-  return above(parent);
+  return findProjectRoot(parent);
 }

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { needsConda } from "../../../test/support/conda-tools.ts";
-import { kvAndClientOfCommit } from "../../../test/support/former/release.ts";
+import { kvAndClientOfCommit } from "../../../test/support/previous-release/release.ts";
 import { startCluster } from "../../../test/support/processes/cluster.ts";
 import type { ClusterOptions } from "../../../test/support/processes/cluster.ts";
 import { folderPrefix } from "../../../test/support/processes/leftovers.ts";

@@ -5,127 +5,128 @@ import { expect, test } from "vitest";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import { needs } from "../../support/needs.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { issueCertificates } from "../support/certified.ts";
+import { issueCertificates } from "../support/certificates.ts";
 import {
-  connected,
+  untilConnected,
   echo,
-  ECHOED,
-  echoOf,
+  ECHO_TEXT,
+  sendEcho,
   membersOnLoopback,
-  ONE,
+  N1,
   openPeer,
-  pair,
-  reasonOf,
+  twoMembers,
+  unreachableReason,
   withMemberAddress,
-  TWO,
+  N2,
   until,
 } from "../support/peers.ts";
 
 test("connects to a member once its wrong address is corrected", async () => {
-  const { members, one, two } = await pair();
-  await using _two = await openPeer(two, members, { handler: echo });
-  const mistaken = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
-  await using dialler = await openPeer(one, mistaken, { peers: [] });
+  const { members, member1, member2 } = await twoMembers();
+  await using _listener = await openPeer(member2, members, { handler: echo });
+  const wrongMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
+  await using dialler = await openPeer(member1, wrongMembers, { peers: [] });
   // The join was cancelled and repeated with the right address, while the old link still exists.
   dialler.transport.reach(members);
-  await connected(dialler.transport, TWO);
-  expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+  await untilConnected(dialler.transport, N2);
+  expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
 });
 
 test("connects to a member that left and rejoined at another address", async () => {
-  const { members, one, two } = await pair();
-  await using _two = await openPeer(two, members, { handler: echo });
+  const { members, member1, member2 } = await twoMembers();
+  await using _listener = await openPeer(member2, members, { handler: echo });
   // The peer list is stale, because `--peers` must not change once the node has data.
-  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
-  await using dialler = await openPeer(one, before);
-  dialler.transport.reach([one]);
+  const staleMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
+  await using dialler = await openPeer(member1, staleMembers);
+  dialler.transport.reach([member1]);
   dialler.transport.reach(members);
-  await connected(dialler.transport, TWO);
-  expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+  await untilConnected(dialler.transport, N2);
+  expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
 });
 
 test("distinguishes a stopped member from an unresponsive one", async () => {
-  const { members, one, two } = await pair();
-  await using dialler = await openPeer(one, members, { peerConnectTimeoutMs: 50 });
+  const { members, member1, member2 } = await twoMembers();
+  await using dialler = await openPeer(member1, members, { peerConnectTimeoutMs: 50 });
   const hasEnded = (): boolean | undefined => {
-    const state = dialler.transport.peerState(TWO);
+    const state = dialler.transport.peerState(N2);
     return state.kind === "unreachable" ? state.hasEnded : undefined;
   };
   await until("the peer is seen as stopped", () => hasEnded() === true);
-  const silent = createServer().listen(two.address.port, two.address.host);
+  const silent = createServer().listen(member2.address.port, member2.address.host);
   await until("the peer is seen as unresponsive", () => hasEnded() === false);
-  expect(reasonOf(dialler.transport, TWO)).toBe("no handshake within 50 ms");
+  expect(unreachableReason(dialler.transport, N2)).toBe("no handshake within 50 ms");
   silent.close();
 });
 
 test("connects to a moved member at the address that it announces", async () => {
-  const { members, one, two } = await pair();
-  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
-  await using dialler = await openPeer(one, before);
-  await using _moved = await openPeer(two, members, { handler: echo });
-  await connected(dialler.transport, TWO);
-  expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+  const { members, member1, member2 } = await twoMembers();
+  const staleMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
+  await using dialler = await openPeer(member1, staleMembers);
+  await using _moved = await openPeer(member2, members, { handler: echo });
+  await untilConnected(dialler.transport, N2);
+  expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
 });
 
 test("two members that have moved find each other through a third that has not", async () => {
   const three = parseNodeId("n3");
-  const members = await membersOnLoopback([ONE, TWO, three]);
-  const [one, two, unmoved] = members;
-  if (one === undefined || two === undefined || unmoved === undefined) throw new Error("expected three members");
+  const members = await membersOnLoopback([N1, N2, three]);
+  const [member1, member2, unmoved] = members;
+  if (member1 === undefined || member2 === undefined || unmoved === undefined)
+    throw new Error("expected three members");
   const nowhere = { host: "127.0.0.1", port: 1 };
   // Each is configured with its own new address and the other's old one.
   await using _unmoved = await openPeer(
     unmoved,
-    withMemberAddress(withMemberAddress(members, ONE, nowhere), TWO, nowhere),
+    withMemberAddress(withMemberAddress(members, N1, nowhere), N2, nowhere),
   );
-  await using first = await openPeer(one, withMemberAddress(members, TWO, nowhere), {
+  await using first = await openPeer(member1, withMemberAddress(members, N2, nowhere), {
     handler: echo,
   });
-  await connected(first.transport, three);
-  await using second = await openPeer(two, withMemberAddress(members, ONE, nowhere), {
+  await untilConnected(first.transport, three);
+  await using second = await openPeer(member2, withMemberAddress(members, N1, nowhere), {
     handler: echo,
   });
-  await connected(first.transport, TWO);
-  await connected(second.transport, ONE);
-  expect(await echoOf(second.transport, ONE)).toBe(ECHOED);
+  await untilConnected(first.transport, N2);
+  await untilConnected(second.transport, N1);
+  expect(await sendEcho(second.transport, N1)).toBe(ECHO_TEXT);
 });
 
 test("a connection stays open when the configuration catches up with the member's new address", async () => {
-  const { members, one, two } = await pair();
-  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
-  await using dialler = await openPeer(one, before);
-  await using _moved = await openPeer(two, members, { handler: echo });
-  await connected(dialler.transport, TWO);
+  const { members, member1, member2 } = await twoMembers();
+  const staleMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
+  await using dialler = await openPeer(member1, staleMembers);
+  await using _moved = await openPeer(member2, members, { handler: echo });
+  await untilConnected(dialler.transport, N2);
   dialler.transport.reach(members);
-  expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
-  expect(dialler.telemetry.count("peerConnections", TWO, "lost")).toBe(0);
+  expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
+  expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(0);
   // A process at any other address may predate a leave and rejoin, so its connection is closed.
   const [port = 0] = await freePorts(1);
-  dialler.transport.reach(withMemberAddress(members, TWO, { host: "127.0.0.1", port }));
+  dialler.transport.reach(withMemberAddress(members, N2, { host: "127.0.0.1", port }));
   await until(
     "the old connection is closed",
-    () => dialler.telemetry.count("peerConnections", TWO, "lost") === 1,
+    () => dialler.telemetry.count("peerConnections", N2, "lost") === 1,
   );
 });
 
 test("a connection stays open when the configuration replaces a host name with its IP address", async () => {
-  const { members, one, two } = await pair();
-  const byName = withMemberAddress(members, TWO, { host: "localhost", port: two.address.port });
-  await using dialler = await openPeer(one, byName);
-  await using moved = await openPeer(two, members, { handler: echo });
-  await connected(dialler.transport, TWO);
+  const { members, member1, member2 } = await twoMembers();
+  const byName = withMemberAddress(members, N2, { host: "localhost", port: member2.address.port });
+  await using dialler = await openPeer(member1, byName);
+  await using moved = await openPeer(member2, members, { handler: echo });
+  await untilConnected(dialler.transport, N2);
   // After this, the dialler knows the address that the peer announces.
-  await connected(moved.transport, ONE);
+  await untilConnected(moved.transport, N1);
   dialler.transport.reach(members);
-  expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
-  expect(dialler.telemetry.count("peerConnections", TWO, "lost")).toBe(0);
+  expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
+  expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(0);
 });
 
 test("logs a connection failure once for each address of a peer", async () => {
-  const { members, one } = await pair();
-  const before = withMemberAddress(members, TWO, { host: "127.0.0.1", port: 1 });
-  await using dialler = await openPeer(one, before, { peers: members });
-  const failed = (): number => dialler.telemetry.count("peerConnections", TWO, "failed");
+  const { members, member1 } = await twoMembers();
+  const staleMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
+  await using dialler = await openPeer(member1, staleMembers, { peers: members });
+  const failed = (): number => dialler.telemetry.count("peerConnections", N2, "failed");
   await until("each was tried three times", () => failed() >= 6);
   const logged = dialler.telemetry.lines.filter(({ message }) => message === "peer unreachable");
   expect(logged).toHaveLength(2);
@@ -134,30 +135,32 @@ test("logs a connection failure once for each address of a peer", async () => {
 test.skipIf(!needs("openssl"))(
   "with TLS, a moved member is accepted only with a certificate for its new address",
   async () => {
-    const [own, ofClient, ofMoved] = await issueCertificates(
+    const [ownCertificates, clientCertificates, movedCertificates] = await issueCertificates(
       "IP:127.0.0.1",
       "DNS:a-client",
       "IP:127.0.0.2",
     );
-    const { members, one, two } = await pair();
-    const moved = { ...two, address: { host: "127.0.0.2", port: two.address.port } };
-    const now = withMemberAddress(members, TWO, moved.address);
-    await using dialler = await openPeer(one, members, {
-      certificates: own,
+    const { members, member1, member2 } = await twoMembers();
+    const moved = { ...member2, address: { host: "127.0.0.2", port: member2.address.port } };
+    const currentMembers = withMemberAddress(members, N2, moved.address);
+    await using dialler = await openPeer(member1, members, {
+      certificates: ownCertificates,
     });
     {
       // A client's certificate, for example. It names none of the member's addresses.
-      await using stranger = await openPeer(moved, now, {
-        certificates: ofClient,
+      await using stranger = await openPeer(moved, currentMembers, {
+        certificates: clientCertificates,
       });
-      await until("the handshake is rejected", () => reasonOf(stranger.transport, ONE).includes("refused"));
-      expect(reasonOf(stranger.transport, ONE)).toMatch(/does not match/);
+      await until("the handshake is rejected", () =>
+        unreachableReason(stranger.transport, N1).includes("refused"),
+      );
+      expect(unreachableReason(stranger.transport, N1)).toMatch(/does not match/);
     }
-    await using _moved = await openPeer(moved, now, {
-      certificates: ofMoved,
+    await using _moved = await openPeer(moved, currentMembers, {
+      certificates: movedCertificates,
       handler: echo,
     });
-    await connected(dialler.transport, TWO);
-    expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+    await untilConnected(dialler.transport, N2);
+    expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
   },
 );

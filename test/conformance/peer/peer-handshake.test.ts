@@ -12,22 +12,22 @@ import { proofOf } from "../../../src/node/io/peer/handshake.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
 import {
   sendRequest,
-  connected,
+  untilConnected,
   echo,
-  ECHOED,
-  echoOf,
+  ECHO_TEXT,
+  sendEcho,
   membersOnLoopback,
-  ONE,
+  N1,
   openPeer,
-  pair,
-  reasonOf,
+  twoMembers,
+  unreachableReason,
   withMemberAddress,
-  TWO,
+  N2,
   until,
 } from "../support/peers.ts";
 import {
   frame,
-  hello,
+  helloHeadersFor,
   openFakePeer,
   openRecordingProxy,
   RawDialler,
@@ -43,60 +43,64 @@ describe("the peer handshake", () => {
     ["only the listener has a secret", {}, { secret: "right" }, /secret/],
     ["only the dialler has a secret", { secret: "right" }, {}, /secret/],
     ["the clusters differ", blue, green, /this is cluster 'green', not 'blue'/],
-  ])("is rejected when %s", async (_name, ofDialler, ofListener, reason) => {
-    const { members, one, two } = await pair();
+  ])("is rejected when %s", async (_name, diallerOptions, listenerOptions, reason) => {
+    const { members, member1, member2 } = await twoMembers();
     let requests = 0;
     const handler: RequestHandler = () => (requests += 1);
-    await using listener = await openPeer(two, members, { ...ofListener, handler });
-    await using dialler = await openPeer(one, members, ofDialler);
-    await until("the handshake is rejected", () => reason.test(reasonOf(dialler.transport, TWO)));
-    expect(reasonOf(dialler.transport, TWO)).toMatch(/^refused: /);
-    expect(sendRequest(dialler.transport, TWO, "let me in")).toEqual([{ kind: "not-sent" }]);
-    expect(dialler.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
-    expect(dialler.telemetry.count("peerConnections", TWO, "failed")).toBeGreaterThan(0);
-    expect(dialler.telemetry.gauge("peerConnected", TWO)).toBe(0);
-    expect(listener.transport.peerState(ONE).kind).toBe("unreachable");
+    await using listener = await openPeer(member2, members, { ...listenerOptions, handler });
+    await using dialler = await openPeer(member1, members, diallerOptions);
+    await until("the handshake is rejected", () =>
+      reason.test(unreachableReason(dialler.transport, N2)),
+    );
+    expect(unreachableReason(dialler.transport, N2)).toMatch(/^refused: /);
+    expect(sendRequest(dialler.transport, N2, "let me in")).toEqual([{ kind: "not-sent" }]);
+    expect(dialler.telemetry.count("peerConnections", N2, "connected")).toBe(0);
+    expect(dialler.telemetry.count("peerConnections", N2, "failed")).toBeGreaterThan(0);
+    expect(dialler.telemetry.gauge("peerConnected", N2)).toBe(0);
+    expect(listener.transport.peerState(N1).kind).toBe("unreachable");
     expect(requests).toBe(0);
   });
 
   test("is rejected when a different node listens at the address", async () => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     const three = parseNodeId("n3");
-    const all = [...members, { id: three, zone: undefined, address: two.address }];
+    const all = [...members, { id: three, zone: undefined, address: member2.address }];
     // n2 listens where n1 expects n3 as well.
-    await using _two = await openPeer(two, all, { handler: echo });
-    await using dialler = await openPeer(one, all);
-    await connected(dialler.transport, TWO);
-    await until("n3 is refused", () => reasonOf(dialler.transport, three).includes("refused"));
-    expect(reasonOf(dialler.transport, three)).toMatch(/this is node 'n2', not 'n3'/);
+    await using _listener = await openPeer(member2, all, { handler: echo });
+    await using dialler = await openPeer(member1, all);
+    await untilConnected(dialler.transport, N2);
+    await until("n3 is refused", () =>
+      unreachableReason(dialler.transport, three).includes("refused"),
+    );
+    expect(unreachableReason(dialler.transport, three)).toMatch(/this is node 'n2', not 'n3'/);
     expect(sendRequest(dialler.transport, three, "hello")).toEqual([{ kind: "not-sent" }]);
   });
 
   test("is rejected when the peer lists differ", async () => {
-    const { members, one, two } = await pair();
-    const more = [...members, { id: parseNodeId("n3"), zone: undefined, address: two.address }];
-    await using _two = await openPeer(two, more, { handler: echo });
-    await using dialler = await openPeer(one, members);
+    const { members, member1, member2 } = await twoMembers();
+    const more = [...members, { id: parseNodeId("n3"), zone: undefined, address: member2.address }];
+    await using _listener = await openPeer(member2, more, { handler: echo });
+    await using dialler = await openPeer(member1, members);
     await until("the handshake is rejected", () =>
-      /peer lists differ/.test(reasonOf(dialler.transport, TWO)),
+      /peer lists differ/.test(unreachableReason(dialler.transport, N2)),
     );
-    expect(reasonOf(dialler.transport, TWO)).toMatch(/^refused: epoch 1-/);
+    expect(unreachableReason(dialler.transport, N2)).toMatch(/^refused: epoch 1-/);
   });
 
   test("rejects an unknown dialler, and reports its newer epoch only if it knows the secret", async () => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     let laterEpochCalls = 0;
     const onLaterEpoch = (): void => void (laterEpochCalls += 1);
-    await using _two = await openPeer(two, [two], { secret: "right", onLaterEpoch });
-    const refused = async (secret: string, epoch: number): Promise<void> => {
-      await using dialler = await openPeer(one, members, { secret, epoch });
-      const isRefused = (): boolean => reasonOf(dialler.transport, TWO).includes("refused");
+    await using _listener = await openPeer(member2, [member2], { secret: "right", onLaterEpoch });
+    const dialUntilRejected = async (secret: string, epoch: number): Promise<void> => {
+      await using dialler = await openPeer(member1, members, { secret, epoch });
+      const isRefused = (): boolean => unreachableReason(dialler.transport, N2).includes("refused");
       await until("the handshake is rejected", isRefused);
     };
-    await refused("wrong", 2);
+    await dialUntilRejected("wrong", 2);
     expect(laterEpochCalls).toBe(0);
-    await refused("right", 2);
-    await refused("right", 2);
+    await dialUntilRejected("right", 2);
+    await dialUntilRejected("right", 2);
     expect(laterEpochCalls).toBe(1);
   });
 
@@ -110,9 +114,9 @@ describe("the peer handshake", () => {
       1,
     ],
   ])("rejects a dialler of another cluster that %s", async (_name, fields, expectedCalls) => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     let laterEpochCalls = 0;
-    await using _two = await openPeer(two, [two], {
+    await using _listener = await openPeer(member2, [member2], {
       onLaterEpoch: () => void (laterEpochCalls += 1),
       finality: () => ({ release: "0.5.0", identity: "b".repeat(16) }),
     });
@@ -123,11 +127,11 @@ describe("the peer handshake", () => {
       identity: "a".repeat(16),
       ...fields,
     };
-    await using dialler = await openPeer(one, members, {
+    await using dialler = await openPeer(member1, members, {
       epoch: 2,
       nodeInfo: () => handshakeData,
     });
-    const kind = () => refusalKindOf(reasonOf(dialler.transport, TWO));
+    const kind = () => refusalKindOf(unreachableReason(dialler.transport, N2));
     await until("the handshake is rejected", () => kind() === "other-cluster");
     expect(laterEpochCalls).toBe(expectedCalls);
   });
@@ -140,85 +144,98 @@ describe("the peer handshake", () => {
   ] as const)(
     "classifies the rejection as '%s' when the listener has %j",
     async (kind, differing) => {
-      const { members, one, two } = await pair();
-      const other = { ...two, ...("id" in differing || "weight" in differing ? differing : {}) };
+      const { members, member1, member2 } = await twoMembers();
+      const other = {
+        ...member2,
+        ...("id" in differing || "weight" in differing ? differing : {}),
+      };
       const options = "secret" in differing || "clusterId" in differing ? differing : {};
-      await using _two = await openPeer(other, [one, other], options);
-      await using dialler = await openPeer(one, members);
+      await using _listener = await openPeer(other, [member1, other], options);
+      await using dialler = await openPeer(member1, members);
       await until("the handshake is rejected", () =>
-        reasonOf(dialler.transport, TWO).startsWith("refused"),
+        unreachableReason(dialler.transport, N2).startsWith("refused"),
       );
-      expect(refusalKindOf(reasonOf(dialler.transport, TWO))).toBe(kind);
+      expect(refusalKindOf(unreachableReason(dialler.transport, N2))).toBe(kind);
     },
   );
 
   test("is rejected when the dialler is not a member", async () => {
-    const { members, two } = await pair();
-    const [stranger] = await membersOnLoopback([parseNodeId("n9")]);
-    if (stranger === undefined) throw new Error("expected one member");
-    await using _two = await openPeer(two, members, { handler: echo });
-    await using dialler = await openPeer(stranger, members);
+    const { members, member2 } = await twoMembers();
+    const [nonMember] = await membersOnLoopback([parseNodeId("n9")]);
+    if (nonMember === undefined) throw new Error("expected one member");
+    await using _listener = await openPeer(member2, members, { handler: echo });
+    await using dialler = await openPeer(nonMember, members);
     await until("the handshake is rejected", () =>
-      /not a member/.test(reasonOf(dialler.transport, TWO)),
+      /not a member/.test(unreachableReason(dialler.transport, N2)),
     );
-    expect(reasonOf(dialler.transport, TWO)).toBe("refused: 'n9' is not a member");
+    expect(unreachableReason(dialler.transport, N2)).toBe("refused: 'n9' is not a member");
   });
 
   test("is rejected when the listener left the cluster and was added back without a restart", async () => {
-    const { members, one, two } = await pair();
-    await using left = await openPeer(two, members);
+    const { members, member1, member2 } = await twoMembers();
+    await using left = await openPeer(member2, members);
     left.transport.reach([]);
-    await using dialler = await openPeer(one, members, { epoch: 2 });
+    await using dialler = await openPeer(member1, members, { epoch: 2 });
     await until("the handshake is rejected", () =>
-      /has left/.test(reasonOf(dialler.transport, TWO)),
+      /has left/.test(unreachableReason(dialler.transport, N2)),
     );
-    expect(reasonOf(dialler.transport, TWO)).toContain("restart it with an empty data directory");
+    expect(unreachableReason(dialler.transport, N2)).toContain(
+      "restart it with an empty data directory",
+    );
   });
 
   test("is rejected with 403 when the dialler has another protocol version", async () => {
-    const { members, two } = await pair();
-    await using _two = await openPeer(two, members);
-    using raw = await RawDialler.open(two.address);
-    const headers = { ...hello(ONE, TWO, members), "kv-peer-version": "1" };
-    const { status, headers: said } = await raw.offer(headers);
+    const { members, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members);
+    using raw = await RawDialler.open(member2.address);
+    const headers = { ...helloHeadersFor(N1, N2, members), "kv-peer-version": "1" };
+    const { status, headers: responseHeaders } = await raw.offer(headers);
     expect(status).toBe(403);
-    expect(decodeURIComponent(said.get("kv-peer-refusal") ?? "")).toBe(
+    expect(decodeURIComponent(responseHeaders.get("kv-peer-refusal") ?? "")).toBe(
       `protocol version 1 is not ${PROTOCOL_VERSION}`,
     );
   });
 
   test("reports the listener's reason when the protocol versions differ", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     await using old = await openFakePeer({ refusal: "protocol version 1 is not 7" });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, old.address));
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, old.address));
     await until("the handshake is rejected", () =>
-      reasonOf(dialler.transport, TWO).includes("refused"),
+      unreachableReason(dialler.transport, N2).includes("refused"),
     );
-    expect(reasonOf(dialler.transport, TWO)).toBe("refused: protocol version 1 is not 7");
+    expect(unreachableReason(dialler.transport, N2)).toBe("refused: protocol version 1 is not 7");
   });
 
   test("fails when the listener cannot prove that it knows the secret", async () => {
-    const { members, one } = await pair();
-    await using impostor = await openFakePeer({ knows: "guess", serve: (s) => s.resume() });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, impostor.address), {
-      secret: "right",
-    });
-    await until("the handshake is rejected", () => /secret/.test(reasonOf(dialler.transport, TWO)));
-    expect(reasonOf(dialler.transport, TWO)).toBe("the peer does not know the secret");
-    expect(sendRequest(dialler.transport, TWO, "hello")).toEqual([{ kind: "not-sent" }]);
+    const { members, member1 } = await twoMembers();
+    await using impostor = await openFakePeer({ secret: "guess", serve: (s) => s.resume() });
+    await using dialler = await openPeer(
+      member1,
+      withMemberAddress(members, N2, impostor.address),
+      {
+        secret: "right",
+      },
+    );
+    await until("the handshake is rejected", () =>
+      /secret/.test(unreachableReason(dialler.transport, N2)),
+    );
+    expect(unreachableReason(dialler.transport, N2)).toBe("the peer does not know the secret");
+    expect(sendRequest(dialler.transport, N2, "hello")).toEqual([{ kind: "not-sent" }]);
     await until("its connection is closed", () => impostor.sockets[0]?.destroyed === true);
   });
 
   test("fails with ECONNREFUSED when nothing listens at the address", async () => {
-    const { members, one, two } = await pair();
-    await using dialler = await openPeer(one, members);
-    const where = `${two.address.host}:${two.address.port}`;
-    await until("the dial has failed", () => reasonOf(dialler.transport, TWO).includes(where));
-    expect(reasonOf(dialler.transport, TWO)).toContain("ECONNREFUSED");
+    const { members, member1, member2 } = await twoMembers();
+    await using dialler = await openPeer(member1, members);
+    const where = `${member2.address.host}:${member2.address.port}`;
+    await until("the dial has failed", () =>
+      unreachableReason(dialler.transport, N2).includes(where),
+    );
+    expect(unreachableReason(dialler.transport, N2)).toContain("ECONNREFUSED");
   });
 
   test("fails when an unrelated HTTP server listens at the address", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     const { createServer } = await import("node:http");
     const server = createServer((_request, response) => response.end("hello, browser"));
     server.listen(0, "127.0.0.1");
@@ -226,17 +243,19 @@ describe("the peer handshake", () => {
     const bound = server.address();
     const port = bound !== null && typeof bound === "object" ? bound.port : 0;
     {
-      const routed = withMemberAddress(members, TWO, { host: "127.0.0.1", port });
-      await using dialler = await openPeer(one, routed);
+      const routed = withMemberAddress(members, N2, { host: "127.0.0.1", port });
+      await using dialler = await openPeer(member1, routed);
       await until("the dial has failed", () => dialler.telemetry.lines.length > 0);
-      expect(reasonOf(dialler.transport, TWO)).toBe("the address is not a Quorate peer port");
+      expect(unreachableReason(dialler.transport, N2)).toBe(
+        "the address is not a Quorate peer port",
+      );
     }
     server.closeAllConnections();
     server.close();
   });
 
   test("times out when the listener accepts the connection but never responds", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     const { createServer } = await import("node:net");
     const sockets: Socket[] = [];
     const server = createServer((socket) => void sockets.push(socket.on("error", () => {})));
@@ -245,10 +264,10 @@ describe("the peer handshake", () => {
     const bound = server.address();
     const port = bound !== null && typeof bound === "object" ? bound.port : 0;
     {
-      const routed = withMemberAddress(members, TWO, { host: "127.0.0.1", port });
-      await using dialler = await openPeer(one, routed, { peerConnectTimeoutMs: 40 });
+      const routed = withMemberAddress(members, N2, { host: "127.0.0.1", port });
+      await using dialler = await openPeer(member1, routed, { peerConnectTimeoutMs: 40 });
       await until("the dialler times out and retries", () => sockets.length > 1);
-      expect(reasonOf(dialler.transport, TWO)).toBe("no handshake within 40 ms");
+      expect(unreachableReason(dialler.transport, N2)).toBe("no handshake within 40 ms");
     }
     for (const socket of sockets) socket.destroy();
     server.close();
@@ -259,20 +278,20 @@ describe("challenge-response authentication", () => {
   const secret = "a shared secret";
 
   test("rejects a handshake replayed on a new connection", async () => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     const seen: string[] = [];
-    const handler: RequestHandler = (payload, answer) => {
+    const handler: RequestHandler = (payload, respond) => {
       seen.push(utf8Text(payload) ?? "");
-      answer((writer) => writer.bytes(payload));
+      respond((writer) => writer.bytes(payload));
     };
-    await using _two = await openPeer(two, members, { secret, handler });
-    await using proxy = await openRecordingProxy(two.address);
+    await using _listener = await openPeer(member2, members, { secret, handler });
+    await using proxy = await openRecordingProxy(member2.address);
     {
-      await using dialler = await openPeer(one, withMemberAddress(members, TWO, proxy.address), {
+      await using dialler = await openPeer(member1, withMemberAddress(members, N2, proxy.address), {
         secret,
       });
-      await connected(dialler.transport, TWO);
-      expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+      await untilConnected(dialler.transport, N2);
+      expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
     }
     const handshakeData = proxy.sentBytes();
     const upgradeAt = handshakeData.indexOf("GET /peer", 1);
@@ -282,7 +301,7 @@ describe("challenge-response authentication", () => {
     const offer = handshakeData.subarray(0, upgradeAt);
     const upgrade = handshakeData.subarray(upgradeAt, framesAt);
     for (const recorded of [[upgrade], [offer, upgrade], [handshakeData]]) {
-      using raw = await RawDialler.open(two.address);
+      using raw = await RawDialler.open(member2.address);
       for (const part of recorded) {
         raw.socket.write(part);
         if (part === offer) await until("it is challenged", () => raw.received.includes("200 OK"));
@@ -301,26 +320,26 @@ describe("challenge-response authentication", () => {
   ])(
     "rejects a challenge that an earlier upgrade used, %s a new offer",
     async (_name, offersAgain) => {
-      const { members, two } = await pair();
-      await using _two = await openPeer(two, members, { secret });
-      const headers = hello(ONE, TWO, members);
-      using first = await RawDialler.open(two.address);
+      const { members, member2 } = await twoMembers();
+      await using _listener = await openPeer(member2, members, { secret });
+      const headers = helloHeadersFor(N1, N2, members);
+      using first = await RawDialler.open(member2.address);
       const offer = await first.offer(headers);
       const challenge = offer.headers.get("kv-peer-challenge") ?? "";
       const proof = proofOf("dialler", { secret, challenge, headers });
       expect((await first.upgrade(headers, proof)).status).toBe(101);
-      using second = await RawDialler.open(two.address);
+      using second = await RawDialler.open(member2.address);
       if (offersAgain) await second.offer(headers);
       expect((await second.upgrade(headers, proof)).status).toBe(403);
     },
   );
 
   test("rejects an upgrade whose headers differ from those that the proof covers", async () => {
-    const { members, two } = await pair();
-    await using _two = await openPeer(two, members, { secret });
-    const headers = hello(ONE, TWO, members);
+    const { members, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { secret });
+    const headers = helloHeadersFor(N1, N2, members);
     const tampered = { ...headers, "kv-peer-nonce": "ffffffffffffffffffffffffffffffff" };
-    using raw = await RawDialler.open(two.address);
+    using raw = await RawDialler.open(member2.address);
     const offer = await raw.offer(headers);
     const challenge = offer.headers.get("kv-peer-challenge") ?? "";
     const proof = proofOf("dialler", { secret, challenge, headers });
@@ -328,10 +347,10 @@ describe("challenge-response authentication", () => {
   });
 
   test("rejects a listener's proof presented by a dialler", async () => {
-    const { members, two } = await pair();
-    await using _two = await openPeer(two, members, { secret });
-    const headers = hello(ONE, TWO, members);
-    using raw = await RawDialler.open(two.address);
+    const { members, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { secret });
+    const headers = helloHeadersFor(N1, N2, members);
+    using raw = await RawDialler.open(member2.address);
     const offer = await raw.offer(headers);
     const challenge = offer.headers.get("kv-peer-challenge") ?? "";
     expect(
@@ -340,20 +359,23 @@ describe("challenge-response authentication", () => {
   });
 
   test("rejects an upgrade request from a dialler that has not requested a challenge", async () => {
-    const { members, two } = await pair();
-    await using _two = await openPeer(two, members, { secret });
-    const headers = hello(ONE, TWO, members);
-    using raw = await RawDialler.open(two.address);
+    const { members, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { secret });
+    const headers = helloHeadersFor(N1, N2, members);
+    using raw = await RawDialler.open(member2.address);
     const proof = proofOf("dialler", { secret, challenge: "", headers });
     expect((await raw.upgrade(headers, proof)).status).toBe(403);
   });
 
   test("frames sent along with the upgrade, before the proof was checked, are refused", async () => {
-    const { members, two } = await pair();
+    const { members, member2 } = await twoMembers();
     let requests = 0;
-    await using _two = await openPeer(two, members, { secret, handler: () => (requests += 1) });
-    const headers = hello(ONE, TWO, members);
-    using raw = await RawDialler.open(two.address);
+    await using _listener = await openPeer(member2, members, {
+      secret,
+      handler: () => (requests += 1),
+    });
+    const headers = helloHeadersFor(N1, N2, members);
+    using raw = await RawDialler.open(member2.address);
     const offer = await raw.offer(headers);
     const challenge = offer.headers.get("kv-peer-challenge") ?? "";
     const proof = proofOf("dialler", { secret, challenge, headers });

@@ -6,15 +6,15 @@ import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
 import type { RequestHandler } from "../../../src/ports/transport.ts";
 import {
   sendRequest,
-  connected,
+  untilConnected,
   echo,
-  ECHOED,
-  echoOf,
-  ONE,
+  ECHO_TEXT,
+  sendEcho,
+  N1,
   openPeer,
-  pair,
-  reasonOf,
-  TWO,
+  twoMembers,
+  unreachableReason,
+  N2,
   until,
 } from "../support/peers.ts";
 
@@ -26,64 +26,66 @@ const nodeInfoFor = (release: string, identity?: string): NodeInfo => ({
 });
 
 test("peers exchange release and features in the handshake, and handlers receive the sender's", async () => {
-  const { members, one, two } = await pair();
+  const { members, member1, member2 } = await twoMembers();
   const senders: unknown[] = [];
   const handler: RequestHandler = (payload, respond, sender) => {
     senders.push(sender);
     echo(payload, respond);
   };
-  await using first = await openPeer(one, members, {
+  await using first = await openPeer(member1, members, {
     nodeInfo: () => nodeInfoFor("0.6.0"),
     handler,
   });
-  await using second = await openPeer(two, members, {
+  await using second = await openPeer(member2, members, {
     nodeInfo: () => nodeInfoFor("0.7.1"),
     handler,
   });
-  await connected(first.transport, TWO);
-  await connected(second.transport, ONE);
-  expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.7.1"));
-  expect(second.transport.nodeInfoOf(ONE)).toEqual(nodeInfoFor("0.6.0"));
-  expect(await echoOf(first.transport, TWO)).toBe(ECHOED);
-  expect(await echoOf(second.transport, ONE)).toBe(ECHOED);
+  await untilConnected(first.transport, N2);
+  await untilConnected(second.transport, N1);
+  expect(first.transport.nodeInfoOf(N2)).toEqual(nodeInfoFor("0.7.1"));
+  expect(second.transport.nodeInfoOf(N1)).toEqual(nodeInfoFor("0.6.0"));
+  expect(await sendEcho(first.transport, N2)).toBe(ECHO_TEXT);
+  expect(await sendEcho(second.transport, N1)).toBe(ECHO_TEXT);
   expect(senders).toEqual([nodeInfoFor("0.6.0"), nodeInfoFor("0.7.1")]);
 });
 
 test("a peer's announced release is discarded when it disconnects", async () => {
-  const { members, one, two } = await pair();
-  await using first = await openPeer(one, members);
+  const { members, member1, member2 } = await twoMembers();
+  await using first = await openPeer(member1, members);
   {
-    await using _second = await openPeer(two, members, {
+    await using _second = await openPeer(member2, members, {
       nodeInfo: () => nodeInfoFor("0.6.0"),
     });
-    await connected(first.transport, TWO);
-    expect(first.transport.nodeInfoOf(TWO)).toEqual(nodeInfoFor("0.6.0"));
+    await untilConnected(first.transport, N2);
+    expect(first.transport.nodeInfoOf(N2)).toEqual(nodeInfoFor("0.6.0"));
   }
   await until(
     "the peer is unreachable",
-    () => first.transport.peerState(TWO).kind === "unreachable",
+    () => first.transport.peerState(N2).kind === "unreachable",
   );
-  expect(first.transport.nodeInfoOf(TWO)).toBeUndefined();
-  expect(sendRequest(first.transport, TWO, "still there?")).toEqual([{ kind: "not-sent" }]);
+  expect(first.transport.nodeInfoOf(N2)).toBeUndefined();
+  expect(sendRequest(first.transport, N2, "still there?")).toEqual([{ kind: "not-sent" }]);
 });
 
-const OWN = "aaaaaaaaaaaaaaaa";
-const FOREIGN = "bbbbbbbbbbbbbbbb";
+const OWN_CLUSTER_IDENTITY = "aaaaaaaaaaaaaaaa";
+const OTHER_CLUSTER_IDENTITY = "bbbbbbbbbbbbbbbb";
 const finalised = (identity: string) => ({
   finality: () => ({ release: "0.6.0", identity }),
   nodeInfo: () => nodeInfoFor("0.6.0", identity),
 });
 
 test("nodes of two clusters with the same name reject each other and log it once", async () => {
-  const { members, one, two } = await pair();
-  await using first = await openPeer(one, members, finalised(OWN));
-  await using second = await openPeer(two, members, finalised(FOREIGN));
+  const { members, member1, member2 } = await twoMembers();
+  await using first = await openPeer(member1, members, finalised(OWN_CLUSTER_IDENTITY));
+  await using second = await openPeer(member2, members, finalised(OTHER_CLUSTER_IDENTITY));
   const another = /^refused: 'n\d' belongs to another cluster of the same name .* correct --peers/;
   for (const [{ transport, telemetry }, peer] of [
-    [first, TWO],
-    [second, ONE],
+    [first, N2],
+    [second, N1],
   ] as const) {
-    await until("the handshake is rejected", () => another.test(reasonOf(transport, peer)));
+    await until("the handshake is rejected", () =>
+      another.test(unreachableReason(transport, peer)),
+    );
     const dials = telemetry.count("peerConnections", peer, "failed");
     await until("it has retried three times", () => {
       return telemetry.count("peerConnections", peer, "failed") > dials + 2;
@@ -95,30 +97,30 @@ test("nodes of two clusters with the same name reject each other and log it once
 });
 
 test("a 0.1.0 peer, which announces no release, is rejected, and both sides report why", async () => {
-  const { members, one, two } = await pair();
-  await using old = await openPeer(one, members);
-  await using current = await openPeer(two, members, { finality: () => undefined });
+  const { members, member1, member2 } = await twoMembers();
+  await using old = await openPeer(member1, members);
+  await using current = await openPeer(member2, members, { finality: () => undefined });
   const earlier = "'n1' runs release 0.1.0, and 'n2' needs peers on 0.5.0 or later";
-  await until("n1 is refused", () => reasonOf(old.transport, TWO).includes(earlier));
-  await until("n2 refuses it", () => reasonOf(current.transport, ONE).startsWith(earlier));
-  expect(old.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
-  expect(current.telemetry.count("peerConnections", ONE, "connected")).toBe(0);
+  await until("n1 is refused", () => unreachableReason(old.transport, N2).includes(earlier));
+  await until("n2 refuses it", () => unreachableReason(current.transport, N1).startsWith(earlier));
+  expect(old.telemetry.count("peerConnections", N2, "connected")).toBe(0);
+  expect(current.telemetry.count("peerConnections", N1, "connected")).toBe(0);
 });
 
 test("finalising an upgrade closes open connections to earlier releases", async () => {
-  const { members, one, two } = await pair();
+  const { members, member1, member2 } = await twoMembers();
   let finality: Finalisation | undefined;
-  await using old = await openPeer(one, members, { nodeInfo: () => nodeInfoFor("0.5.0") });
-  await using current = await openPeer(two, members, {
+  await using old = await openPeer(member1, members, { nodeInfo: () => nodeInfoFor("0.5.0") });
+  await using current = await openPeer(member2, members, {
     nodeInfo: () => nodeInfoFor("0.6.0"),
     finality: () => finality,
   });
-  await connected(old.transport, TWO);
-  await connected(current.transport, ONE);
-  finality = { release: "0.6.0", identity: OWN };
+  await untilConnected(old.transport, N2);
+  await untilConnected(current.transport, N1);
+  finality = { release: "0.6.0", identity: OWN_CLUSTER_IDENTITY };
   current.transport.reach(members);
-  await until("n2 refuses n1", () => /is final/.test(reasonOf(current.transport, ONE)));
-  await until("n1 is refused", () => /is final/.test(reasonOf(old.transport, TWO)));
+  await until("n2 refuses n1", () => /is final/.test(unreachableReason(current.transport, N1)));
+  await until("n1 is refused", () => /is final/.test(unreachableReason(old.transport, N2)));
   const warnings = current.telemetry.lines.filter(({ level }) => level === "warn");
   expect(warnings).toHaveLength(1);
 });

@@ -7,13 +7,13 @@ import { FRESH_SESSION } from "../../../src/core/session/session.ts";
 import { SessionTokens } from "../../../src/core/session/session-tokens.ts";
 import {
   CLUSTER,
-  connected,
+  untilConnected,
   membersOnLoopback,
-  ONE,
+  N1,
   openPeer,
-  pair,
-  reasonOf,
-  TWO,
+  twoMembers,
+  unreachableReason,
+  N2,
   until,
 } from "../support/peers.ts";
 import type { OpenPeer } from "../support/peers.ts";
@@ -35,17 +35,17 @@ test.each<[string, Secret]>([
     const members = await membersOnLoopback(ids);
     const peers = new Map<string, OpenPeer>();
     const everStarted: OpenPeer[] = [];
-    const restart = async (index: number, [secret, ...former]: Secrets): Promise<void> => {
+    const restart = async (index: number, [secret, ...previous]: Secrets): Promise<void> => {
       const member = members[index];
       if (member === undefined) throw new Error("expected three members");
       await peers.get(member.id)?.transport.close();
-      const peer = await openPeer(member, members, { secret, former });
+      const peer = await openPeer(member, members, { secret, previous });
       peers.set(member.id, peer);
       everStarted.push(peer);
     };
     const expectHealthy = async (): Promise<void> => {
       for (const [from, { transport }] of peers) {
-        for (const to of ids) if (to !== from) await connected(transport, to);
+        for (const to of ids) if (to !== from) await untilConnected(transport, to);
       }
       for (const issuer of peers.values()) {
         const token = tokensOf(issuer.secret).tokenOf(FRESH_SESSION);
@@ -55,7 +55,7 @@ test.each<[string, Secret]>([
       }
     };
     for (const index of [0, 1, 2]) await restart(index, [old]);
-    const [first = ""] = [...peers.values()].map(({ secret }) =>
+    const [tokenBeforeRotation = ""] = [...peers.values()].map(({ secret }) =>
       tokensOf(secret).tokenOf(FRESH_SESSION),
     );
     // Two rolling restarts, each with its secrets and node order: add the new secret, then drop the old one.
@@ -71,7 +71,7 @@ test.each<[string, Secret]>([
         await restart(index, secrets);
         await expectHealthy();
         if (secrets.length > 1) {
-          for (const { secret } of peers.values()) tokensOf(secret).parse(first);
+          for (const { secret } of peers.values()) tokensOf(secret).parse(tokenBeforeRotation);
         }
       }
     }
@@ -86,40 +86,40 @@ test.each<[string, Secret]>([
 
 test.each(["new", "old"])(
   "connects at the first attempt to a peer that has only the %s secret",
-  async (knows) => {
-    const { members, one, two } = await pair();
-    await using _listener = await openPeer(two, members, { secret: knows });
-    await using dialler = await openPeer(one, members, {
+  async (peerSecret) => {
+    const { members, member1, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { secret: peerSecret });
+    await using dialler = await openPeer(member1, members, {
       secret: "new",
-      former: ["old"],
+      previous: ["old"],
     });
-    await connected(dialler.transport, TWO);
-    expect(dialler.secret.signer).toBe(knows === "new" ? 0 : 1);
-    expect(dialler.telemetry.count("peerConnections", TWO, "failed")).toBe(0);
+    await untilConnected(dialler.transport, N2);
+    expect(dialler.secret.signer).toBe(peerSecret === "new" ? 0 : 1);
+    expect(dialler.telemetry.count("peerConnections", N2, "failed")).toBe(0);
   },
 );
 
 test("signing switches to the new secret when the last member with the old one leaves", async () => {
-  const { members, one, two } = await pair();
-  await using _old = await openPeer(two, members, { secret: "old" });
-  await using dialler = await openPeer(one, members, { secret: "new", former: ["old"] });
-  await connected(dialler.transport, TWO);
+  const { members, member1, member2 } = await twoMembers();
+  await using _old = await openPeer(member2, members, { secret: "old" });
+  await using dialler = await openPeer(member1, members, { secret: "new", previous: ["old"] });
+  await untilConnected(dialler.transport, N2);
   expect(dialler.secret.signer).toBe(1);
-  dialler.transport.reach([one]);
+  dialler.transport.reach([member1]);
   expect(dialler.secret.signer).toBe(0);
 });
 
 test("a node with neither secret is rejected, and the rejection is logged without the secrets", async () => {
-  const { members, one, two } = await pair();
-  await using listener = await openPeer(two, members, { secret: "new", former: ["old"] });
-  await using dialler = await openPeer(one, members, { secret: "s3cret" });
+  const { members, member1, member2 } = await twoMembers();
+  await using listener = await openPeer(member2, members, { secret: "new", previous: ["old"] });
+  await using dialler = await openPeer(member1, members, { secret: "s3cret" });
   await until("the handshake is rejected", () =>
-    reasonOf(dialler.transport, TWO).includes("refused"),
+    unreachableReason(dialler.transport, N2).includes("refused"),
   );
-  expect(reasonOf(dialler.transport, TWO)).toBe(
+  expect(unreachableReason(dialler.transport, N2)).toBe(
     "refused: the peer does not accept this node's secret",
   );
-  const refusal = { from: ONE, refusal: "the proof is wrong: the secrets differ" };
+  const refusal = { from: N1, refusal: "the proof is wrong: the secrets differ" };
   await until("it is logged", () =>
     listener.telemetry.lines.some(({ message }) => message === "peer refused"),
   );

@@ -3,29 +3,29 @@ import type { Config } from "../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import type { Certificates } from "../../../src/node/io/certificates.ts";
 import { needs } from "../../support/needs.ts";
-import { issueCertificates } from "../support/certified.ts";
+import { issueCertificates } from "../support/certificates.ts";
 import {
-  connected,
+  untilConnected,
   echo,
-  ECHOED,
-  echoOf,
+  ECHO_TEXT,
+  sendEcho,
   membersOnLoopback,
-  ONE,
+  N1,
   openPeer,
-  pair,
-  reasonOf,
-  TWO,
+  twoMembers,
+  unreachableReason,
+  N2,
   until,
 } from "../support/peers.ts";
 import type { OpenPeer } from "../support/peers.ts";
 
 describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
   let certificates: Certificates;
-  let foreign: Certificates;
+  let untrustedCertificates: Certificates;
 
   beforeAll(async () => {
     [certificates] = await issueCertificates("IP:127.0.0.1");
-    [foreign] = await issueCertificates("IP:127.0.0.1");
+    [untrustedCertificates] = await issueCertificates("IP:127.0.0.1");
   });
 
   test("rolling restarts take three nodes from plaintext to TLS and back", async () => {
@@ -50,9 +50,9 @@ describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
           for (const to of ids.filter((id) => id !== from)) {
             // The first connection may still lead to the old process, and be about to close.
             let response: string | undefined;
-            while (response !== ECHOED) {
-              await connected(transport, to);
-              response = await echoOf(transport, to);
+            while (response !== ECHO_TEXT) {
+              await untilConnected(transport, to);
+              response = await sendEcho(transport, to);
             }
           }
         }
@@ -65,27 +65,35 @@ describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
   test.each(["none", "clients"] as const)(
     "with --tls-optional %s, no plaintext peer connection is made in either direction",
     async (tlsOptional) => {
-      const { members, one, two } = await pair();
-      await using secure = await openPeer(one, members, { certificates, tlsOptional });
-      await using plain = await openPeer(two, members, { handler: echo });
-      await until("the TLS node's dial has failed", () => /no TLS connection/.test(reasonOf(secure.transport, TWO)));
-      await until("the plaintext node's dial has failed", () => reasonOf(plain.transport, ONE) !== "not connected yet");
-      expect(plain.telemetry.count("peerConnections", ONE, "connected")).toBe(0);
-      expect(secure.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
+      const { members, member1, member2 } = await twoMembers();
+      await using secure = await openPeer(member1, members, { certificates, tlsOptional });
+      await using plain = await openPeer(member2, members, { handler: echo });
+      await until("the TLS node's dial has failed", () =>
+        /no TLS connection/.test(unreachableReason(secure.transport, N2)),
+      );
+      await until(
+        "the plaintext node's dial has failed",
+        () => unreachableReason(plain.transport, N1) !== "not connected yet",
+      );
+      expect(plain.telemetry.count("peerConnections", N1, "connected")).toBe(0);
+      expect(secure.telemetry.count("peerConnections", N2, "connected")).toBe(0);
     },
   );
 
   test("with optional TLS, an untrusted certificate is reported and causes no fallback to plaintext", async () => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     const tlsOptional = "all";
-    await using right = await openPeer(one, members, { certificates, tlsOptional });
-    await using wrong = await openPeer(two, members, { certificates: foreign, tlsOptional });
+    await using trusted = await openPeer(member1, members, { certificates, tlsOptional });
+    await using untrusted = await openPeer(member2, members, {
+      certificates: untrustedCertificates,
+      tlsOptional,
+    });
     await until("both report a certificate error", () =>
-      [reasonOf(right.transport, TWO), reasonOf(wrong.transport, ONE)].every((reason) =>
-        reason.includes("certificate"),
+      [unreachableReason(trusted.transport, N2), unreachableReason(untrusted.transport, N1)].every(
+        (reason) => reason.includes("certificate"),
       ),
     );
-    expect(right.telemetry.count("peerConnections", TWO, "connected")).toBe(0);
-    expect(wrong.telemetry.count("peerConnections", ONE, "connected")).toBe(0);
+    expect(trusted.telemetry.count("peerConnections", N2, "connected")).toBe(0);
+    expect(untrusted.telemetry.count("peerConnections", N1, "connected")).toBe(0);
   });
 });

@@ -15,17 +15,17 @@ import type { PeerTransport } from "../../../src/node/io/peer/peer-transport.ts"
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 import {
   sendRequest,
-  connected,
+  untilConnected,
   echo,
-  ECHOED,
-  echoOf,
+  ECHO_TEXT,
+  sendEcho,
   membersOnLoopback,
-  ONE,
+  N1,
   openPeer,
-  pair,
-  reasonOf,
+  twoMembers,
+  unreachableReason,
   withMemberAddress,
-  TWO,
+  N2,
   until,
   VALUE_BYTES_MAX,
 } from "../support/peers.ts";
@@ -33,7 +33,7 @@ import {
   frame,
   framed,
   frameHeader,
-  hello,
+  helloHeadersFor,
   openFakePeer,
   RawDialler,
   requestText,
@@ -44,7 +44,7 @@ import { tickClock } from "../support/tick-clock.ts";
 const MiB = 1024 * 1024;
 const PAYLOAD_BYTES_MAX = payloadBytesMax(VALUE_BYTES_MAX);
 
-async function closes(transport: PeerTransport): Promise<boolean> {
+async function closeAndWait(transport: PeerTransport): Promise<boolean> {
   let closed = false;
   const closing = transport.close().then(() => {
     closed = true;
@@ -66,42 +66,42 @@ describe("a peer port under invalid or excessive input", () => {
 
   test.each(INVALID_FRAMES)("%s closes that connection and no other", async (_name, bytes) => {
     const three = parseNodeId("n3");
-    const members = await membersOnLoopback([ONE, TWO, three]);
-    const [one, two] = members;
-    if (one === undefined || two === undefined) throw new Error("expected three members");
-    await using _two = await openPeer(two, members, { handler: echo });
-    await using dialler = await openPeer(one, members);
-    await connected(dialler.transport, TWO);
-    using raw = await RawDialler.open(two.address);
-    expect((await raw.handshake(hello(three, TWO, members), undefined)).status).toBe(101);
+    const members = await membersOnLoopback([N1, N2, three]);
+    const [member1, member2] = members;
+    if (member1 === undefined || member2 === undefined) throw new Error("expected three members");
+    await using _listener = await openPeer(member2, members, { handler: echo });
+    await using dialler = await openPeer(member1, members);
+    await untilConnected(dialler.transport, N2);
+    using raw = await RawDialler.open(member2.address);
+    expect((await raw.handshake(helloHeadersFor(three, N2, members), undefined)).status).toBe(101);
     raw.socket.write(bytes);
     await until("the connection is closed", () => raw.closed);
-    expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
-    expect(dialler.telemetry.count("peerConnections", TWO, "lost")).toBe(0);
+    expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
+    expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(0);
   });
 
   test.each(INVALID_FRAMES)(
     "%s in a response fails that connection's requests as connection-lost",
     async (_name, bytes) => {
-      const { members, one } = await pair();
+      const { members, member1 } = await twoMembers();
       await using fake = await openFakePeer({
         serve: (socket) => socket.once("data", () => socket.write(bytes)),
       });
-      await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address));
-      await connected(dialler.transport, TWO);
-      const replies = sendRequest(dialler.transport, TWO, "hello");
+      await using dialler = await openPeer(member1, withMemberAddress(members, N2, fake.address));
+      await untilConnected(dialler.transport, N2);
+      const replies = sendRequest(dialler.transport, N2, "hello");
       await until("the reply arrives", () => replies.length > 0);
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
-      await connected(dialler.transport, TWO);
+      await untilConnected(dialler.transport, N2);
     },
   );
 
   test("accepts a request and a response at the payload size limit", async () => {
-    const { members, one, two } = await pair();
-    await using _two = await openPeer(two, members, { handler: echo });
-    await using dialler = await openPeer(one, members);
-    await connected(dialler.transport, TWO);
-    const replies = sendRequest(dialler.transport, TWO, new Uint8Array(PAYLOAD_BYTES_MAX).fill(7));
+    const { members, member1, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { handler: echo });
+    await using dialler = await openPeer(member1, members);
+    await untilConnected(dialler.transport, N2);
+    const replies = sendRequest(dialler.transport, N2, new Uint8Array(PAYLOAD_BYTES_MAX).fill(7));
     await until("the reply arrives", () => replies.length > 0);
     expect(replies[0]).toMatchObject({ kind: "payload" });
     const [reply] = replies;
@@ -109,10 +109,12 @@ describe("a peer port under invalid or excessive input", () => {
   });
 
   test("sends keepalives while a frame is arriving slowly", async () => {
-    const { members, one, two } = await pair();
-    await using _two = await openPeer(two, members, { handler: echo });
-    using raw = await RawDialler.open(two.address);
-    expect((await raw.handshake(hello(one.id, TWO, members), undefined)).status).toBe(101);
+    const { members, member1, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { handler: echo });
+    using raw = await RawDialler.open(member2.address);
+    expect((await raw.handshake(helloHeadersFor(member1.id, N2, members), undefined)).status).toBe(
+      101,
+    );
     const long = frame(1, new Uint8Array(50_000).fill(7));
     let at = 0;
     await until("a keepalive arrives", () => {
@@ -127,16 +129,18 @@ describe("a peer port under invalid or excessive input", () => {
   });
 
   test("pauses request handling while large responses are backed up, then resumes", async () => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     let asked = 0;
     const value = new Uint8Array(MiB).fill(7);
     const handler: RequestHandler = (_, answer) => {
       asked += 1;
       answer((writer) => writer.bytes(value));
     };
-    await using _two = await openPeer(two, members, { handler });
-    using raw = await RawDialler.open(two.address);
-    expect((await raw.handshake(hello(one.id, TWO, members), undefined)).status).toBe(101);
+    await using _listener = await openPeer(member2, members, { handler });
+    using raw = await RawDialler.open(member2.address);
+    expect((await raw.handshake(helloHeadersFor(member1.id, N2, members), undefined)).status).toBe(
+      101,
+    );
     raw.socket.pause();
     const request = frame(1, utf8("give"));
     raw.socket.write(Buffer.concat(Array.from({ length: 300 }, () => request)));
@@ -148,7 +152,7 @@ describe("a peer port under invalid or excessive input", () => {
   });
 
   test("ignores unsolicited and duplicate responses", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     await using fake = await openFakePeer({
       serve: (socket) =>
         socket.on("data", (chunk: Buffer) => {
@@ -162,30 +166,30 @@ describe("a peer port under invalid or excessive input", () => {
           );
         }),
     });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address));
-    await connected(dialler.transport, TWO);
-    const replies = sendRequest(dialler.transport, TWO, "hello");
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, fake.address));
+    await untilConnected(dialler.transport, N2);
+    const replies = sendRequest(dialler.transport, N2, "hello");
     await until("the reply arrives", () => replies.length > 0);
-    expect(await echoOf(dialler.transport, TWO)).toBe("yours");
+    expect(await sendEcho(dialler.transport, N2)).toBe("yours");
     expect(replies.map((reply) => reply.kind === "payload" && utf8Text(reply.payload))).toEqual([
       "yours",
     ]);
   });
 
   test("a handler that throws closes the connection, and the node keeps serving", async () => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     const handler: RequestHandler = (payload, answer) => {
       if (utf8Text(payload) === "poison") throw new Error("a bug in the handler");
       answer((writer) => writer.bytes(payload));
     };
-    await using _two = await openPeer(two, members, { handler });
-    await using dialler = await openPeer(one, members);
-    await connected(dialler.transport, TWO);
-    const replies = sendRequest(dialler.transport, TWO, "poison");
+    await using _listener = await openPeer(member2, members, { handler });
+    await using dialler = await openPeer(member1, members);
+    await untilConnected(dialler.transport, N2);
+    const replies = sendRequest(dialler.transport, N2, "poison");
     await until("the reply arrives", () => replies.length > 0);
     expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
-    await connected(dialler.transport, TWO);
-    expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+    await untilConnected(dialler.transport, N2);
+    expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
   });
 
   const INVALID_REQUESTS: readonly (readonly [string, string | Buffer])[] = [
@@ -202,28 +206,28 @@ describe("a peer port under invalid or excessive input", () => {
     test.each(["keeps its end open", "closes its end", "resets the connection"])(
       "the node keeps serving and can shut down if the client then %s",
       async (then) => {
-        const { members, one, two } = await pair();
-        const listener = await openPeer(two, members, { handler: echo });
-        await using dialler = await openPeer(one, members);
-        await connected(dialler.transport, TWO);
-        using raw = await RawDialler.open(two.address);
+        const { members, member1, member2 } = await twoMembers();
+        const listener = await openPeer(member2, members, { handler: echo });
+        await using dialler = await openPeer(member1, members);
+        await untilConnected(dialler.transport, N2);
+        using raw = await RawDialler.open(member2.address);
         await new Promise((resolve) => raw.socket.write(bytes, resolve));
         if (then === "closes its end") raw.socket.end();
         if (then === "resets the connection") raw.socket.resetAndDestroy();
-        expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
-        expect(await closes(listener.transport)).toBe(true);
+        expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
+        expect(await closeAndWait(listener.transport)).toBe(true);
       },
     );
   });
 
   test("a connection that sends nothing does not block shutdown", async () => {
-    const { members, two } = await pair();
-    const listener = await openPeer(two, members);
-    const socket = connect(two.address.port, two.address.host);
+    const { members, member2 } = await twoMembers();
+    const listener = await openPeer(member2, members);
+    const socket = connect(member2.address.port, member2.address.host);
     socket.on("error", () => {});
     await once(socket, "connect");
     try {
-      expect(await closes(listener.transport)).toBe(true);
+      expect(await closeAndWait(listener.transport)).toBe(true);
     } finally {
       socket.destroy();
     }
@@ -232,19 +236,23 @@ describe("a peer port under invalid or excessive input", () => {
 
 describe("connections", () => {
   test("a silent peer loses its connection after peerSilenceMs: open requests become unknown", async () => {
-    const { members, one } = await pair();
-    await using mute = await openFakePeer({ serve: (socket) => socket.resume() });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, mute.address), {
-      peerSilenceMs: 150,
-    });
-    await connected(dialler.transport, TWO);
-    const asked = [1, 2, 3].map((i) => sendRequest(dialler.transport, TWO, `request ${i}`));
+    const { members, member1 } = await twoMembers();
+    await using silentPeer = await openFakePeer({ serve: (socket) => socket.resume() });
+    await using dialler = await openPeer(
+      member1,
+      withMemberAddress(members, N2, silentPeer.address),
+      {
+        peerSilenceMs: 150,
+      },
+    );
+    await untilConnected(dialler.transport, N2);
+    const asked = [1, 2, 3].map((i) => sendRequest(dialler.transport, N2, `request ${i}`));
     await until("every request has a reply", () => asked.every((replies) => replies.length > 0));
     for (const replies of asked) {
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
     }
-    await until("the connection is closed", () => mute.sockets[0]?.destroyed === true);
-    expect(dialler.telemetry.count("peerConnections", TWO, "lost")).toBe(1);
+    await until("the connection is closed", () => silentPeer.sockets[0]?.destroyed === true);
+    expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(1);
     const warnings = dialler.telemetry.lines.filter(({ level }) => level === "warn");
     expect(warnings.map(({ fields }) => fields["reason"])).toContain(
       "no response for 150 ms with requests in flight",
@@ -252,52 +260,51 @@ describe("connections", () => {
   });
 
   test("a response that arrives slowly does not trigger the silence timeout", async () => {
-    const { members, one } = await pair();
-    const dribble = async (socket: Socket, answer: Buffer): Promise<void> => {
+    const { members, member1 } = await twoMembers();
+    const sendSlowly = async (socket: Socket, answer: Buffer): Promise<void> => {
       for (const byte of answer) {
         socket.write(Buffer.of(byte));
         await sleep(tickClock, 30);
       }
     };
     await using slow = await openFakePeer({
-      serve: (socket) => void socket.once("data", (asked: Buffer) => void dribble(socket, asked)),
+      serve: (socket) =>
+        void socket.once("data", (asked: Buffer) => void sendSlowly(socket, asked)),
     });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, slow.address), {
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, slow.address), {
       peerSilenceMs: 300,
     });
-    await connected(dialler.transport, TWO);
-    const replies = sendRequest(dialler.transport, TWO, "a question of some length");
+    await untilConnected(dialler.transport, N2);
+    const replies = sendRequest(dialler.transport, N2, "a question of some length");
     await until("the reply arrives", () => replies.length > 0);
     expect(replies).toMatchObject([{ kind: "payload" }]);
   });
 
   test("an idle connection does not trigger the silence timeout", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     await using fake = await openFakePeer({ serve: echoFrames });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, fake.address), {
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, fake.address), {
       peerSilenceMs: 40,
     });
-    await connected(dialler.transport, TWO);
-    expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+    await untilConnected(dialler.transport, N2);
+    expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
     const quietUntil = tickClock.now() + 200;
     await until("the connection has been idle for 200 ms", () => tickClock.now() > quietUntil);
-    expect(await echoOf(dialler.transport, TWO)).toBe(ECHOED);
+    expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
     expect(fake.sockets).toHaveLength(1);
   });
 
   test("300 requests sent in one tick share one socket write, as do their responses", async () => {
-    const { members, one, two } = await pair();
+    const { members, member1, member2 } = await twoMembers();
     using writes = countWrites();
-    await using listener = await openPeer(two, members, { handler: echo });
-    await using dialler = await openPeer(one, members);
-    await connected(dialler.transport, TWO);
-    await connected(listener.transport, ONE);
+    await using listener = await openPeer(member2, members, { handler: echo });
+    await using dialler = await openPeer(member1, members);
+    await untilConnected(dialler.transport, N2);
+    await untilConnected(listener.transport, N1);
     writes.byLocalPort.clear();
-    const asked = Array.from({ length: 300 }, (_, i) =>
-      sendRequest(dialler.transport, TWO, `${i}`),
-    );
+    const asked = Array.from({ length: 300 }, (_, i) => sendRequest(dialler.transport, N2, `${i}`));
     await until("every request has a reply", () => asked.every((replies) => replies.length > 0));
-    const { port } = two.address;
+    const { port } = member2.address;
     const counts = [...writes.byLocalPort].toSorted(([a], [b]) => +(a === port) - +(b === port));
     expect(counts).toEqual([
       [expect.any(Number), 1],
@@ -306,100 +313,100 @@ describe("connections", () => {
   });
 
   test("requests beyond peerQueueBytesMax fail as not-sent and are counted", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     await using stuck = await openFakePeer({ serve: (socket) => socket.pause() });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, stuck.address), {
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, stuck.address), {
       peerQueueBytesMax: 2 * 1024 * 1024,
       peerSilenceMs: 60_000,
     });
-    await connected(dialler.transport, TWO);
+    await untilConnected(dialler.transport, N2);
     const payload = new Uint8Array(512 * 1024);
     // The peer does not read, so whatever the kernel does not buffer stays queued, up to the limit.
     let refused = false;
     await until("the queue stays full", () => {
-      refused = sendRequest(dialler.transport, TWO, payload)[0]?.kind === "not-sent";
+      refused = sendRequest(dialler.transport, N2, payload)[0]?.kind === "not-sent";
       return refused && dialler.telemetry.count("refused", "peerQueueBytesMax") > 20;
     });
-    expect(dialler.transport.peerState(TWO).kind).toBe("connected");
+    expect(dialler.transport.peerState(N2).kind).toBe("connected");
   });
 
   test("a small request overtakes queued large ones, which fail as not-sent on disconnect", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     await using slow = await openFakePeer({ serve: (socket) => socket.pause() });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, slow.address), {
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, slow.address), {
       peerSilenceMs: 60_000,
     });
-    await connected(dialler.transport, TWO);
+    await untilConnected(dialler.transport, N2);
     // Far more than the kernel buffers hold.
     const large = Array.from({ length: 60 }, () =>
-      sendRequest(dialler.transport, TWO, Buffer.alloc(MiB)),
+      sendRequest(dialler.transport, N2, Buffer.alloc(MiB)),
     );
     await turnsOfTheEventLoop(8);
-    sendRequest(dialler.transport, TWO, "small");
+    sendRequest(dialler.transport, N2, "small");
     const [socket] = slow.sockets;
-    let before = 0;
+    let bytesAhead = 0;
     socket?.on("data", (chunk: Buffer) => {
       if (chunk.includes("small")) socket.destroy();
-      else before += chunk.length;
+      else bytesAhead += chunk.length;
     });
     socket?.resume();
     await until("the small one has arrived", () => socket?.destroyed === true);
-    expect(before).toBeLessThan((large.length / 2) * MiB);
+    expect(bytesAhead).toBeLessThan((large.length / 2) * MiB);
     await until("every request has a reply", () => large.every((replies) => replies.length === 1));
     const kinds = large.map(([reply]) => reply?.kind);
     expect([kinds[0], kinds.at(-1)]).toEqual(["unknown", "not-sent"]);
   });
 
   test("on a reset connection, the first large request is unknown and the rest are not-sent", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     await using dying = await openFakePeer({ serve: (socket) => socket.resume() });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, dying.address));
-    await connected(dialler.transport, TWO);
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, dying.address));
+    await untilConnected(dialler.transport, N2);
     await until("the peer has accepted the connection", () => dying.sockets.length === 1);
     dying.sockets[0]?.resetAndDestroy();
     // Sent in the same tick, so a write detects the reset before a read does.
-    const large = [1, 2, 3].map(() => sendRequest(dialler.transport, TWO, Buffer.alloc(MiB)));
+    const large = [1, 2, 3].map(() => sendRequest(dialler.transport, N2, Buffer.alloc(MiB)));
     await until("every request has a reply", () => large.every((replies) => replies.length === 1));
     const kinds = large.map(([reply]) => reply?.kind);
     expect(kinds).toEqual(["unknown", "not-sent", "not-sent"]);
   });
 
   test("stops producing responses for a peer that does not read them", async () => {
-    const { members, two } = await pair();
+    const { members, member2 } = await twoMembers();
     const answer = new Uint8Array(VALUE_BYTES_MAX);
-    let answered = 0;
-    await using _two = await openPeer(two, members, {
+    let responseCount = 0;
+    await using _listener = await openPeer(member2, members, {
       peerQueueBytesMax: 2 * VALUE_BYTES_MAX,
       handler: (_payload, send) => {
-        answered += 1;
+        responseCount += 1;
         send((writer) => writer.bytes(answer));
       },
     });
-    using greedy = await RawDialler.open(two.address);
-    await greedy.handshake(hello(ONE, TWO, members), undefined);
-    greedy.socket.pause();
+    using nonReader = await RawDialler.open(member2.address);
+    await nonReader.handshake(helloHeadersFor(N1, N2, members), undefined);
+    nonReader.socket.pause();
     // Far more than the queue and the kernel buffers hold together.
     const requests = 200;
     let asked = 0;
     await until("all are sent or the connection closes", () => {
       asked += 1;
-      if (asked <= requests) greedy.socket.write(frame(asked, utf8("more")));
-      return greedy.closed || answered === requests || asked === 2 * requests;
+      if (asked <= requests) nonReader.socket.write(frame(asked, utf8("more")));
+      return nonReader.closed || responseCount === requests || asked === 2 * requests;
     });
-    expect(answered).toBeLessThan(requests);
+    expect(responseCount).toBeLessThan(requests);
   });
 
   test("bytes queued for a slow peer are not overwritten by later requests", async () => {
-    const { members, one } = await pair();
+    const { members, member1 } = await twoMembers();
     const received: Buffer[] = [];
     await using slow = await openFakePeer({ serve: (socket) => socket.pause() });
-    await using dialler = await openPeer(one, withMemberAddress(members, TWO, slow.address), {
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, slow.address), {
       peerSilenceMs: 60_000,
     });
-    await connected(dialler.transport, TWO);
+    await untilConnected(dialler.transport, N2);
     const payloads = Array.from({ length: 300 }, (_, i) => Buffer.alloc(40_000, i % 251));
     for (const payload of payloads) {
-      sendRequest(dialler.transport, TWO, payload);
+      sendRequest(dialler.transport, N2, payload);
       await turnsOfTheEventLoop(8);
     }
     const [socket] = slow.sockets;
@@ -412,12 +419,12 @@ describe("connections", () => {
   });
 
   test("a second connection from a peer replaces the first", async () => {
-    const { members, two } = await pair();
-    await using _two = await openPeer(two, members, { handler: echo });
-    const headers = hello(ONE, TWO, members);
-    using first = await RawDialler.open(two.address);
+    const { members, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { handler: echo });
+    const headers = helloHeadersFor(N1, N2, members);
+    using first = await RawDialler.open(member2.address);
     await first.handshake(headers, undefined);
-    using second = await RawDialler.open(two.address);
+    using second = await RawDialler.open(member2.address);
     await second.handshake(headers, undefined);
     await until("the first is closed", () => first.closed);
     second.socket.write(frame(9, utf8("hello")));
@@ -426,11 +433,11 @@ describe("connections", () => {
   });
 
   test("reassembles frames that arrive byte by byte", async () => {
-    const { members, two } = await pair();
-    await using _two = await openPeer(two, members, { handler: echo });
-    using raw = await RawDialler.open(two.address);
+    const { members, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { handler: echo });
+    using raw = await RawDialler.open(member2.address);
     raw.socket.setNoDelay(true);
-    await raw.handshake(hello(ONE, TWO, members), undefined);
+    await raw.handshake(helloHeadersFor(N1, N2, members), undefined);
     const sent = Buffer.concat([3, 1, 4, 1, 5].map((n, i) => frame(i, Buffer.alloc(n * 7, n))));
     for (const byte of sent)
       await new Promise((resolve) => raw.socket.write(Buffer.of(byte), resolve));
@@ -439,32 +446,37 @@ describe("connections", () => {
   });
 
   test("an inbound connection triggers an immediate reconnect, skipping the backoff", async () => {
-    const { members, one, two } = await pair();
-    await using early = await openPeer(one, members, { peerReconnectDelayMs: 60_000 });
-    await until("the dial has failed", () => reasonOf(early.transport, TWO).includes("ECONNREFUSED"));
-    await using late = await openPeer(two, members, { handler: echo });
-    await connected(late.transport, ONE);
-    await connected(early.transport, TWO);
-    expect(await echoOf(early.transport, TWO)).toBe(ECHOED);
+    const { members, member1, member2 } = await twoMembers();
+    await using early = await openPeer(member1, members, { peerReconnectDelayMs: 60_000 });
+    await until("the dial has failed", () =>
+      unreachableReason(early.transport, N2).includes("ECONNREFUSED"),
+    );
+    await using late = await openPeer(member2, members, { handler: echo });
+    await untilConnected(late.transport, N1);
+    await untilConnected(early.transport, N2);
+    expect(await sendEcho(early.transport, N2)).toBe(ECHO_TEXT);
   });
 
   test("repeated rejections of a peer for the same reason are logged once", async () => {
-    const { members, one, two } = await pair();
-    await using listener = await openPeer(two, members, { secret: "right" });
-    await using dialler = await openPeer(one, members, { secret: "guess" });
-    const dials = () => dialler.telemetry.count("peerConnections", TWO, "failed");
+    const { members, member1, member2 } = await twoMembers();
+    await using listener = await openPeer(member2, members, { secret: "right" });
+    await using dialler = await openPeer(member1, members, { secret: "guess" });
+    const dials = () => dialler.telemetry.count("peerConnections", N2, "failed");
     await until("it has tried four times", () => dials() >= 4);
     const refusals = listener.telemetry.lines.filter(({ message }) => message === "peer refused");
     expect(refusals).toHaveLength(1);
   });
 
   test("rejections of a peer for changing reasons are logged at most once per second", async () => {
-    const { members, two } = await pair();
-    await using listener = await openPeer(two, members);
+    const { members, member2 } = await twoMembers();
+    await using listener = await openPeer(member2, members);
     const startedAt = tickClock.now();
     for (let i = 0; i < 20; i++) {
-      using raw = await RawDialler.open(two.address);
-      const handshakeHeaders = { ...hello(ONE, TWO, members), "kv-peer-cluster": `cluster-${i}` };
+      using raw = await RawDialler.open(member2.address);
+      const handshakeHeaders = {
+        ...helloHeadersFor(N1, N2, members),
+        "kv-peer-cluster": `cluster-${i}`,
+      };
       expect((await raw.upgrade(handshakeHeaders, "no proof")).status).toBe(403);
     }
     const seconds = Math.ceil((tickClock.now() - startedAt) / 1_000);
@@ -473,10 +485,12 @@ describe("connections", () => {
   });
 
   test("the secret never appears in the log", async () => {
-    const { members, one, two } = await pair();
-    await using listener = await openPeer(two, members, { secret: "swordfish" });
-    await using dialler = await openPeer(one, members, { secret: "sunflower" });
-    await until("the handshake is rejected", () => /secret/.test(reasonOf(dialler.transport, TWO)));
+    const { members, member1, member2 } = await twoMembers();
+    await using listener = await openPeer(member2, members, { secret: "swordfish" });
+    await using dialler = await openPeer(member1, members, { secret: "sunflower" });
+    await until("the handshake is rejected", () =>
+      /secret/.test(unreachableReason(dialler.transport, N2)),
+    );
     const logged = JSON.stringify([listener.telemetry.lines, dialler.telemetry.lines]);
     expect(logged).toContain("refused");
     expect(logged).not.toMatch(/swordfish|sunflower/);

@@ -19,13 +19,14 @@ import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts"
 import { eventually } from "../../support/eventually.ts";
 import { tickClock } from "./tick-clock.ts";
 
-export const ONE = parseNodeId("n1");
-export const TWO = parseNodeId("n2");
+export const N1 = parseNodeId("n1");
+export const N2 = parseNodeId("n2");
 const LONG_MS = 60_000;
 
-export const ECHOED = "are you there?";
+export const ECHO_TEXT = "are you there?";
 
-export const echo: RequestHandler = (payload, answer) => answer((writer) => writer.bytes(payload));
+export const echo: RequestHandler = (payload, respond) =>
+  respond((writer) => writer.bytes(payload));
 
 export const CLUSTER: ClusterId = parseClusterId("conformance");
 export const VALUE_BYTES_MAX = 1024 * 1024;
@@ -51,7 +52,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   readonly clusterId?: ClusterId;
   readonly secret?: Secret;
   /** Previous secrets that the peer also accepts. */
-  readonly former?: readonly Secret[];
+  readonly previous?: readonly Secret[];
   readonly certificates?: Certificates | undefined;
   /** The peer's epoch number. */
   readonly epoch?: number;
@@ -78,7 +79,7 @@ export async function openPeer(
     handler = () => {},
     clusterId = CLUSTER,
     secret,
-    former = [],
+    previous = [],
     certificates,
     ...others
   } = opts;
@@ -91,7 +92,7 @@ export async function openPeer(
   } = others;
   const telemetry = new RecordingTelemetry();
   const layout = new Layout({ number: epoch, members });
-  const shared = new ClusterSecret(secret, ...former);
+  const shared = new ClusterSecret(secret, ...previous);
   const transport = new PeerTransport(
     {
       identity: { id: member.id, clusterId, secret: shared },
@@ -139,27 +140,34 @@ export function sendRequest(
   return replies;
 }
 
-export function connected(transport: PeerTransport, peer: NodeId): Promise<void> {
+export function untilConnected(transport: PeerTransport, peer: NodeId): Promise<void> {
   return until(`${peer} is connected`, () => transport.peerState(peer).kind === "connected");
 }
 
-export function reasonOf(transport: PeerTransport, peer: NodeId): string {
+export function unreachableReason(transport: PeerTransport, peer: NodeId): string {
   const state = transport.peerState(peer);
   return state.kind === "unreachable" ? state.reason : "";
 }
 
-export async function echoOf(transport: PeerTransport, peer: NodeId): Promise<string | undefined> {
-  const replies = sendRequest(transport, peer, ECHOED);
+export async function sendEcho(
+  transport: PeerTransport,
+  peer: NodeId,
+): Promise<string | undefined> {
+  const replies = sendRequest(transport, peer, ECHO_TEXT);
   await until("the response arrives", () => replies.length > 0);
   return replies[0]?.kind === "payload" ? utf8Text(replies[0].payload) : undefined;
 }
 
 /** Two members, n1 and n2. */
-export async function pair(): Promise<{ members: readonly Member[]; one: Member; two: Member }> {
-  const members = await membersOnLoopback([ONE, TWO]);
-  const [one, two] = members;
-  if (one === undefined || two === undefined) throw new Error("expected two members");
-  return { members, one, two };
+export async function twoMembers(): Promise<{
+  members: readonly Member[];
+  member1: Member;
+  member2: Member;
+}> {
+  const members = await membersOnLoopback([N1, N2]);
+  const [member1, member2] = members;
+  if (member1 === undefined || member2 === undefined) throw new Error("expected two members");
+  return { members, member1, member2 };
 }
 
 /** The same members with one address changed. Addresses do not affect the epoch. */

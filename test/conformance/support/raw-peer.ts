@@ -28,7 +28,7 @@ interface ResponseHead {
 export type Headers = Readonly<Record<string, string>>;
 
 /** The headers with which a member identifies itself when it dials another. */
-export function hello(from: NodeId, to: NodeId, members: readonly Member[]): Headers {
+export function helloHeadersFor(from: NodeId, to: NodeId, members: readonly Member[]): Headers {
   const { epoch } = new Layout({ number: FIRST_EPOCH_NUMBER, members });
   const nonce = "0123456789abcdef0123456789abcdef";
   return helloHeaders({
@@ -170,12 +170,12 @@ export interface FakePeer extends AsyncDisposable {
 
 /**
  * A fake peer port that accepts every dialler and passes the socket to `serve`. With `refusal` it
- * rejects every dialler. `knows` is the secret that it uses for its proof.
+ * rejects every dialler. It uses `secret` for its proof.
  */
 export async function openFakePeer(opts: {
   readonly serve?: (socket: Socket) => void;
   readonly refusal?: string;
-  readonly knows?: string;
+  readonly secret?: string;
 }): Promise<FakePeer> {
   const sockets: Socket[] = [];
   const challenge = "00112233445566778899aabbccddeeff";
@@ -188,7 +188,7 @@ export async function openFakePeer(opts: {
   });
   server.on("upgrade", ({ headers }: { headers: IncomingHttpHeaders }, socket: Socket) => {
     const run = "8899aabbccddeeff";
-    const proof = proofOf("listener", { secret: opts.knows, challenge, headers, run });
+    const proof = proofOf("listener", { secret: opts.secret, challenge, headers, run });
     socket.on("error", () => {});
     socket.on("end", () => socket.destroy());
     socket.write(

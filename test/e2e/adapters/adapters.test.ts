@@ -30,7 +30,7 @@ const cluster = useCluster({ [bucket]: { mode: "strong" } });
 
 let prefixes = 0;
 /** Options for keys that no other test uses. */
-function fresh(): { client: KvClient; bucket: string; prefix: string } {
+function isolatedOptions(): { client: KvClient; bucket: string; prefix: string } {
   return { client: cluster.client, bucket, prefix: `${(prefixes += 1)}/` };
 }
 
@@ -55,7 +55,7 @@ test.each([
   [{ ttl: 60 }, "there is no option 'ttl': did you mean ttlSeconds?"],
   [{ ttlSeconds: 0 }, "the option ttlSeconds takes a positive number, not the number 0"],
 ])("the options %j are rejected", (wrong, message) => {
-  const options = { ...fresh(), ...wrong } as never;
+  const options = { ...isolatedOptions(), ...wrong } as never;
   expect(() => quorateDriver(options)).toThrow(new TypeError(message));
   expect(() => createSessionStore(session, options)).toThrow(new TypeError(message));
 });
@@ -68,9 +68,9 @@ describe.each([
     (store: KeyvQuorate, namespace: string) => new Keyv6({ store, namespace }) as unknown as Keyv,
     "::",
   ],
-])("%s", (_, keyvOf, separator) => {
+])("%s", (_, createKeyv, separator) => {
   test("reads, writes and deletes one key or several", async () => {
-    const keyv = keyvOf(new KeyvQuorate(fresh()), "app");
+    const keyv = createKeyv(new KeyvQuorate(isolatedOptions()), "app");
     await keyv.set("user/ü", { name: "Ada", photo: Buffer.from([0, 255]) });
     await keyv.setMany([{ key: "count", value: 0 }]);
     expect(await keyv.getMany(["user/ü", "none", "count"])).toEqual([
@@ -83,11 +83,11 @@ describe.each([
   });
 
   test("iterates over and clears only its own namespace and prefix", async () => {
-    const options = fresh();
-    const own = keyvOf(new KeyvQuorate(options), "app");
+    const options = isolatedOptions();
+    const own = createKeyv(new KeyvQuorate(options), "app");
     const others = [
-      keyvOf(new KeyvQuorate(options), "app2"),
-      keyvOf(new KeyvQuorate(fresh()), "app"),
+      createKeyv(new KeyvQuorate(options), "app2"),
+      createKeyv(new KeyvQuorate(isolatedOptions()), "app"),
     ];
     await own.set("a:b", "own");
     for (const other of others) await other.set("c", "other");
@@ -98,8 +98,8 @@ describe.each([
   });
 
   test("a TTL in milliseconds expires the key in the cluster", async () => {
-    const options = fresh();
-    const keyv = keyvOf(new KeyvQuorate(options), "app");
+    const options = isolatedOptions();
+    const keyv = createKeyv(new KeyvQuorate(options), "app");
     expect(await keyv.set("short", 1, 250.5)).toBe(true);
     await keyv.set("long", 1, 2 * HOUR_MS + 0.5);
     const stored = `${options.prefix}app${separator}`;
@@ -109,10 +109,13 @@ describe.each([
     );
   });
 
-  test.each([Infinity, NaN, CENTURY_MS])("set() stores the value even with the out-of-range TTL %d", async (ttl) => {
-    const keyv = keyvOf(new KeyvQuorate(fresh()), "app");
-    expect([await keyv.set("key", 1, ttl), await keyv.get("key")]).toEqual([true, 1]);
-  });
+  test.each([Infinity, NaN, CENTURY_MS])(
+    "set() stores the value even with the out-of-range TTL %d",
+    async (ttl) => {
+      const keyv = createKeyv(new KeyvQuorate(isolatedOptions()), "app");
+      expect([await keyv.set("key", 1, ttl), await keyv.get("key")]).toEqual([true, 1]);
+    },
+  );
 
   test("bulk calls keep call order, and return what Keyv's default store returns", async () => {
     const keys = ["a", "b", "c"];
@@ -132,13 +135,13 @@ describe.each([
       }
       return Promise.all(started);
     };
-    expect(await results(keyvOf(new KeyvQuorate(fresh()), "app"))).toEqual(
-      await results(keyvOf(new Map() as never, "app")),
+    expect(await results(createKeyv(new KeyvQuorate(isolatedOptions()), "app"))).toEqual(
+      await results(createKeyv(new Map() as never, "app")),
     );
   });
 
   test("reports a missing bucket as an error event", async () => {
-    const keyv = keyvOf(new KeyvQuorate({ ...fresh(), bucket: "missing" }), "app");
+    const keyv = createKeyv(new KeyvQuorate({ ...isolatedOptions(), bucket: "missing" }), "app");
     const errors: unknown[] = [];
     keyv.on("error", (error) => errors.push(error));
     expect(await keyv.set("key", 1)).toBe(false);
@@ -146,15 +149,15 @@ describe.each([
   });
 
   test("works in an lww bucket, where delete() returns true even for a missing key", async () => {
-    const keyv = keyvOf(new KeyvQuorate({ ...fresh(), bucket: "default" }), "app");
+    const keyv = createKeyv(new KeyvQuorate({ ...isolatedOptions(), bucket: "default" }), "app");
     await keyv.set("key", 1, HOUR_MS + 1);
     expect([await keyv.get("key"), await keyv.delete("none")]).toEqual([1, true]);
   });
 
   test("disconnect closes only a client that the store has created", async () => {
     const client = { endpoints: cluster.processes.urls };
-    const [shared, own] = [new KeyvQuorate(fresh()), new KeyvQuorate({ client, bucket })];
-    for (const store of [shared, own]) await keyvOf(store, "app").disconnect();
+    const [shared, own] = [new KeyvQuorate(isolatedOptions()), new KeyvQuorate({ client, bucket })];
+    for (const store of [shared, own]) await createKeyv(store, "app").disconnect();
     expect(await shared.get("key")).toBeUndefined();
     await expect(own.get("key")).rejects.toThrow("the client is closed");
   });
@@ -162,7 +165,7 @@ describe.each([
 
 describe("unstorage", () => {
   test("stores JSON, text and bytes", async () => {
-    const storage = createStorage({ driver: quorateDriver(fresh()) });
+    const storage = createStorage({ driver: quorateDriver(isolatedOptions()) });
     await storage.setItems<object | string>([
       { key: "users/ada", value: { age: 36 } },
       { key: "empty", value: "" },
@@ -181,7 +184,7 @@ describe("unstorage", () => {
 
   test("getKeys() and clear() respect the base key and the mount point", async () => {
     const storage = createStorage();
-    for (const base of ["one", "two"]) storage.mount(base, quorateDriver(fresh()));
+    for (const base of ["one", "two"]) storage.mount(base, quorateDriver(isolatedOptions()));
     for (const key of ["one:a:1", "one:a:2:x", "one:ab", "two:a"]) await storage.setItem(key, 1);
     expect(await storage.getKeys("one:a")).toEqual(["one:a:1", "one:a:2:x"]);
     expect(await storage.getKeys("", { maxDepth: 1 })).toEqual(["one:ab", "two:a"]);
@@ -190,7 +193,9 @@ describe("unstorage", () => {
   });
 
   test("lists and clears more than a page of 1,000 keys", async () => {
-    const storage = createStorage({ driver: quorateDriver({ ...fresh(), bucket: "default" }) });
+    const storage = createStorage({
+      driver: quorateDriver({ ...isolatedOptions(), bucket: "default" }),
+    });
     await storage.setItems(Array.from({ length: 1001 }, (_, i) => ({ key: `${i}`, value: i })));
     expect(await storage.getKeys()).toHaveLength(1001);
     await storage.clear();
@@ -198,20 +203,20 @@ describe("unstorage", () => {
   });
 
   test("a TTL over the limit is clamped", async () => {
-    const options = fresh();
+    const options = isolatedOptions();
     await quorateDriver(options).setItem("key", "v", { ttl: Infinity });
     expect(await hoursLeft(`${options.prefix}key`)).toBe(TTL_HOURS_MAX);
   });
 
   test("a listing sees the earlier writes and clears that were not awaited", async () => {
-    const storage = createStorage({ driver: quorateDriver(fresh()) });
+    const storage = createStorage({ driver: quorateDriver(isolatedOptions()) });
     const writes = [storage.setItem("old", 1), storage.clear(), storage.setItem("new", 1)];
     expect(await storage.getKeys()).toEqual(["new"]);
     await Promise.all(writes);
   });
 
   test("an item's ttl overrides the driver's, and shows in its metadata", async () => {
-    const options = fresh();
+    const options = isolatedOptions();
     const storage = createStorage({ driver: quorateDriver({ ...options, ttlSeconds: 3600 }) });
     await storage.setItem("default", "abc");
     await storage.setItem("own", "abc", { ttl: 7200.0001 });
@@ -229,8 +234,8 @@ describe("unstorage", () => {
 
 describe("express-session", () => {
   /** An application with one logged-in user, whose `/slow` requests wait until the test lets them finish. */
-  async function loggedIn(cookie: session.CookieOptions = { maxAge: HOUR_MS }) {
-    const options = fresh();
+  async function startLoggedInApp(cookie: session.CookieOptions = { maxAge: HOUR_MS }) {
+    const options = isolatedOptions();
     const store = createSessionStore(session, options);
     const app = express();
     const errors: unknown[] = [];
@@ -276,7 +281,7 @@ describe("express-session", () => {
   }
 
   test("a request renews the session for the cookie's lifetime", async () => {
-    const { store, get, key, id } = await loggedIn();
+    const { store, get, key, id } = await startLoggedInApp();
     await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
     expect(await get("/")).toBe("red");
     expect(await hoursLeft(key)).toBe(1);
@@ -285,14 +290,14 @@ describe("express-session", () => {
   });
 
   test("a session whose cookie has no expiry lasts a day", async () => {
-    const { get, key } = await loggedIn({});
+    const { get, key } = await startLoggedInApp({});
     expect(await hoursLeft(key)).toBe(24);
     await get("/");
     expect(await hoursLeft(key)).toBe(24);
   });
 
   test("the touch at the end of a slow request does not undo a concurrent change of the session or its lifetime", async () => {
-    const { get, startSlow, key } = await loggedIn();
+    const { get, startSlow, key } = await startLoggedInApp();
     const finish = await startSlow();
     await get("/?colour=blue&hours=48");
     await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
@@ -305,7 +310,7 @@ describe("express-session", () => {
     ["touch", ""],
     ["save", "?colour=blue"],
   ])("a slow request's %s does not undo a logout", async (_, query) => {
-    const { get, startSlow } = await loggedIn();
+    const { get, startSlow } = await startLoggedInApp();
     const finish = await startSlow(query);
     await get("/logout");
     await finish();
@@ -313,16 +318,16 @@ describe("express-session", () => {
   });
 
   test("a cookie or ttlSeconds over the TTL limit is clamped", async () => {
-    const { get, key } = await loggedIn({ maxAge: CENTURY_MS });
+    const { get, key } = await startLoggedInApp({ maxAge: CENTURY_MS });
     expect([await get("/"), await hoursLeft(key)]).toEqual(["red", TTL_HOURS_MAX]);
-    const options = fresh();
+    const options = isolatedOptions();
     const store = createSessionStore(session, { ...options, ttlSeconds: Infinity });
     await promisify(store.set)("id", { cookie: { originalMaxAge: null }, colour: "red" });
     expect(await hoursLeft(`${options.prefix}id`)).toBe(TTL_HOURS_MAX);
   });
 
   test("a queued save stores the session as it was at the call", async () => {
-    const store = createSessionStore(session, fresh());
+    const store = createSessionStore(session, isolatedOptions());
     const data = { cookie: { originalMaxAge: null }, colour: "red" };
     store.destroy("id");
     store.set("id", data);
@@ -331,7 +336,7 @@ describe("express-session", () => {
   });
 
   test("get() sees the new expiry of an unawaited touch(), even if the session had changed before the touch", async () => {
-    const { store, get, key, id } = await loggedIn();
+    const { store, get, key, id } = await startLoggedInApp();
     const stale = await promisify(store.get)(id);
     await get("/?colour=blue");
     await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
@@ -341,14 +346,14 @@ describe("express-session", () => {
   });
 
   test("all() returns the expiry date that the last touch has set", async () => {
-    const { store, key, id } = await loggedIn();
+    const { store, key, id } = await startLoggedInApp();
     await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
     const expires = new Date(await expiryOf(key)).toISOString();
     expect(await promisify(store.all)()).toMatchObject({ [id]: { cookie: { expires } } });
   });
 
   test("all(), length() and clear() affect only the store's own sessions", async () => {
-    const [{ store, get, id }, other] = [await loggedIn(), await loggedIn()];
+    const [{ store, get, id }, other] = [await startLoggedInApp(), await startLoggedInApp()];
     expect(await promisify(store.all)()).toMatchObject({ [id]: { colour: "red" } });
     expect(await promisify(store.length)()).toBe(1);
     await promisify(store.clear)();
@@ -356,7 +361,7 @@ describe("express-session", () => {
   });
 
   test("in an lww bucket, a touch fails with an error that names the mode strong", async () => {
-    const store = createSessionStore(session, { ...fresh(), bucket: "default" });
+    const store = createSessionStore(session, { ...isolatedOptions(), bucket: "default" });
     const data = { cookie: { originalMaxAge: null }, colour: "red" };
     await expect(promisify(store.touch)("id", data)).rejects.toThrow("strong");
   });

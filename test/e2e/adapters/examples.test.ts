@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
 import { useCluster } from "./use-cluster.ts";
 
@@ -35,7 +35,7 @@ class Readme {
   }
 
   /** Starts the next command, which keeps running, and waits for its first line. */
-  async start(): Promise<RealKv> {
+  async start(): Promise<Subprocess> {
     const line = this.#lines.shift() ?? "";
     assert.match(line, /# keeps running$/);
     // With `exec`, signals reach the program instead of the shell.
@@ -64,9 +64,9 @@ class Readme {
     return /connect\.sid\t\S+/.exec(jar)?.[0].replace("\t", "=") ?? "";
   }
 
-  #spawn(line: string): RealKv {
+  #spawn(line: string): Subprocess {
     const env = { KV_ENDPOINTS: cluster.processes.urls.join(",") };
-    return new RealKv(["-c", line], { command: "sh", cwd: this.#folder, env });
+    return new Subprocess(["-c", line], { command: "sh", cwd: this.#folder, env });
   }
 }
 

@@ -5,15 +5,15 @@ import { KvClient } from "../../../src/client/client.ts";
 import type { ReadResult } from "../../../src/client/client.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { kv, RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { kv, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { haltingProxy } from "./halting.ts";
+import { hangingProxy } from "./hanging-proxy.ts";
 import { untilFinalised } from "./until-final.ts";
 import { Writers } from "./writers.ts";
 import type { Window } from "./writers.ts";
 
 /** One bucket per mode, written to continuously. */
-const BUSY = { notes: "lww", carts: "siblings", locks: "strong" } as const;
+const BUSY_BUCKETS = { notes: "lww", carts: "siblings", locks: "strong" } as const;
 const STATIC_KEYS = Array.from({ length: 300 }, (_, at) => `still-${String(at).padStart(3, "0")}`);
 const TTL_SECONDS = 5;
 
@@ -28,12 +28,12 @@ function clientOf({ urls }: Cluster): KvClient {
 
 /** @returns what the command printed */
 async function run({ urls }: Cluster, ...argv: readonly string[]): Promise<string> {
-  const ran = await kv([...argv, "-e", urls.join()]);
-  expect([ran.exitCode, ran.stderr]).toEqual([0, expect.anything()]);
-  return ran.stdout.toString();
+  const result = await kv([...argv, "-e", urls.join()]);
+  expect([result.exitCode, result.stderr]).toEqual([0, expect.anything()]);
+  return result.stdout.toString();
 }
 
-async function create(cluster: Cluster, ...argv: readonly string[]): Promise<CreatedBackup> {
+async function createBackup(cluster: Cluster, ...argv: readonly string[]): Promise<CreatedBackup> {
   return JSON.parse(await run(cluster, "backup", "create", ...argv, "-o", "json")) as CreatedBackup;
 }
 
@@ -52,8 +52,8 @@ async function checksums(cluster: Cluster, path: string): Promise<readonly (read
   return file.manifest.blocks.map(({ bucket, sha256 }) => [bucket, sha256]);
 }
 
-async function fill(client: KvClient): Promise<void> {
-  for (const [name, mode] of Object.entries(BUSY)) {
+async function writeInitialData(client: KvClient): Promise<void> {
+  for (const [name, mode] of Object.entries(BUSY_BUCKETS)) {
     await client.admin.putBucket(name, { mode, changes: "on" });
   }
   await Promise.all(STATIC_KEYS.map((key) => client.put(key, key, { bucket: "notes" })));
@@ -69,7 +69,7 @@ async function fill(client: KvClient): Promise<void> {
 }
 
 /** Makes the changes that an incremental backup must capture. */
-async function change(client: KvClient): Promise<void> {
+async function changeData(client: KvClient): Promise<void> {
   await client.delete(STATIC_KEYS[0] ?? "", { bucket: "notes" });
   await client.admin.removeBucket("gone");
   await client.admin.putBucket("late", { changes: "on" });
@@ -87,20 +87,26 @@ async function change(client: KvClient): Promise<void> {
 /** Interrupts a restore halfway, then resumes it with the flags that its message suggests. */
 async function restoreWithInterruption(cluster: Cluster, file: string): Promise<void> {
   const [url = ""] = cluster.urls;
-  const { node, halted } = await haltingProxy(
+  const { node, halted } = await hangingProxy(
     url,
     ({ method, path }) =>
       method === "PUT" && path.endsWith(Buffer.from("still-150").toString("base64url")),
   );
   await using _ = node;
-  const first = new RealKv(["backup", "restore", file, "--concurrency", "1", "-e", node.url]);
+  const first = new Subprocess(["backup", "restore", file, "--concurrency", "1", "-e", node.url]);
   await halted;
   first.child.kill("SIGINT");
   const { exitCode, stdout, stderr } = await first.ended;
   expect(exitCode).toBe(130);
-  const again = /repeat the command with (--existing keep --from (\d+))/.exec(stderr);
-  expect(Number(again?.[2])).toBeGreaterThan(1);
-  const rest = await run(cluster, "backup", "restore", file, ...(again?.[1]?.split(" ") ?? []));
+  const resumeFlags = /repeat the command with (--existing keep --from (\d+))/.exec(stderr);
+  expect(Number(resumeFlags?.[2])).toBeGreaterThan(1);
+  const rest = await run(
+    cluster,
+    "backup",
+    "restore",
+    file,
+    ...(resumeFlags?.[1]?.split(" ") ?? []),
+  );
   const [before = 0, after = 0] = [stdout.toString(), rest].map((text) =>
     Number(/^restored (\d+), kept \d+, expired \d+, refused 0,/.exec(text)?.[1]),
   );
@@ -113,31 +119,31 @@ test("full and incremental backups taken under load restore into a smaller clust
   await using cluster = await startCluster({ nodes: 3 });
   await using client = clientOf(cluster);
   await untilFinalised(cluster, client);
-  await fill(client);
-  const writers = new Writers(client, Object.keys(BUSY));
+  await writeInitialData(client);
+  const writers = new Writers(client, Object.keys(BUSY_BUCKETS));
   await client.put("short", "v", { bucket: "sessions", ttlSeconds: TTL_SECONDS });
-  const full = await create(cluster, folder);
-  await change(client);
-  const increment = await create(cluster, folder, "--since", folder);
-  expect([full.files, increment.files]).toEqual([1, 2]);
+  const full = await createBackup(cluster, folder);
+  await changeData(client);
+  const incremental = await createBackup(cluster, folder, "--since", folder);
+  expect([full.files, incremental.files]).toEqual([1, 2]);
   // Keep writing past the end of the backup window, so that some writes must be absent from the backup.
   await waitFor(
     "the end of the backup window",
-    () => Date.now() > Date.parse(increment.to) + 500 || undefined,
+    () => Date.now() > Date.parse(incremental.to) + 500 || undefined,
   );
   await writers.stop();
 
-  await using small = await startCluster({ nodes: 1 });
-  await using copy = clientOf(small);
-  await untilFinalised(small, copy);
-  await restoreWithInterruption(small, increment.file);
-  for (const [bucket, key, allowed] of writers.allowed(increment)) {
-    const found = textOf(await copy.get(key, { bucket }));
+  await using smallCluster = await startCluster({ nodes: 1 });
+  await using restoredClient = clientOf(smallCluster);
+  await untilFinalised(smallCluster, restoredClient);
+  await restoreWithInterruption(smallCluster, incremental.file);
+  for (const [bucket, key, allowed] of writers.allowed(incremental)) {
+    const found = textOf(await restoredClient.get(key, { bucket }));
     expect(allowed, `${bucket}/${key} is ${String(found)}`).toContain(found);
-    const now = textOf(await client.get(key, { bucket }));
-    expect(now === null || !allowed.has(String(now))).toBe(true);
+    const liveValue = textOf(await client.get(key, { bucket }));
+    expect(liveValue === null || !allowed.has(String(liveValue))).toBe(true);
   }
-  const { buckets } = await copy.buckets();
+  const { buckets } = await restoredClient.buckets();
   expect(buckets.map(({ name, mode, n, ttlSeconds }) => [name, mode, n, ttlSeconds])).toEqual([
     ["carts", "siblings", 1, null],
     ["default", "lww", 1, null],
@@ -148,7 +154,7 @@ test("full and incremental backups taken under load restore into a smaller clust
     ["sessions", "lww", 1, 3_600],
   ]);
   const restoredValue = async (bucket: string, key: string) =>
-    textOf(await copy.get(key, { bucket }));
+    textOf(await restoredClient.get(key, { bucket }));
   expect(await restoredValue("carts", "both")).toEqual(["one", "two"]);
   // The first static key was deleted.
   const staticValues = await Promise.all(STATIC_KEYS.map((key) => restoredValue("notes", key)));
@@ -160,7 +166,7 @@ test("full and incremental backups taken under load restore into a smaller clust
   expect(await restoredValue("late", "new")).toBe("v");
   expect(await restoredValue("sessions", "short")).toBeNull();
   const expiries = await Promise.all(
-    [client, copy].map(async (one) => {
+    [client, restoredClient].map(async (one) => {
       const reading = await one.get("long", { bucket: "sessions" });
       return reading.kind === "value" ? Date.parse(reading.expiresAt ?? "") : Number.NaN;
     }),
@@ -169,18 +175,18 @@ test("full and incremental backups taken under load restore into a smaller clust
 
   // Writes have stopped, so the copy must be identical. Expiry times may differ by a second, so drop that bucket.
   await client.admin.removeBucket("sessions");
-  const last = await create(cluster, folder, "--since", folder);
+  const last = await createBackup(cluster, folder, "--since", folder);
   expect(last.files).toBe(3);
   // Damage two keys by mistake, then restore them in place.
   await client.put(STATIC_KEYS[1] ?? "", "wrong", { bucket: "notes" });
   await client.delete(STATIC_KEYS[2] ?? "", { bucket: "notes" });
   const only = ["--only", "notes", "--existing", "replace"];
   await run(cluster, "backup", "restore", last.file, ...only);
-  await using equal = await startCluster({ nodes: 1 });
-  await using other = clientOf(equal);
-  await untilFinalised(equal, other);
-  await run(equal, "backup", "restore", last.file);
-  expect(await checksums(equal, join(folder, "copy"))).toEqual(
+  await using secondCopy = await startCluster({ nodes: 1 });
+  await using secondCopyClient = clientOf(secondCopy);
+  await untilFinalised(secondCopy, secondCopyClient);
+  await run(secondCopy, "backup", "restore", last.file);
+  expect(await checksums(secondCopy, join(folder, "copy"))).toEqual(
     await checksums(cluster, join(folder, "original")),
   );
 });

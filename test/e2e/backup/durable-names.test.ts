@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { needs, needsFeature } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
-import { KV, kv } from "../../support/processes/real-kv.ts";
+import { KV_PATH, kv } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const canTrace =
@@ -19,8 +19,8 @@ async function fileCalls(directory: string, argv: readonly string[]): Promise<re
   const log = join(directory, "calls");
   const strace = ["-fyz", "-o", log, "-e", "trace=/^(fsync|rename|mkdir)"];
   const env = { XDG_CONFIG_HOME: directory };
-  const ran = await kv([...strace, KV, ...argv], { command: "strace", env });
-  expect(ran).toMatchObject({ exitCode: 0 });
+  const result = await kv([...strace, KV_PATH, ...argv], { command: "strace", env });
+  expect(result).toMatchObject({ exitCode: 0 });
   const calls = (await readFile(log, "utf8")).replaceAll(directory, "DIR");
   return [...calls.matchAll(/(fsync|rename|mkdir).*["<](DIR[^">]*)/g)].map(
     ([, call, path]) => `${call} ${path}`,

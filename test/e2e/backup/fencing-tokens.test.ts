@@ -32,38 +32,44 @@ function backup(cluster: Cluster, ...argv: readonly string[]): ReturnType<typeof
 describe.skipIf(!needs("faketime"))("fencing tokens across a restore", () => {
   test("a restore waits for a --token-floor a few seconds ahead, so new tokens are above it", async () => {
     const file = join(temporaryFolder(), "backup");
-    await using lost = await startCluster({ nodes: 1 });
-    await using fresh = await startCluster({ nodes: 1 });
-    await nextToken(lost);
-    await backup(lost, "create", file);
-    const issuedLater = await nextToken(lost);
-    const floor = Math.max(issuedLater, timestampOfMs(Date.now() + 3_000));
-    expect((await backup(fresh, "restore", file, "--token-floor", String(floor))).exitCode).toBe(0);
-    expect(await nextToken(fresh)).toBeGreaterThan(floor);
+    await using oldCluster = await startCluster({ nodes: 1 });
+    await using newCluster = await startCluster({ nodes: 1 });
+    await nextToken(oldCluster);
+    await backup(oldCluster, "create", file);
+    const issuedLater = await nextToken(oldCluster);
+    const tokenFloor = Math.max(issuedLater, timestampOfMs(Date.now() + 3_000));
+    expect(
+      (await backup(newCluster, "restore", file, "--token-floor", String(tokenFloor))).exitCode,
+    ).toBe(0);
+    expect(await nextToken(newCluster)).toBeGreaterThan(tokenFloor);
   });
 
   test("a restore is rejected while the new cluster's clocks are an hour behind the backup's tokens", async () => {
     const file = join(temporaryFolder(), "backup");
     const data = join(temporaryFolder(), "data");
-    await using ahead = await startCluster({ nodes: 1, data: () => data, wrap: () => HOUR_AHEAD });
-    const token = await nextToken(ahead);
-    await ahead.stop();
+    await using oldClusterAhead = await startCluster({
+      nodes: 1,
+      data: () => data,
+      wrap: () => HOUR_AHEAD,
+    });
+    const token = await nextToken(oldClusterAhead);
+    await oldClusterAhead.stop();
     // The wall clock is correct again; only the HLC is still ahead.
     await using corrected = await startCluster({ nodes: 1, data: () => data });
     await backup(corrected, "create", file);
     expect((await backup(corrected, "restore", file)).exitCode).toBe(0);
 
-    await using fresh = await startCluster({ nodes: 1 });
-    const refused = await backup(fresh, "restore", file);
+    await using newCluster = await startCluster({ nodes: 1 });
+    const refused = await backup(newCluster, "restore", file);
     expect(refused.exitCode).toBe(4);
     expect(refused.stderr).toMatch(/clocks are 3\d{3} s behind the fencing token/);
-    expect((await fetch(`${fresh.urls[0]}/v1/buckets/${bucket}`)).status).toBe(404);
-    expect((await backup(fresh, "restore", file, "--token-floor", "0")).exitCode).toBe(0);
+    expect((await fetch(`${newCluster.urls[0]}/v1/buckets/${bucket}`)).status).toBe(404);
+    expect((await backup(newCluster, "restore", file, "--token-floor", "0")).exitCode).toBe(0);
 
-    await using later = await startCluster({ nodes: 1, wrap: () => HOUR_AHEAD });
-    const restored = await backup(later, "restore", file);
+    await using newClusterAhead = await startCluster({ nodes: 1, wrap: () => HOUR_AHEAD });
+    const restored = await backup(newClusterAhead, "restore", file);
     expect(restored.exitCode).toBe(0);
     expect(restored.stderr).toContain("s ahead of the machine that took the backup");
-    expect(await nextToken(later)).toBeGreaterThan(token);
+    expect(await nextToken(newClusterAhead)).toBeGreaterThan(token);
   });
 });

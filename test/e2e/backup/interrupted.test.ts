@@ -8,9 +8,9 @@ import process from "node:process";
 import { expect, onTestFinished, test } from "vitest";
 import { documentedScripts } from "../../support/manual.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
-import { KV } from "../../support/processes/real-kv.ts";
+import { KV_PATH } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { haltingProxy } from "./halting.ts";
+import { hangingProxy } from "./hanging-proxy.ts";
 
 const [SCRIPT = ""] = documentedScripts("operate/backup.md", "Interrupted backups");
 
@@ -23,13 +23,13 @@ test.each<[string, readonly NodeJS.Signals[]]>([
   async (_, signals) => {
     const cwd = temporaryFolder();
     const backups = join(cwd, "backups");
-    symlinkSync(KV, join(cwd, "kv"));
+    symlinkSync(KV_PATH, join(cwd, "kv"));
     mkdirSync(backups);
     for (const name of ["killed", "running"])
       writeFileSync(join(backups, `${name}.backup.gz.part`), "");
     utimesSync(join(backups, "killed.backup.gz.part"), 0, 0);
     await using cluster = await startCluster({ nodes: 1 });
-    const { node, halted } = await haltingProxy(
+    const { node, halted } = await hangingProxy(
       cluster.node("n1").url,
       ({ path }) => path === "/v1/buckets",
     );

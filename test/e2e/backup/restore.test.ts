@@ -11,7 +11,7 @@ import type { Cluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/shell.ts";
 import type { CommandResult } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { pass } from "./halting.ts";
+import { forwardRequest } from "./hanging-proxy.ts";
 import { untilFinalised } from "./until-final.ts";
 
 const MODES = ["lww", "siblings", "strong"] as const;
@@ -35,14 +35,14 @@ afterAll(async () => {
 });
 
 /** A bucket that is backed up, and the bucket into which it is restored. */
-class Pair {
+class BucketPair {
   readonly source = `source-${(pairs += 1)}`;
   readonly target = `target-${pairs}`;
   readonly #folder = temporaryFolder();
   #backups = 0;
 
-  static async of(properties: BucketSettings, keys: readonly string[]): Promise<Pair> {
-    const pair = new Pair();
+  static async of(properties: BucketSettings, keys: readonly string[]): Promise<BucketPair> {
+    const pair = new BucketPair();
     await client.admin.putBucket(pair.source, properties);
     for (const key of keys) await client.put(key, "old", { bucket: pair.source });
     return pair;
@@ -52,8 +52,8 @@ class Pair {
   async backUp(): Promise<void> {
     const since = this.#backups === 0 ? [] : ["--since", this.#file()];
     this.#backups += 1;
-    const ran = await kv(["backup", "create", this.#file(), ...since, "-e", url]);
-    if (ran.exitCode !== 0) throw new Error(`the backup failed: ${ran.stderr}`);
+    const result = await kv(["backup", "create", this.#file(), ...since, "-e", url]);
+    if (result.exitCode !== 0) throw new Error(`the backup failed: ${result.stderr}`);
   }
 
   restore(...flags: readonly string[]): Promise<CommandResult> {
@@ -61,7 +61,7 @@ class Pair {
   }
 
   /** Holds back each write of the restore until `beforeWrite` has run, which may interrupt the restore. */
-  async restoreWith(
+  async restoreWithHook(
     beforeWrite: (interrupt: () => void) => Promise<unknown> | void,
     ...flags: readonly string[]
   ): Promise<CommandResult> {
@@ -74,19 +74,20 @@ class Pair {
         request.method === "GET" && request.path === lastRead && request.path.startsWith("/v1/kv");
       lastRead = request.method === "GET" ? request.path : "";
       if (isWrite || isReread) await beforeWrite(() => abort.abort(new Interrupted("SIGINT")));
-      return abort.signal.aborted ? "hang" : pass(request, url);
+      return abort.signal.aborted ? "hang" : forwardRequest(request, url);
     });
     const argv = [...this.#restoreArgv(flags), "--concurrency", "1", "-e", proxy.url];
     return await kv(argv, { signal: abort.signal });
   }
 
   /** Interrupts the restore when one write is done. */
-  async restoreFirstWrite(): Promise<void> {
+  async interruptAfterFirstWrite(): Promise<void> {
     let writes = 0;
-    const ran = await this.restoreWith((interrupt) => {
+    const result = await this.restoreWithHook((interrupt) => {
       if ((writes += 1) === 2) interrupt();
     });
-    if (ran.exitCode !== 130) throw new Error(`the restore was not interrupted: ${ran.stderr}`);
+    if (result.exitCode !== 130)
+      throw new Error(`the restore was not interrupted: ${result.stderr}`);
   }
 
   /** The values of a key in the target. */
@@ -121,11 +122,11 @@ describe("a client write that races with the restore of the same key", () => {
   ] as const)(
     "is not overwritten in a $mode bucket (flags: $flags)",
     async ({ mode, flags, expected }) => {
-      const pair = await Pair.of({ mode }, ["k"]);
+      const pair = await BucketPair.of({ mode }, ["k"]);
       await pair.backUp();
       let written: Promise<unknown> | undefined;
       const write = () => (written ??= client.put("k", "new", { bucket: pair.target }));
-      expect(await pair.restoreWith(write, ...flags)).toMatchObject({ exitCode: 0 });
+      expect(await pair.restoreWithHook(write, ...flags)).toMatchObject({ exitCode: 0 });
       expect(await pair.values("k")).toEqual(expected);
     },
   );
@@ -133,13 +134,15 @@ describe("a client write that races with the restore of the same key", () => {
   test.for(["strong", "siblings"] as const)(
     "is not deleted by --apply-deletes in a %s bucket",
     async (mode) => {
-      const pair = await Pair.of({ mode, changes: "on" }, ["k"]);
+      const pair = await BucketPair.of({ mode, changes: "on" }, ["k"]);
       await pair.backUp();
       await pair.restore();
       await client.delete("k", { bucket: pair.source });
       await pair.backUp();
       const write = () => client.put("k", "new", { bucket: pair.target });
-      expect(await pair.restoreWith(write, ...REPLACE_AND_DELETE)).toMatchObject({ exitCode: 0 });
+      expect(await pair.restoreWithHook(write, ...REPLACE_AND_DELETE)).toMatchObject({
+        exitCode: 0,
+      });
       expect(await pair.values("k")).toEqual(["new"]);
     },
   );
@@ -148,13 +151,13 @@ describe("a client write that races with the restore of the same key", () => {
 test.for(MODES)(
   "a client write into a bucket that was empty at the start is kept (%s)",
   async (mode) => {
-    const pair = await Pair.of({ mode }, ["a", "b"]);
+    const pair = await BucketPair.of({ mode }, ["a", "b"]);
     await pair.backUp();
     let written: Promise<unknown> | undefined;
-    const ran = await pair.restoreWith(
+    const result = await pair.restoreWithHook(
       () => (written ??= client.put("b", "new", { bucket: pair.target })),
     );
-    expect(ran.stdout.toString()).toContain("restored 1, kept 1");
+    expect(result.stdout.toString()).toContain("restored 1, kept 1");
     expect([await pair.values("a"), await pair.values("b")]).toEqual([["old"], ["new"]]);
   },
 );
@@ -162,19 +165,19 @@ test.for(MODES)(
 describe("a resumed restore", () => {
   test("keeps the bucket's TTL and change feed, even if a client wrote in between", async () => {
     const properties = { ttlSeconds: 3_600, changes: "on" } as const;
-    const pair = await Pair.of(properties, ["a", "b"]);
+    const pair = await BucketPair.of(properties, ["a", "b"]);
     await pair.backUp();
-    await pair.restoreFirstWrite();
+    await pair.interruptAfterFirstWrite();
     await client.put("c", "new", { bucket: pair.target });
     expect(await pair.restore("--existing", "replace")).toMatchObject({ exitCode: 0 });
     expect(await client.admin.bucket(pair.target)).toMatchObject(properties);
   });
 
   test("sets the bucket's TTL last, so that values without an expiry get none", async () => {
-    const pair = await Pair.of({}, ["a", "b"]);
+    const pair = await BucketPair.of({}, ["a", "b"]);
     await client.admin.putBucket(pair.source, { ttlSeconds: 3_600 });
     await pair.backUp();
-    await pair.restoreFirstWrite();
+    await pair.interruptAfterFirstWrite();
     await pair.restore("--existing", "keep");
     expect(await client.admin.bucket(pair.target)).toMatchObject({ ttlSeconds: 3_600 });
     const reading = await client.get("b", { bucket: pair.target });
@@ -182,16 +185,16 @@ describe("a resumed restore", () => {
   });
 
   test("restores the remaining sibling of a key that was interrupted after its first", async () => {
-    const pair = await Pair.of({ mode: "siblings", blindWrites: "sibling" }, ["k"]);
+    const pair = await BucketPair.of({ mode: "siblings", blindWrites: "sibling" }, ["k"]);
     await client.put("k", "other", { bucket: pair.source });
     await pair.backUp();
-    await pair.restoreFirstWrite();
+    await pair.interruptAfterFirstWrite();
     await pair.restore("--existing", "keep");
     expect(await pair.values("k")).toEqual(["old", "other"]);
   });
 
   test("never changes the properties of a live bucket, and rejects an impossible --from", async () => {
-    const pair = await Pair.of({ changes: "on" }, ["a"]);
+    const pair = await BucketPair.of({ changes: "on" }, ["a"]);
     await pair.backUp();
     await client.put("b", "old", { bucket: pair.source });
     await client.admin.putBucket(pair.source, { ttlSeconds: 60 });
@@ -226,7 +229,7 @@ describe("restoring an incremental backup on top of its parent", () => {
     "deletes restored keys only with --apply-deletes, and never a key that a client wrote ($mode, changes $changes)",
     async (properties) => {
       const keys = ["stays", "deleted", "rewritten"];
-      const pair = await Pair.of(properties, keys);
+      const pair = await BucketPair.of(properties, keys);
       const values = () => Promise.all(keys.map((key) => pair.values(key)));
       await pair.backUp();
       await pair.restore();
@@ -253,7 +256,7 @@ describe("restoring an incremental backup on top of its parent", () => {
 
   test("--apply-deletes keeps the keys that were restored from another bucket", async () => {
     // The backup has both buckets, and the later --only wins.
-    const [pair, other] = [await Pair.of({}, ["a"]), await Pair.of({}, ["b"])];
+    const [pair, other] = [await BucketPair.of({}, ["a"]), await BucketPair.of({}, ["b"])];
     await pair.backUp();
     await pair.restore("--only", other.source);
     await pair.restore(...REPLACE_AND_DELETE);
@@ -262,10 +265,10 @@ describe("restoring an incremental backup on top of its parent", () => {
 });
 
 test("a bucket above its quota is restored with all its keys and its quota, even after an interruption", async () => {
-  const pair = await Pair.of({}, ["a", "b", "c"]);
+  const pair = await BucketPair.of({}, ["a", "b", "c"]);
   await client.admin.putBucket(pair.source, { quotaBytes: 1 });
   await pair.backUp();
-  await pair.restoreFirstWrite();
+  await pair.interruptAfterFirstWrite();
   expect((await pair.restore("--existing", "keep")).exitCode).toBe(0);
   expect(await pair.values("c")).toEqual(["old"]);
   await expect(client.put("d", "new", { bucket: pair.target })).rejects.toMatchObject({

@@ -7,7 +7,11 @@ import { gunzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type { Overview } from "../../../src/cli/top/overview.ts";
-import { formerRelease, needsFormer, RELEASE_0_5_0 } from "../../support/former/release.ts";
+import {
+  previousRelease,
+  needsPreviousReleases,
+  RELEASE_0_5_0,
+} from "../../support/previous-release/release.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
@@ -16,7 +20,7 @@ import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const SECRET = "planted-cluster-secret-0123456789";
-const FORMER_SECRET = "planted-former-secret-0123456789";
+const PREVIOUS_SECRET = "planted-former-secret-0123456789";
 const KEY = "planted-key\u001B[2J";
 const VALUE = "planted-value";
 
@@ -26,7 +30,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
   let urls: string[];
   let client: KvClient;
   const tokens = { operator: "", writer: "" };
-  const as = (role: keyof typeof tokens, ...argv: string[]) =>
+  const kvAs = (role: keyof typeof tokens, ...argv: string[]) =>
     kv([...argv, "--token-file", join(folder, role)]);
 
   beforeAll(async () => {
@@ -40,7 +44,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
     cluster = await startCluster({
       nodes: 3,
       coordinators: 1,
-      nodeOptions: { secretFormer: FORMER_SECRET, logLevel: "debug", slowOperationMs: "1" },
+      nodeOptions: { secretFormer: PREVIOUS_SECRET, logLevel: "debug", slowOperationMs: "1" },
       nodeEnv: () => ({ KV_SECRET: SECRET, UNRELATED_PASSWORD: "planted-variable" }),
     });
     // `startCluster` sends no token, so the nodes get their users at a restart.
@@ -61,15 +65,15 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
   });
 
   test("kv top shows rates, the dead replica and the hot key of single and batched requests", async () => {
-    let isLoaded = true;
+    let keepsLoading = true;
     const load = (async () => {
-      for (let i = 0; isLoaded; i += 1) {
+      for (let i = 0; keepsLoading; i += 1) {
         await client.put(KEY, VALUE);
         await client.batch([KEY, KEY, `cold${i}`].map((key) => ({ op: "get", key })));
       }
     })();
     const overview = await waitFor("a measurement with requests", async () => {
-      const { stdout } = await as(
+      const { stdout } = await kvAs(
         "operator",
         "top",
         "-e",
@@ -83,7 +87,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
       return one.total.writesPerSecond > 2 && one.replicas[0]?.state === "unreachable"
         ? one
         : undefined;
-    }).finally(() => (isLoaded = false));
+    }).finally(() => (keepsLoading = false));
     await load;
     expect(overview.nodes.map(({ node }) => node.slice(0, 2))).toEqual(["n1", "n2", "c1"]);
     expect(overview.replicas[0]?.node).toBe("n3");
@@ -101,7 +105,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
       const statuses = [(await fetch(url)).status, (await fetch(url, { headers })).status];
       expect([path, ...statuses]).toEqual([path, 401, 403]);
     }
-    expect((await as("writer", "top", "-e", urls.join())).exitCode).toBe(7);
+    expect((await kvAs("writer", "top", "-e", urls.join())).exitCode).toBe(7);
   });
 
   test("kv debug profile reaches a coordinator-only node with the endpoint and token that --profile names", async () => {
@@ -129,7 +133,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
 
     const file = join(folder, "bundle.tar.gz");
     const endpoints = [...urls, cluster.node("n3").url].join();
-    const { exitCode, stdout } = await as(
+    const { exitCode, stdout } = await kvAs(
       "operator",
       "debug",
       "bundle",
@@ -171,12 +175,12 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
   });
 });
 
-test.skipIf(!needsFormer())(
+test.skipIf(!needsPreviousReleases())(
   "kv top and profiling report that a 0.5.0 node is too old, and a bundle still has its status and metrics",
   async () => {
     await using cluster = await startCluster({
       nodes: 1,
-      main: () => formerRelease(RELEASE_0_5_0).main,
+      main: () => previousRelease(RELEASE_0_5_0).main,
     });
     const file = join(temporaryFolder(), "file");
     const message = "n1 runs 0.5.0, which has no debug routes";

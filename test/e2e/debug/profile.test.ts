@@ -7,14 +7,14 @@ import { KvClient } from "../../../src/client/client.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { kv, RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { kv, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const PAGE = readFileSync(join(PROJECT, "docs/operate/debugging.md"), "utf8");
 const HANDLER = "function handleKey(exchange, modules) {";
 /** Each key request leaks 500 KiB, allocates twice that as garbage, and spins for 20 ms. */
-const PLANTED = `
+const INJECTED_CODE = `
 const leaked = [];
 function plantedLeak() { leaked.push(new Array(64000).fill(0.5)); }
 function plantedGarbage() { for (let i = 0; i < 8; i++) globalThis.garbage = new Array(16000).fill(0.5); globalThis.garbage = 0; }
@@ -29,7 +29,7 @@ function faultyBuild(): string {
   const chunks = readdirSync(copy).map((name) => join(copy, name));
   const chunk = chunks.find((file) => readFileSync(file, "utf8").includes(HANDLER));
   if (chunk === undefined) throw new Error(`the build has no '${HANDLER}'`);
-  writeFileSync(chunk, readFileSync(chunk, "utf8").replace(HANDLER, PLANTED));
+  writeFileSync(chunk, readFileSync(chunk, "utf8").replace(HANDLER, INJECTED_CODE));
   return copy;
 }
 
@@ -56,11 +56,11 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
   });
 
   /** Runs the page's command under load, for 3 seconds instead of the documented time. */
-  async function documented(kind: string, cwd: string): Promise<string> {
+  async function runDocumentedCommand(kind: string, cwd: string): Promise<string> {
     const [line = ""] = new RegExp(`(?<=^kv )debug profile ${kind} .*`, "m").exec(PAGE) ?? [];
     const argv = line.replace("kv1:7080", url).replace(/--seconds \d+/, "--seconds 3");
     await using client = new KvClient({ endpoints: url });
-    const command = new RealKv(argv.split(" "), { cwd });
+    const command = new Subprocess(argv.split(" "), { cwd });
     await command.waitForOutput(/recording/);
     while (command.child.exitCode === null) await client.get("k").catch(() => undefined);
     expect((await command.ended).exitCode, command.stderr).toBe(0);
@@ -68,18 +68,18 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
   }
 
   /** Starts a profile of ten minutes, and waits until the node records it. */
-  async function longProfile(cwd: string): Promise<RealKv> {
+  async function startLongProfile(cwd: string): Promise<Subprocess> {
     const started = (): number => cluster.node("n1").log().split("a profile was started").length;
     const before = started();
     const argv = ["debug", "profile", "cpu", "-e", url, "--seconds", "600", "--file", "long"];
-    const command = new RealKv(argv, { cwd });
+    const command = new Subprocess(argv, { cwd });
     await waitFor("the profile to start", () => (started() > before ? true : undefined));
     return command;
   }
 
   test("the documented heap profile names the leak first, with its caller, and not the garbage", async () => {
     const cwd = temporaryFolder();
-    const summary = await documented("heap", cwd);
+    const summary = await runDocumentedCommand("heap", cwd);
     console.info(summary);
     expect(summary).toMatch(/CALLED FROM\n.*% +plantedLeak +\S+\.js:\d+ +handleKey < /);
     expect(summary).not.toContain("plantedGarbage");
@@ -91,14 +91,14 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
 
   test("the documented CPU profile names the busy loop", async () => {
     const cwd = temporaryFolder();
-    expect(await documented("cpu", cwd)).toMatch(/% +plantedSpin /);
+    expect(await runDocumentedCommand("cpu", cwd)).toMatch(/% +plantedSpin /);
     const profile = JSON.parse(readFileSync(join(cwd, "kv1.cpuprofile"), "utf8"));
     expect(profile.timeDeltas).toHaveLength(profile.samples.length);
   });
 
   test("a second profile is rejected until the first caller leaves, and neither leaves a file", async () => {
     const cwd = temporaryFolder();
-    const first = await longProfile(cwd);
+    const first = await startLongProfile(cwd);
     const second = () => kv(["debug", "profile", "heap", "-e", url, "--seconds", "0.1"], { cwd });
     const rejected = await second();
     expect([rejected.exitCode, rejected.stderr]).toEqual([
@@ -114,7 +114,7 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
 
   test("a node that shuts down during a profile returns the partial profile", async () => {
     const cwd = temporaryFolder();
-    const command = await longProfile(cwd);
+    const command = await startLongProfile(cwd);
     await cluster.node("n1").stop();
     expect((await command.ended).exitCode, command.stderr).toBe(0);
     expect(command.stderr).toContain("n1 is stopping: recorded only");

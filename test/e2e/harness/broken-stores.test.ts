@@ -15,12 +15,12 @@ import type { Bug } from "../../unit/harness/workload/memory-store.ts";
 /** A bug of the memory store, or the methods that override its correct ones. */
 type Defect = Bug | ((correct: Required<Connection>) => Partial<Connection>);
 
-const LETTERS = { true: ".", false: "F", unknown: "U" } as const;
+const VERDICT_SYMBOLS = { true: ".", false: "F", unknown: "U" } as const;
 const fail = (): Promise<never> => Promise.reject(new Error("status 500"));
 const READ_ONLY = { put: fail, compareAndSet: fail, increment: fail, acquire: fail, release: fail };
 
 /** The columns are register, cas, set, counter and lock. F: failed. U: undecided. A dot: passed. */
-const TABLE: readonly (readonly [verdicts: string, store: string, defect: Defect])[] = [
+const EXPECTED_VERDICTS: readonly (readonly [verdicts: string, store: string, defect: Defect])[] = [
   [". . . . .", "correct", () => ({})],
   ["U U U U U", "everything fails", () => ({ ...READ_ONLY, get: fail })],
   ["U U U U U", "turns read-only", turnsReadOnly],
@@ -32,28 +32,34 @@ const TABLE: readonly (readonly [verdicts: string, store: string, defect: Defect
   [
     ". F . . .",
     "cas never swaps",
-    (it) => ({ compareAndSet: async (key) => ({ swapped: false, found: await it.get(key) }) }),
+    (inner) => ({
+      compareAndSet: async (key) => ({ swapped: false, found: await inner.get(key) }),
+    }),
   ],
   [". F . . .", "cas is lost", () => ({ compareAndSet: () => Promise.resolve({ swapped: true }) })],
-  [". F . . .", "cas ignores its condition", blindSwap],
+  [". F . . .", "cas ignores its condition", unconditionalSwap],
   [". . . U .", "increment fails", () => ({ increment: fail })],
   [". . . F .", "increment is lost", "lost increment"],
   [". . . F .", "increment is doubled", "double increment"],
   [". . . . U", "acquire never grants", () => ({ acquire: () => Promise.resolve(undefined) })],
   [". . . . F", "two holders", "two holders"],
   [". . . . F", "token is reused", "reused token"],
-  [". . . . F", "lease is short", (it) => ({ acquire: (key, owner) => it.acquire(key, owner, 5) })],
+  [
+    ". . . . F",
+    "lease is short",
+    (inner) => ({ acquire: (key, owner) => inner.acquire(key, owner, 5) }),
+  ],
   [
     ". . . . U",
     "lease never expires",
-    (it) => ({ acquire: (key, owner) => it.acquire(key, owner, Infinity) }),
+    (inner) => ({ acquire: (key, owner) => inner.acquire(key, owner, Infinity) }),
   ],
   [
     ". . . . U",
     "one lock is never granted",
-    (it) => ({
+    (inner) => ({
       acquire: (key, ...rest) =>
-        key === "lock-1" ? Promise.resolve(undefined) : it.acquire(key, ...rest),
+        key === "lock-1" ? Promise.resolve(undefined) : inner.acquire(key, ...rest),
     }),
   ],
   [". . . . U", "release fails", () => ({ release: fail })],
@@ -62,8 +68,8 @@ const TABLE: readonly (readonly [verdicts: string, store: string, defect: Defect
 ];
 /** The runs mostly wait for leases and time limits, so several stores share a test. */
 const STORES_AT_ONCE = 8;
-const GROUPS = TABLE.flatMap((_, i) =>
-  i % STORES_AT_ONCE === 0 ? [{ rows: TABLE.slice(i, i + STORES_AT_ONCE) }] : [],
+const GROUPS = EXPECTED_VERDICTS.flatMap((_, i) =>
+  i % STORES_AT_ONCE === 0 ? [{ rows: EXPECTED_VERDICTS.slice(i, i + STORES_AT_ONCE) }] : [],
 );
 
 test.for(GROUPS)(
@@ -108,7 +114,7 @@ async function run(
     },
   );
   const report = checkRun(options.folder, { name: "", command: "", asIfStrict: false, ending });
-  return LETTERS[verdictOf(report)];
+  return VERDICT_SYMBOLS[verdictOf(report)];
 }
 
 function turnsReadOnly(correct: Required<Connection>): Partial<Connection> {
@@ -123,7 +129,7 @@ function turnsReadOnly(correct: Required<Connection>): Partial<Connection> {
   };
 }
 
-function blindSwap(correct: Connection): Partial<Connection> {
+function unconditionalSwap(correct: Connection): Partial<Connection> {
   return {
     async compareAndSet(key, _expected, value) {
       // Without latency no write would come between a client's read and its swap.

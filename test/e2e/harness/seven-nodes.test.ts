@@ -19,9 +19,9 @@ test.for(["register", "cas"])(
     );
     const joining = kv(["member", "add", `n8=${address}`, "--wait"], options);
     const first = await Promise.race([joining.then(() => "join"), running.then(() => "run")]);
-    const [joined, ran] = [await joining, await running];
-    console.info(`the ${first} ended first\n${String(ran.stdout)}`);
+    const [joined, result] = [await joining, await running];
+    console.info(`the ${first} ended first\n${String(result.stdout)}`);
     expect(joined.exitCode, joined.stderr).toBe(0);
-    expect(ran.exitCode, ran.stderr).toBe(0);
+    expect(result.exitCode, result.stderr).toBe(0);
   },
 );

@@ -14,9 +14,9 @@ import { CHROMIUM } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 
 /** A foreign host name that resolves to this machine, as in DNS rebinding. */
-const REBOUND = "rebound.example.com";
-const ARGS = [...CHROMIUM.args, `--host-resolver-rules=MAP ${REBOUND} 127.0.0.1`];
-const SCRIPTED = `<title>still</title><script>document.title = "ran"</script><p>shown</p>`;
+const REBINDING_HOST = "rebound.example.com";
+const ARGS = [...CHROMIUM.args, `--host-resolver-rules=MAP ${REBINDING_HOST} 127.0.0.1`];
+const HTML_WITH_SCRIPT = `<title>still</title><script>document.title = "ran"</script><p>shown</p>`;
 
 describe.skipIf(!needs("chromium"))("browser security", () => {
   let folder = "";
@@ -25,9 +25,9 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
   let cluster: Cluster;
   /** Serves pages on two origins: one in the node's CORS allowlist, and one foreign. */
   let pages: Server;
-  let app = "";
+  let allowedOrigin = "";
   let foreignOrigin = "";
-  let node = "";
+  let nodeUrl = "";
 
   beforeAll(async () => {
     pages = createServer((_, response) => {
@@ -35,9 +35,12 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
       response.end("<title>app</title>");
     });
     const port = await listen(pages);
-    [app, foreignOrigin] = [`http://localhost:${port}`, `http://${REBOUND}:${port}`];
-    cluster = await startCluster({ nodes: 1, nodeOptions: { corsOrigins: app } });
-    [node = ""] = cluster.urls;
+    [allowedOrigin, foreignOrigin] = [
+      `http://localhost:${port}`,
+      `http://${REBINDING_HOST}:${port}`,
+    ];
+    cluster = await startCluster({ nodes: 1, nodeOptions: { corsOrigins: allowedOrigin } });
+    [nodeUrl = ""] = cluster.urls;
     folder = await mkdtemp(join(tmpdir(), "quorate-browser-"));
     browser = await chromium.launchPersistentContext(join(folder, "profile"), {
       ...CHROMIUM,
@@ -57,17 +60,21 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
   });
 
   const valueOf = async (key: string): Promise<string | number> => {
-    const response = await fetch(`${node}/v1/kv/default/${key}`);
+    const response = await fetch(`${nodeUrl}/v1/kv/default/${key}`);
     return response.ok ? response.text() : response.status;
   };
   /** Runs a script in a page, with the address of the node as `node`. */
   const run = (script: string): Promise<unknown> =>
-    page.evaluate(`(async (node) => { ${script} })(${JSON.stringify(node)})`);
+    page.evaluate(`(async (node) => { ${script} })(${JSON.stringify(nodeUrl)})`);
 
   it("a stored HTML value is rendered without running its script", async () => {
     const headers = { "content-type": "text/html" };
-    await fetch(`${node}/v1/kv/default/page`, { method: "PUT", body: SCRIPTED, headers });
-    await page.goto(`${node}/v1/kv/default/page`);
+    await fetch(`${nodeUrl}/v1/kv/default/page`, {
+      method: "PUT",
+      body: HTML_WITH_SCRIPT,
+      headers,
+    });
+    await page.goto(`${nodeUrl}/v1/kv/default/page`);
     expect(await page.getByText("shown").isVisible()).toBe(true);
     expect(await page.title()).toBe("still");
     expect(await page.evaluate("origin")).toBe("null");
@@ -85,17 +92,17 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
       await fetch(node + "/v1/kv/default/put", { method: "DELETE" }).catch(() => {});
     `);
     // A text/plain form sends name=value, so the value is chosen to close the JSON string.
-    const begin = batch("form").slice(0, -1);
-    const answered = page.waitForResponse(`${node}/v1/batch`);
+    const jsonPrefix = batch("form").slice(0, -1);
+    const formResponse = page.waitForResponse(`${nodeUrl}/v1/batch`);
     await run(`
       document.body.innerHTML = '<form method="post" enctype="text/plain"><input>';
       const [form] = document.forms;
       form.action = node + "/v1/batch";
-      form[0].name = ${JSON.stringify(begin.replace('"value":"x"', '"value":"'))};
+      form[0].name = ${JSON.stringify(jsonPrefix.replace('"value":"x"', '"value":"'))};
       form[0].value = '"}]}';
       form.submit();
     `);
-    expect((await answered).status()).toBe(403);
+    expect((await formResponse).status()).toBe(403);
     for (const key of ["fetched", "beacon", "put", "form"]) {
       expect([key, await valueOf(key)]).toEqual([key, 404]);
     }
@@ -105,14 +112,14 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
     // A TCP relay imitates the DNS change: it leads to the foreign server first, and then to the node.
     let targetPort = new URL(foreignOrigin).port;
     const sockets = new Set<Socket>();
-    const name = createNetServer((socket) => {
+    const relay = createNetServer((socket) => {
       sockets.add(socket);
       const server = connect(Number(targetPort), "127.0.0.1");
       for (const end of [socket, server]) end.on("error", () => {});
       socket.pipe(server).pipe(socket);
     });
-    await page.goto(`http://${REBOUND}:${await listen(name)}`);
-    targetPort = new URL(node).port;
+    await page.goto(`http://${REBINDING_HOST}:${await listen(relay)}`);
+    targetPort = new URL(nodeUrl).port;
     // An existing connection would still lead to the foreign server.
     for (const socket of sockets) socket.destroy();
     const statuses = await run(`
@@ -124,13 +131,13 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
       ]);
       return answers.map(({ status }) => status);
     `);
-    name.close();
+    relay.close();
     expect(statuses).toEqual([403, 403, 403, 403]);
     expect(await valueOf("rebound")).toBe(404);
   });
 
   it("a page of an allowed origin can read, write and see the response headers", async () => {
-    await page.goto(app);
+    await page.goto(allowedOrigin);
     const results = await run(`
       const url = node + "/v1/kv/default/app";
       const headers = { "KV-Write-Id": "w-1", "KV-Session": "new", authorization: "Bearer x" };

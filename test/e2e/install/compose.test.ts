@@ -27,7 +27,7 @@ const PROFILES = {
 };
 
 /** Options that the Compose file sets for each node, and that users cannot override. */
-const FIXED = ["KV_ID", "KV_LISTEN", "KV_PEER_LISTEN", "KV_DATA"];
+const FIXED_OPTIONS = ["KV_ID", "KV_LISTEN", "KV_PEER_LISTEN", "KV_DATA"];
 const NODES = ["kv1", "kv2", "kv3"];
 
 /** Text by file name, or values by variable name. */
@@ -135,7 +135,7 @@ describe.skipIf(!HAS_COMPOSE)("docker-compose config", () => {
 });
 
 describe.skipIf(!HAS_COMPOSE)("node options under Compose", () => {
-  const names = OPTION_NAMES.map(variableOf).filter((name) => !FIXED.includes(name));
+  const names = OPTION_NAMES.map(variableOf).filter((name) => !FIXED_OPTIONS.includes(name));
   const values: Texts = Object.fromEntries(names.map((name) => [name, name.toLowerCase()]));
   const text = names.map((name) => `${name}=${values[name]}\n`).join("");
 
@@ -148,18 +148,24 @@ describe.skipIf(!HAS_COMPOSE)("node options under Compose", () => {
     for (const node of NODES) expect(services[node]?.environment).toMatchObject(values);
   });
 
-  test.for([[], ["--env-file", "prod.env"]])("a variable that is not a node option, such as GRAFANA_PASSWORD, reaches no node (%#)", (flags) => {
-    const files = { ".env": "GRAFANA_PASSWORD=a", "prod.env": "GRAFANA_PASSWORD=b" };
-    const services = servicesIn(compose([...flags, ...CONFIG], SECRET, files));
-    for (const node of NODES)
-      expect(services[node]?.environment).not.toHaveProperty("GRAFANA_PASSWORD");
-  });
+  test.for([[], ["--env-file", "prod.env"]])(
+    "a variable that is not a node option, such as GRAFANA_PASSWORD, reaches no node (%#)",
+    (flags) => {
+      const files = { ".env": "GRAFANA_PASSWORD=a", "prod.env": "GRAFANA_PASSWORD=b" };
+      const services = servicesIn(compose([...flags, ...CONFIG], SECRET, files));
+      for (const node of NODES)
+        expect(services[node]?.environment).not.toHaveProperty("GRAFANA_PASSWORD");
+    },
+  );
 
-  test.each(FIXED)("setting the fixed option %s in .env fails with an error that names it", (name) => {
-    const { status, stderr } = compose(CONFIG, SECRET, { ".env": `${name}=x` });
-    expect(status).not.toBe(0);
-    expect(stderr).toContain(`unset ${name},`);
-  });
+  test.each(FIXED_OPTIONS)(
+    "setting the fixed option %s in .env fails with an error that names it",
+    (name) => {
+      const { status, stderr } = compose(CONFIG, SECRET, { ".env": `${name}=x` });
+      expect(status).not.toBe(0);
+      expect(stderr).toContain(`unset ${name},`);
+    },
+  );
 
   test("the documented override mounts the users file beside each node's data", () => {
     const page = readFileSync(join(PROJECT, "docs/operate/install.md"), "utf8");

@@ -45,7 +45,7 @@ const DASHBOARD = JSON.parse(
 };
 const QUERIES = DASHBOARD.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
 
-function recordings(): readonly string[] {
+function recordingRuleNames(): readonly string[] {
   const { groups } = parse(readFileSync(join(RULES, "recording.yml"), "utf8")) as {
     readonly groups: readonly { readonly rules: readonly { readonly record: string }[] }[];
   };
@@ -53,7 +53,7 @@ function recordings(): readonly string[] {
 }
 
 /** Substitutes the dashboard's variables as Grafana does. */
-function filledIn(query: string): string {
+function substituteVariables(query: string): string {
   return query
     .replaceAll("$job", "quorate")
     .replaceAll("$instance", ".*")
@@ -100,9 +100,11 @@ describe.skipIf(!needs("prometheus"))("Prometheus on three nodes under load", ()
     });
     const stop = new AbortController();
     const loading = load(cluster.urls, stop.signal);
-    const required = QUERIES.filter((query) => !EMPTY_WHEN_HEALTHY.has(query)).map(filledIn);
+    const required = QUERIES.filter((query) => !EMPTY_WHEN_HEALTHY.has(query)).map(
+      substituteVariables,
+    );
     try {
-      for (const query of [...required, ...recordings()]) {
+      for (const query of [...required, ...recordingRuleNames()]) {
         const found = await waitFor(`${query} to return data`, async () => {
           const samples = await prometheus.query(query);
           return samples.length > 0 ? samples : undefined;
@@ -110,7 +112,8 @@ describe.skipIf(!needs("prometheus"))("Prometheus on three nodes under load", ()
         for (const { metric } of found) expect(metric["job"] ?? "quorate").toBe("quorate");
       }
       // The remaining queries must at least be valid.
-      for (const query of EMPTY_WHEN_HEALTHY.keys()) await prometheus.query(filledIn(query));
+      for (const query of EMPTY_WHEN_HEALTHY.keys())
+        await prometheus.query(substituteVariables(query));
       expect(await prometheus.query('ALERTS{alertstate="firing"}')).toEqual([]);
       // On a busy machine a peer may be suspect for a moment.
       await waitFor("all partitions to be healthy on all nodes", async () => {

@@ -9,9 +9,9 @@ import { build as vite } from "vite";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { composeServices } from "../../support/processes/compose-services.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { OtherProject } from "../../support/processes/installed.ts";
+import { ConsumerProject } from "../../support/processes/installed.ts";
 import { PROJECT } from "../../support/project.ts";
-import { RealKv } from "../../support/processes/real-kv.ts";
+import { Subprocess } from "../../support/processes/real-kv.ts";
 import { run } from "../../support/processes/run.ts";
 
 const TSC = join(PROJECT, "node_modules/.bin/tsc");
@@ -27,7 +27,7 @@ const PROGRAM = `
     await kv.close();
   };
   main(process.argv[2]);`;
-const PRINTED = "hello true true\n";
+const EXPECTED_OUTPUT = "hello true true\n";
 
 /** Each adapter creates its own client, whose errors must be the KvError of the package's main entry. */
 const ADAPTERS = `
@@ -51,19 +51,21 @@ const ADAPTER_IMPORTS = [
   ["quorateDriver", "/unstorage"],
   ["createSessionStore", "/express-session"],
 ];
-const ADAPTERS_PRINTED = "bucket-not-found bucket-not-found bucket-not-found\n";
+const EXPECTED_ADAPTERS_OUTPUT = "bucket-not-found bucket-not-found bucket-not-found\n";
 
 describe("the package that npm pack builds", () => {
-  let packs = "";
-  let project: OtherProject;
-  let dev: RealKv;
+  let tarballFolder = "";
+  let project: ConsumerProject;
+  let dev: Subprocess;
   let url = "";
   beforeAll(async () => {
-    packs = await mkdtemp(join(tmpdir(), "quorate-packs-"));
+    tarballFolder = await mkdtemp(join(tmpdir(), "quorate-packs-"));
     // The build is there already.
-    const flags = ["--silent", "--ignore-scripts", "--pack-destination", packs];
+    const flags = ["--silent", "--ignore-scripts", "--pack-destination", tarballFolder];
     run("npm", "pack", ...flags, PROJECT, join(PROJECT, "dist/client"));
-    project = await OtherProject.with(...readdirSync(packs).map((name) => join(packs, name)));
+    project = await ConsumerProject.with(
+      ...readdirSync(tarballFolder).map((name) => join(tarballFolder, name)),
+    );
     for (const name of PACKAGES) {
       await project.write(`${name}.mjs`, `import ${NAMES} from "${name}";${PROGRAM}`);
       await project.write(`${name}.cjs`, `const ${NAMES} = require("${name}");${PROGRAM}`);
@@ -77,7 +79,7 @@ describe("the package that npm pack builds", () => {
       await project.write(`${name}-adapters.cjs`, requires.join("") + ADAPTERS);
     }
     const [port] = await freePorts(1);
-    dev = new RealKv(["dev", "--nodes", "1", "--port", String(port), "-o", "jsonl"], {
+    dev = new Subprocess(["dev", "--nodes", "1", "--port", String(port), "-o", "jsonl"], {
       cwd: project.folder,
       command: join(project.folder, "node_modules/.bin/kv"),
     });
@@ -88,15 +90,17 @@ describe("the package that npm pack builds", () => {
     dev.child.kill("SIGINT");
     await dev.ended;
     await project[Symbol.asyncDispose]();
-    await rm(packs, { recursive: true });
+    await rm(tarballFolder, { recursive: true });
   });
 
   test.each(PACKAGES)(
     "%s can be imported, and can be required on a Node.js without require(esm)",
     async (name) => {
-      expect(await project.run(process.execPath, `${name}.mjs`, url)).toBe(PRINTED);
-      const old = "--no-experimental-require-module";
-      expect(await project.run(process.execPath, old, `${name}.cjs`, url)).toBe(PRINTED);
+      expect(await project.run(process.execPath, `${name}.mjs`, url)).toBe(EXPECTED_OUTPUT);
+      const noRequireEsm = "--no-experimental-require-module";
+      expect(await project.run(process.execPath, noRequireEsm, `${name}.cjs`, url)).toBe(
+        EXPECTED_OUTPUT,
+      );
     },
   );
 
@@ -109,8 +113,10 @@ describe("the package that npm pack builds", () => {
     "the adapters of %s load without their host libraries, and throw the package's own KvError",
     async (name) => {
       for (const file of [`${name}-adapters.mjs`, `${name}-adapters.cjs`]) {
-        const old = "--no-experimental-require-module";
-        expect(await project.run(process.execPath, old, file, url)).toBe(ADAPTERS_PRINTED);
+        const noRequireEsm = "--no-experimental-require-module";
+        expect(await project.run(process.execPath, noRequireEsm, file, url)).toBe(
+          EXPECTED_ADAPTERS_OUTPUT,
+        );
       }
     },
   );
@@ -152,8 +158,8 @@ describe("the package that npm pack builds", () => {
   );
 
   describe("a program that uses the client", () => {
-    const bundled = async (file: string): Promise<string> => {
-      const alone = join(packs, file);
+    const runBundle = async (file: string): Promise<string> => {
+      const alone = join(tarballFolder, file);
       await writeFile(alone, readFileSync(join(project.folder, "out", file)));
       return run(process.execPath, alone, url);
     };
@@ -171,8 +177,8 @@ describe("the package that npm pack builds", () => {
             platform: "node",
             format,
           });
-          expect(await bundled(file)).toBe(
-            source.includes("adapters") ? ADAPTERS_PRINTED : PRINTED,
+          expect(await runBundle(file)).toBe(
+            source.includes("adapters") ? EXPECTED_ADAPTERS_OUTPUT : EXPECTED_OUTPUT,
           );
         }
       },
@@ -186,19 +192,19 @@ describe("the package that npm pack builds", () => {
         build: { ssr: "quorate.mjs", outDir: "out", emptyOutDir: false },
         ssr: { noExternal: true },
       });
-      expect(await bundled("quorate.mjs")).toBe(PRINTED);
+      expect(await runBundle("quorate.mjs")).toBe(EXPECTED_OUTPUT);
     });
   });
 
   test("its types compile as CommonJS, as ESM and for bundlers, and a CommonJS client is assignable in ESM", async () => {
-    const made = "export const kv = new KvClient({ endpoints: [] });";
-    await project.write("a.cts", `import { KvClient } from "quorate"; ${made}`);
+    const createClient = "export const kv = new KvClient({ endpoints: [] });";
+    await project.write("a.cts", `import { KvClient } from "quorate"; ${createClient}`);
     await project.write(
       "b.mts",
       `import { KvClient, type Reading } from "quorate"; import { kv } from "./a.cjs";
        const same: KvClient = kv; export const reading: Promise<Reading> = same.get("key");`,
     );
-    await project.write("c.ts", `import { KvClient } from "quorate-client"; ${made}`);
+    await project.write("c.ts", `import { KvClient } from "quorate-client"; ${createClient}`);
     const flags = ["--noEmit", "--strict", "--target", "es2022"];
     const sources = ["a.cts", "b.mts", "c.ts"];
     expect(await project.run(TSC, ...flags, "--module", "node16", ...sources)).toBe("");
@@ -213,19 +219,21 @@ describe("the package that npm pack builds", () => {
       string,
       { build?: string; volumes?: string[] }
     >;
-    const ofCompose = Object.values(services).flatMap(({ build, volumes = [] }) => [
+    const composePaths = Object.values(services).flatMap(({ build, volumes = [] }) => [
       ...(build === undefined ? [] : [join(build, "Dockerfile")]),
       ...volumes.flatMap((volume) => /^\.[^:]*/.exec(volume) ?? []),
     ]);
-    const ofImage = [...text("Dockerfile").matchAll(/^COPY (?:--from=build )?(?!--)(.+) \S+$/gm)]
+    const dockerfilePaths = [
+      ...text("Dockerfile").matchAll(/^COPY (?:--from=build )?(?!--)(.+) \S+$/gm),
+    ]
       .flatMap(([, sources = ""]) => sources.split(" "))
       .map((source) => source.replace(/^\/app\/|\*/g, ""));
-    const ofPages = readdirSync(join(folder, "docs"), { recursive: true, encoding: "utf8" })
+    const documentedPaths = readdirSync(join(folder, "docs"), { recursive: true, encoding: "utf8" })
       .filter((page) => page.endsWith(".md"))
       .flatMap((page) => text(join("docs", page)).match(/(?<![\w/])deploy\/[\w./-]*\w/g) ?? [])
       // The prefix `deploy/` also names a Deployment to kubectl.
       .filter((path) => existsSync(join(PROJECT, path)));
-    const named = [".dockerignore", ...ofCompose, ...ofImage, ...ofPages];
+    const named = [".dockerignore", ...composePaths, ...dockerfilePaths, ...documentedPaths];
     expect(named).toEqual(expect.arrayContaining(["Dockerfile", "./bench/k6", "dist/kv"]));
     expect(named.filter((path) => !existsSync(join(folder, path)))).toEqual([]);
   });
@@ -254,13 +262,13 @@ describe("the package that npm pack builds", () => {
     ).toEqual([]);
 
     const pages = files.filter((file) => file.endsWith(".md") && !file.includes("node_modules"));
-    const dead = pages.flatMap((page) =>
+    const brokenLinks = pages.flatMap((page) =>
       [...text(page).matchAll(/\]\((?![a-z]+:|#)([^)#\s]+)/g)]
         .map(([, link = ""]) => normalize(join(page, "..", link)))
         .filter((path) => !files.some((file) => file === path || file.startsWith(`${path}/`)))
         .map((path) => `${page} → ${path}`),
     );
     expect(pages.length).toBeGreaterThan(10);
-    expect(dead).toEqual([]);
+    expect(brokenLinks).toEqual([]);
   });
 });

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { needsConda } from "../../support/conda-tools.ts";
 import { startStubNode } from "../../support/fakes/stub-node.ts";
-import type { Behaviour, Delivery } from "../../support/fakes/stub-node.ts";
+import type { Behaviour, ReceivedRequest } from "../../support/fakes/stub-node.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { composeServices } from "../../support/processes/compose-services.ts";
@@ -54,7 +54,7 @@ async function expectSuccess(k6: Run): Promise<void> {
   expect(k6.output).toMatch(/iterations_ok\.+: 100\.00% [1-9]/);
 }
 
-async function expectCrossed(k6: Run, metrics: string): Promise<void> {
+async function expectThresholdFailure(k6: Run, metrics: string): Promise<void> {
   expect(await k6.exitCode, k6.output).toBe(EXIT_THRESHOLDS);
   expect(k6.output).toContain(`thresholds on metrics '${metrics}' have been crossed`);
 }
@@ -73,7 +73,7 @@ function composeService(folder: string, url: string): Run {
   return new Run("k6", [...args, "--no-usage-report", "--address="], variables);
 }
 
-async function stubUrl(behave: (delivery: Delivery) => Behaviour): Promise<string> {
+async function stubUrl(behave: (delivery: ReceivedRequest) => Behaviour): Promise<string> {
   const stub = await startStubNode(behave);
   onTestFinished(() => stub.close());
   return `http://${stub.address}`;
@@ -86,8 +86,9 @@ describe.skipIf(!HAS_K6)("k6 against three nodes", () => {
   });
   afterAll(() => cluster.stop());
 
-  test.each(SCRIPTS.filter((script) => script !== "outage"))("the %s script meets its thresholds", (script) =>
-    expectSuccess(bench(script, cluster.urls.join(","))),
+  test.each(SCRIPTS.filter((script) => script !== "outage"))(
+    "the %s script meets its thresholds",
+    (script) => expectSuccess(bench(script, cluster.urls.join(","))),
   );
 
   test("the Compose service names this version of k6, and its command succeeds", async () => {
@@ -104,7 +105,7 @@ describe.skipIf(!HAS_K6)("k6 against three nodes", () => {
     cpSync(FOLDER, copy, { recursive: true });
     const file = join(copy, "lib/read-own-write.ts");
     writeFileSync(file, readFileSync(file, "utf8").replace("staleReads.add", "staleReads.typo"));
-    await expectCrossed(composeService(copy, cluster.node("n1").url), "iterations_ok");
+    await expectThresholdFailure(composeService(copy, cluster.node("n1").url), "iterations_ok");
   });
 
   test("outage: a node stops during the run, and no acknowledged write is missing", async () => {
@@ -122,12 +123,12 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
     ["has lost what it acknowledged", { status: 404 }],
   ])("the smoke script fails when the server %s", async (_name, read) => {
     const url = await stubUrl(({ method }) => (method === "PUT" ? { status: 204 } : read));
-    await expectCrossed(bench("smoke", url), "checks, kv_stale_reads");
+    await expectThresholdFailure(bench("smoke", url), "checks, kv_stale_reads");
   });
 
   test("the smoke script fails when the server responds to everything with 404", async () => {
     const url = await stubUrl(() => ({ status: 404 }));
-    await expectCrossed(bench("smoke", url), "checks, kv_unavailable");
+    await expectThresholdFailure(bench("smoke", url), "checks, kv_unavailable");
   });
 
   test("the smoke script fails when no request is served, after one retry of each with the same write id", async () => {
@@ -137,7 +138,7 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
       tries.set(id, [...(tries.get(id) ?? []), String(headers["kv-attempt"])]);
       return { status: 503 };
     });
-    await expectCrossed(bench("smoke", url), "checks, kv_unavailable");
+    await expectThresholdFailure(bench("smoke", url), "checks, kv_unavailable");
     expect([...tries.values()]).toEqual(Array.from({ length: 20 }, () => ["undefined", "2"]));
   });
 

@@ -1,15 +1,19 @@
 // Takes programs from the git history of earlier releases, and uses them unchanged with the current client.
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { FORMER, needsFormer, RELEASE_0_5_0 } from "../../support/former/release.ts";
+import {
+  PREVIOUS_COMMIT,
+  needsPreviousReleases,
+  RELEASE_0_5_0,
+} from "../../support/previous-release/release.ts";
 import { run } from "../../support/processes/run.ts";
 import { PROJECT } from "../../support/project.ts";
 import { compile, expectedOutput, programFolder, runSnippets, snippetsOf } from "./snippets.ts";
 
 const git = (...args: readonly string[]): string => run("git", "-C", PROJECT, ...args);
 
-describe.skipIf(!needsFormer())("with the current client", () => {
-  test.for([RELEASE_0_5_0, FORMER])(
+describe.skipIf(!needsPreviousReleases())("with the current client", () => {
+  test.for([RELEASE_0_5_0, PREVIOUS_COMMIT])(
     "the manual's snippets of release %s compile and print what their comments say",
     async (commit) => {
       const pages = git("grep", "-l", "^```ts", commit, "--", "*.md").trimEnd().split("\n");
@@ -22,7 +26,7 @@ describe.skipIf(!needsFormer())("with the current client", () => {
   test("the example applications of the previous release type-check", async () => {
     await using folder = await programFolder();
     const archive = join(folder.path, "examples.tar");
-    git("archive", "--output", archive, `${FORMER}:examples`);
+    git("archive", "--output", archive, `${PREVIOUS_COMMIT}:examples`);
     run("tar", "-xf", archive, "-C", folder.path);
     const options = { allowJs: true, checkJs: true, noPropertyAccessFromIndexSignature: false };
     expect(await compile(folder.path, options)).toBe("");

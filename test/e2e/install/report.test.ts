@@ -10,14 +10,14 @@ import { get, put } from "../../unit/checker/support/operations.ts";
 import { checkRunFiles } from "../../unit/jepsen/support/run-folder.ts";
 
 /** Unescaped, this would close an element, an attribute and a script. */
-const TEXT = `</td></script><img src="x" onerror='alert(1)'>`;
+const HTML_INJECTION = `</td></script><img src="x" onerror='alert(1)'>`;
 
 test.skipIf(!needs("chromium"))(
   "the HTML report of kv test run loads no other resource, and escapes the strings from the run",
   async () => {
-    const fields = { key: TEXT, node: TEXT, error: TEXT };
-    const operations = [put(TEXT, 1, 2, fields), get(undefined, 3, 4, fields)];
-    const faults = [{ fault: TEXT, what: TEXT, begin: 1, end: null }];
+    const fields = { key: HTML_INJECTION, node: HTML_INJECTION, error: HTML_INJECTION };
+    const operations = [put(HTML_INJECTION, 1, 2, fields), get(undefined, 3, 4, fields)];
+    const faults = [{ fault: HTML_INJECTION, what: HTML_INJECTION, begin: 1, end: null }];
     const folder = await mkdtemp(join(tmpdir(), "quorate-browser-"));
     const file = join(folder, "report.html");
     await writeFile(file, reportPage(checkRunFiles({ operations, faults })));
@@ -33,7 +33,7 @@ test.skipIf(!needs("chromium"))(
       expect(await page.locator("h1").innerText()).toContain("violated");
       expect(await page.locator("img, script").count()).toBe(0);
       const evidence = page.locator("tr", { has: page.locator("i") });
-      expect(await evidence.first().innerText()).toContain(TEXT);
+      expect(await evidence.first().innerText()).toContain(HTML_INJECTION);
     } finally {
       await browser.close();
       await rm(folder, { recursive: true });

@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { documentedScripts } from "../../support/manual.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
-import { KV, kv, RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { KV_PATH, kv, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { untilFinalised } from "../backup/until-final.ts";
 
 /** Stand-ins for ssh and docker. To restart a node, they print its id and wait until the test has done it. */
-const COMMANDS = `
-kv() { '${KV}' "$@" </dev/null; }
+const SHELL_STUBS = `
+kv() { '${KV_PATH}' "$@" </dev/null; }
 ssh() { echo "restart $1"; read -r _; }
 docker() {
   case "$1 $2" in
@@ -25,9 +25,9 @@ test.each(["With systemd", "With Docker Compose"])(
     const env = { KV_ENDPOINTS: cluster.urls.join() };
     await kv(["bucket", "create", "locks", "--mode=strong"], { env });
     const [documented = ""] = documentedScripts("operate/upgrade.md", heading);
-    const script = COMMANDS + documented.replace("kv1:7080,kv2:7080,kv3:7080", env.KV_ENDPOINTS);
+    const script = SHELL_STUBS + documented.replace("kv1:7080,kv2:7080,kv3:7080", env.KV_ENDPOINTS);
     const stdin = new PassThrough();
-    const shell = new RealKv(["-c", script], { command: "sh", env, stdin });
+    const shell = new Subprocess(["-c", script], { command: "sh", env, stdin });
 
     const nodes = Object.values(cluster.nodes);
     for (const node of nodes) {
@@ -48,8 +48,8 @@ test.each(["With systemd", "With Docker Compose"])(
     expect(await shell.ended).toMatchObject({ exitCode: 0 });
 
     // Stopping two of three members is never safe, so the script must exit before any restart.
-    const refused = script.replace("--wait", "n1 n2 --wait");
-    const { exitCode, stdout } = await kv(["-c", refused], { command: "sh", env });
+    const unsafeScript = script.replace("--wait", "n1 n2 --wait");
+    const { exitCode, stdout } = await kv(["-c", unsafeScript], { command: "sh", env });
     expect([exitCode, stdout.includes("restart")]).toEqual([4, false]);
   },
 );

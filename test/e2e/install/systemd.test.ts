@@ -28,56 +28,63 @@ const UNIT = readFileSync(join(PROJECT, "deploy/systemd/quorate.service"), "utf8
 );
 const ENVIRONMENT_FILE = readFileSync(join(PROJECT, "deploy/systemd/quorate.env"), "utf8");
 
-describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))("the systemd unit", () => {
-  test("passes systemd-analyze verify without a warning", () => {
-    expect(analyze("verify", "--man=no")).toMatchObject({ status: 0, stderr: "" });
-  });
+describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
+  "the systemd unit",
+  () => {
+    test("passes systemd-analyze verify without a warning", () => {
+      expect(analyze("verify", "--man=no")).toMatchObject({ status: 0, stderr: "" });
+    });
 
-  test(`has an exposure of at most ${EXPOSURE_MAX} in systemd-analyze security`, () => {
-    const { status, stdout } = analyze("security", "--offline=true", `--threshold=${EXPOSURE_MAX}`);
-    expect(stdout).toContain("Overall exposure level");
-    expect({ status, stdout }).toMatchObject({ status: 0 });
-  });
+    test(`has an exposure of at most ${EXPOSURE_MAX} in systemd-analyze security`, () => {
+      const { status, stdout } = analyze(
+        "security",
+        "--offline=true",
+        `--threshold=${EXPOSURE_MAX}`,
+      );
+      expect(stdout).toContain("Overall exposure level");
+      expect({ status, stdout }).toMatchObject({ status: 0 });
+    });
 
-  test("allows every system call, socket family and path that a node uses to start, serve, salvage and stop", async () => {
-    const folder = temporaryFolder();
-    const env = await environment(folder);
-    const crash = await traceNode(folder, env, "SIGKILL");
-    // A salvage runs LevelDB in a child process.
-    const salvage = { ...env, KV_SALVAGE: "true", KV_ACCEPT_DATA_LOSS: "true" };
-    const trace = crash + (await traceNode(folder, salvage, "SIGTERM"));
+    test("allows every system call, socket family and path that a node uses to start, serve, salvage and stop", async () => {
+      const folder = temporaryFolder();
+      const env = await environment(folder);
+      const crash = await traceNode(folder, env, "SIGKILL");
+      // A salvage runs LevelDB in a child process.
+      const salvage = { ...env, KV_SALVAGE: "true", KV_ACCEPT_DATA_LOSS: "true" };
+      const trace = crash + (await traceNode(folder, salvage, "SIGTERM"));
 
-    const calls = matches(trace, /^\d+ +(\w+)\(/gm);
-    expect(calls).toEqual(
-      expect.arrayContaining(["fdatasync", "accept4", "rename"].map(startingWith)),
-    );
-    const allowed = allowedSystemCalls();
-    expect(calls.filter((call) => !allowed.has(call))).toEqual([]);
+      const calls = matches(trace, /^\d+ +(\w+)\(/gm);
+      expect(calls).toEqual(
+        expect.arrayContaining(["fdatasync", "accept4", "rename"].map(startingWith)),
+      );
+      const allowed = allowedSystemCalls();
+      expect(calls.filter((call) => !allowed.has(call))).toEqual([]);
 
-    const families = matches(trace, /^\d+ +socket(?:pair)?\((\w+)/gm);
-    expect(families).toEqual(expect.arrayContaining(["AF_INET", "AF_UNIX"]));
-    expect(words("RestrictAddressFamilies")).toEqual(expect.arrayContaining(families));
+      const families = matches(trace, /^\d+ +socket(?:pair)?\((\w+)/gm);
+      expect(families).toEqual(expect.arrayContaining(["AF_INET", "AF_UNIX"]));
+      expect(directiveWords("RestrictAddressFamilies")).toEqual(expect.arrayContaining(families));
 
-    const written = matches(trace, /^\d+ +open(?:at)?\(.*?"([^"]+)", O_(?:WRONLY|RDWR)/gm);
-    const outside = written.filter((path) => !path.startsWith(`${env["KV_DATA"]}/`));
-    expect(written.length).toBeGreaterThan(outside.length);
-    expect(outside.filter((path) => !["/dev/null", "/dev/tty"].includes(path))).toEqual([]);
+      const written = matches(trace, /^\d+ +open(?:at)?\(.*?"([^"]+)", O_(?:WRONLY|RDWR)/gm);
+      const outside = written.filter((path) => !path.startsWith(`${env["KV_DATA"]}/`));
+      expect(written.length).toBeGreaterThan(outside.length);
+      expect(outside.filter((path) => !["/dev/null", "/dev/tty"].includes(path))).toEqual([]);
 
-    expect(trace).toMatch(/mprotect\(.*PROT_EXEC/);
-    expect(words("MemoryDenyWriteExecute")).toEqual([]);
-  });
+      expect(trace).toMatch(/mprotect\(.*PROT_EXEC/);
+      expect(directiveWords("MemoryDenyWriteExecute")).toEqual([]);
+    });
 
-  test("prevents a restart after an invalid option, but not after a failure to open the storage", async () => {
-    const folder = temporaryFolder();
-    const env = await environment(folder);
-    const [kv = "", ...args] = words("ExecStart");
-    const exitCode = (changes: NodeJS.ProcessEnv): string =>
-      String(spawnSync(kv, args, { env: { ...env, ...changes }, timeout: 60_000 }).status);
+    test("prevents a restart after an invalid option, but not after a failure to open the storage", async () => {
+      const folder = temporaryFolder();
+      const env = await environment(folder);
+      const [kv = "", ...args] = directiveWords("ExecStart");
+      const exitCode = (changes: NodeJS.ProcessEnv): string =>
+        String(spawnSync(kv, args, { env: { ...env, ...changes }, timeout: 60_000 }).status);
 
-    expect(words("RestartPreventExitStatus")).toEqual([exitCode({ KV_PEERS: "n1" })]);
-    expect(exitCode({ KV_DATA: join(folder, "secret", "data") })).toBe("1");
-  });
-});
+      expect(directiveWords("RestartPreventExitStatus")).toEqual([exitCode({ KV_PEERS: "n1" })]);
+      expect(exitCode({ KV_DATA: join(folder, "secret", "data") })).toBe("1");
+    });
+  },
+);
 
 function analyze(...args: readonly string[]): { status: number | null; stdout: string } {
   const file = join(temporaryFolder(), "quorate.service");
@@ -86,12 +93,12 @@ function analyze(...args: readonly string[]): { status: number | null; stdout: s
 }
 
 /** The value of each line of the unit that sets this directive. */
-function values(directive: string): string[] {
+function directiveValues(directive: string): string[] {
   return matches(UNIT, new RegExp(`^${directive}=(.*)$`, "gm"));
 }
 
-function words(directive: string): string[] {
-  return values(directive).flatMap((value) => value.split(" "));
+function directiveWords(directive: string): string[] {
+  return directiveValues(directive).flatMap((value) => value.split(" "));
 }
 
 /** The distinct texts of the pattern's first group. */
@@ -106,7 +113,7 @@ function startingWith(prefix: string): unknown {
 
 function allowedSystemCalls(): ReadonlySet<string> {
   const allowed = new Set<string>();
-  for (const filter of values("SystemCallFilter")) {
+  for (const filter of directiveValues("SystemCallFilter")) {
     for (const call of filter.replace("~", "").split(" ").flatMap(expand)) {
       if (filter.startsWith("~")) allowed.delete(call);
       else allowed.add(call);
@@ -124,7 +131,10 @@ function expand(name: string): string[] {
 async function environment(folder: string): Promise<NodeJS.ProcessEnv> {
   const [credential = ""] = matches(UNIT, /^LoadCredential=(\w+):/gm);
   writeFileSync(join(folder, credential), "0123456789abcdef".repeat(4));
-  const assignments = [...values("Environment"), ...matches(ENVIRONMENT_FILE, /^(KV_.*)$/gm)]
+  const assignments = [
+    ...directiveValues("Environment"),
+    ...matches(ENVIRONMENT_FILE, /^(KV_.*)$/gm),
+  ]
     .map((line) => line.replace("%d", folder).replace("/var/lib", folder))
     .map((line) => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)] as const);
   const [client, peer] = await freePorts(2);
@@ -145,7 +155,7 @@ async function traceNode(
   signal: "SIGKILL" | "SIGTERM",
 ): Promise<string> {
   const [traceFile, pidFile] = [join(folder, "trace"), join(env["KV_DATA"] ?? "", "pid")];
-  const strace = spawn("strace", ["-f", "-o", traceFile, ...words("ExecStart")], {
+  const strace = spawn("strace", ["-f", "-o", traceFile, ...directiveWords("ExecStart")], {
     env: { ...env, KV_PID_FILE: pidFile },
     stdio: ["ignore", "ignore", "inherit"],
     detached: true,

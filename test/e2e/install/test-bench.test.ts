@@ -4,18 +4,20 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { freeDevPort } from "../../support/processes/dev-run.ts";
-import { OtherProject } from "../../support/processes/installed.ts";
-import { kv, RealKv } from "../../support/processes/real-kv.ts";
+import { freeDevPort } from "../../support/processes/dev-cluster.ts";
+import { ConsumerProject } from "../../support/processes/installed.ts";
+import { kv, Subprocess } from "../../support/processes/real-kv.ts";
 import { run } from "../../support/processes/run.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 test("from the installed package, kv test run finds a stale read at R=W=1, and none at R=W=2", async () => {
-  const packs = temporaryFolder();
+  const tarballFolder = temporaryFolder();
   // The build is there already.
-  run("npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", packs, PROJECT);
-  const project = await OtherProject.with(...readdirSync(packs).map((name) => join(packs, name)));
+  run("npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", tarballFolder, PROJECT);
+  const project = await ConsumerProject.with(
+    ...readdirSync(tarballFolder).map((name) => join(tarballFolder, name)),
+  );
   onTestFinished(() => project[Symbol.asyncDispose]());
   const port = await freeDevPort();
   const installed = {
@@ -23,13 +25,13 @@ test("from the installed package, kv test run finds a stale read at R=W=1, and n
     command: join(project.folder, "node_modules/.bin/kv"),
     env: { KV_ENDPOINTS: `127.0.0.1:${port}` },
   };
-  const dev = new RealKv(["dev", "--port", String(port)], installed);
+  const dev = new Subprocess(["dev", "--port", String(port)], installed);
   onTestFinished(async () => {
     dev.child.kill("SIGINT");
     await dev.ended;
   });
   await dev.waitForOutput(/is ready[^]*Ctrl-C/);
-  const testAt = async (quorum: string) => {
+  const runWithQuorum = async (quorum: string) => {
     const flags = ["--nemesis", "dev", "--r", quorum, "--w", quorum, "--time", "8"];
     // With this many clients, some read from a node in the moment before it has caught up.
     const argv = ["test", "run", ...flags, "--clients", "40", "--as-if-strict"];
@@ -37,7 +39,7 @@ test("from the installed package, kv test run finds a stale read at R=W=1, and n
     return { exitCode, stdout: stdout.toString() };
   };
 
-  const weak = await testAt("1");
+  const weak = await runWithQuorum("1");
   expect(weak).toEqual({
     exitCode: 9,
     stdout: expect.stringMatching(/FAILED.*\n {2}- stale reads/),
@@ -48,7 +50,7 @@ test("from the installed package, kv test run finds a stale read at R=W=1, and n
   const stdout = expect.stringMatching(
     /\d faults?\.\nPASSED: every guarantee held\.\n(Warning.*\n)?Report/,
   );
-  expect(await testAt("2")).toEqual({ exitCode: 0, stdout });
+  expect(await runWithQuorum("2")).toEqual({ exitCode: 0, stdout });
 
   expect((await kv(["bucket", "ls"], installed)).stdout.toString()).not.toContain("kv-test");
   const examples = readdirSync(join(project.folder, "node_modules/quorate/examples/nemesis"));

@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { needs } from "../../support/needs.ts";
-import { freeDevPort } from "../../support/processes/dev-run.ts";
-import { KV, RealKv } from "../../support/processes/real-kv.ts";
+import { freeDevPort } from "../../support/processes/dev-cluster.ts";
+import { KV_PATH, Subprocess } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -77,15 +77,15 @@ test.skipIf(!needs("curl"))("each command of the tutorial prints what the page s
   expect(steps.length).toBeGreaterThan(20);
 
   const cwd = temporaryFolder();
-  symlinkSync(KV, join(cwd, "kv"));
+  symlinkSync(KV_PATH, join(cwd, "kv"));
   const exported: string[] = [];
   const shell = (command: string) =>
-    new RealKv(["-c", ["exec 2>&1", ...exported, command].join("\n")], {
+    new Subprocess(["-c", ["exec 2>&1", ...exported, command].join("\n")], {
       command: "sh",
       cwd,
       env: ENV,
     });
-  const servers: RealKv[] = [];
+  const servers: Subprocess[] = [];
   const stopServers = async () => {
     for (const server of servers) server.child.kill("SIGINT");
     await Promise.all(servers.map((server) => server.ended));

@@ -42,19 +42,19 @@ function ruleFile({ name, namespace, job }: Release): string {
 /** A release's series, labelled as by the Prometheus Operator. The pods in `missingPods` vanish after 5 minutes. */
 function seriesOf(
   { name, namespace, job }: Release,
-  gone: readonly number[],
-  gauge: string,
+  missingPods: readonly number[],
+  peerConnected: string,
 ): readonly object[] {
   return ORDINALS.flatMap((pod) => {
     const labels = `job="${job}",namespace="${namespace}",service="${name}-quorate-peers",instance="${name}-quorate-${pod}"`;
     const values = (later: string): string =>
-      `1x4${gone.includes(pod) ? " stale" : ` ${later}`.repeat(60)}`;
+      `1x4${missingPods.includes(pod) ? " stale" : ` ${later}`.repeat(60)}`;
     return [
       { series: `up{${labels}}`, values: values("1") },
       { series: `kv_build_info{${labels}}`, values: values("1") },
       ...ORDINALS.filter((peer) => peer !== pod).map((peer) => ({
         series: `kv_peer_connected{${labels},peer="${name}-quorate-${peer}"}`,
-        values: values(gone.includes(peer) ? gauge : "1"),
+        values: values(missingPods.includes(peer) ? peerConnected : "1"),
       })),
     ];
   });
@@ -66,32 +66,32 @@ describe.skipIf(!needsConda("kubernetes-helm") || !needs("promtool"))(
     test.each([
       {
         name: "KvMemberMissing keeps firing while one member is missing",
-        gone: [2],
-        gauge: "0",
-        pages: ['{alertname="KvMemberMissing",namespace="a",peer="shop-quorate-2"}'],
+        missingPods: [2],
+        peerConnected: "0",
+        pagingAlerts: ['{alertname="KvMemberMissing",namespace="a",peer="shop-quorate-2"}'],
       },
       {
         name: "KvClusterMissing keeps firing while all members of a release are missing",
-        gone: ORDINALS,
-        gauge: "0",
-        pages: ['{alertname="KvClusterMissing",namespace="a",service="shop-quorate-peers"}'],
+        missingPods: ORDINALS,
+        peerConnected: "0",
+        pagingAlerts: ['{alertname="KvClusterMissing",namespace="a",service="shop-quorate-peers"}'],
       },
       {
         name: "no paging alert fires for a decommissioned member",
-        gone: [2],
-        gauge: "NaN",
-        pages: [],
+        missingPods: [2],
+        peerConnected: "NaN",
+        pagingAlerts: [],
       },
-    ])("$name", ({ gone, gauge, pages }) => {
+    ])("$name", ({ missingPods, peerConnected, pagingAlerts }) => {
       const scenario = {
         interval: "1m",
         input_series: RELEASES.flatMap((release) =>
-          seriesOf(release, release === SHOP ? gone : [], gauge),
+          seriesOf(release, release === SHOP ? missingPods : [], peerConnected),
         ),
         promql_expr_test: ["7m", "1h"].map((time) => ({
           expr: 'group by (alertname, namespace, service, peer) (ALERTS{alertstate="firing",severity="page"})',
           eval_time: time,
-          exp_samples: pages.map((labels) => ({ labels, value: 1 })),
+          exp_samples: pagingAlerts.map((labels) => ({ labels, value: 1 })),
         })),
       };
       const file = join(temporaryFolder(), "tests.yml");

@@ -6,7 +6,7 @@ import { needsConda } from "../../support/conda-tools.ts";
 import { ControlPlane, START_TIMEOUT_MS } from "../../support/kubernetes/control-plane.ts";
 import { CHART, Namespace, WORKERS } from "../../support/kubernetes/namespace.ts";
 import { ProcessKubelet } from "../../support/kubernetes/process-kubelet.ts";
-import { secretsIn } from "../../support/kubernetes/secrets.ts";
+import { createSecrets } from "../../support/kubernetes/secrets.ts";
 import { documentedScripts } from "../../support/manual.ts";
 import { needs } from "../../support/needs.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
@@ -33,7 +33,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     folder = mkdtempSync(folderPrefix("test"));
     plane = await ControlPlane.start();
     namespace = await Namespace.create(plane, "kv", WORKERS);
-    await namespace.create(...(await secretsIn(folder)));
+    await namespace.create(...(await createSecrets(folder)));
     kubelet = new ProcessKubelet(namespace, folder);
   }, START_TIMEOUT_MS);
 

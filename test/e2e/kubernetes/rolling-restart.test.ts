@@ -3,18 +3,18 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { needsConda } from "../../support/conda-tools.ts";
-import { FORMER_VERSION, needsFormer } from "../../support/former/release.ts";
+import { PREVIOUS_VERSION, needsPreviousReleases } from "../../support/previous-release/release.ts";
 import { ControlPlane, START_TIMEOUT_MS } from "../../support/kubernetes/control-plane.ts";
 import { CHART, Namespace, WORKERS } from "../../support/kubernetes/namespace.ts";
 import { ProcessKubelet } from "../../support/kubernetes/process-kubelet.ts";
-import { secretsIn } from "../../support/kubernetes/secrets.ts";
+import { createSecrets } from "../../support/kubernetes/secrets.ts";
 import { documentedScripts } from "../../support/manual.ts";
 import { needs } from "../../support/needs.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
 
 const canRun =
   needs("openssl") &&
-  needsFormer() &&
+  needsPreviousReleases() &&
   needsConda("kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd");
 
 const [RESTART = ""] = documentedScripts("operate/kubernetes.md", "Upgrade and roll back");
@@ -73,7 +73,7 @@ describe.skipIf(!canRun)("the output of `helm template`, applied as Argo CD does
     return plane.kubectl(["apply", `--namespace=${namespace.name}`, "--filename=-"], rendered);
   };
 
-  withCluster("gitops", () => apply(`--set=image.tag=${FORMER_VERSION}`));
+  withCluster("gitops", () => apply(`--set=image.tag=${PREVIOUS_VERSION}`));
 
   test("keeps the cluster secret when it is applied again", async () => {
     const secret = await namespace.get("secret quorate", ".data.secret");
@@ -98,9 +98,9 @@ describe.skipIf(!canRun)("the output of `helm template`, applied as Argo CD does
   });
 
   test("is upgraded from the previous release by the documented rolling restart", async () => {
-    expect(await exec("version")).toContain(FORMER_VERSION);
+    expect(await exec("version")).toContain(PREVIOUS_VERSION);
     expect(await restart()).toEqual(ALL_PODS);
-    expect(await exec("version")).not.toContain(FORMER_VERSION);
+    expect(await exec("version")).not.toContain(PREVIOUS_VERSION);
   });
 });
 
@@ -109,7 +109,7 @@ function withCluster(name: string, install: () => Promise<unknown>): void {
   beforeAll(async () => {
     folder = mkdtempSync(folderPrefix("test"));
     namespace = await Namespace.create(plane, name, WORKERS);
-    await namespace.create(...(await secretsIn(folder)));
+    await namespace.create(...(await createSecrets(folder)));
     kubelet = new ProcessKubelet(namespace, folder);
     await install();
     const ready = "--for=jsonpath={.status.readyReplicas}=3";

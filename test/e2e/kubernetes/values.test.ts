@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
 import { needsConda } from "../../support/conda-tools.ts";
 import { CHART } from "../../support/kubernetes/namespace.ts";
-import { RealKv } from "../../support/processes/real-kv.ts";
+import { Subprocess } from "../../support/processes/real-kv.ts";
 import { run } from "../../support/processes/run.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -78,7 +78,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () =>
     const slowKv = "trap 'sleep 0.3; touch cleaned; exit' TERM; sleep 60 & echo started; wait";
     writeFileSync(join(folder, "kv"), `#!/bin/sh\n${slowKv}`, { mode: 0o755 });
     const env = { PATH: folder + delimiter + (process.env["PATH"] ?? "") };
-    const shell = new RealKv([...args, "kv; touch continued"], { command, env, cwd: folder });
+    const shell = new Subprocess([...args, "kv; touch continued"], { command, env, cwd: folder });
     await shell.waitForOutput(/started/);
     shell.child.kill("SIGTERM");
     // A container's other processes are killed as soon as PID 1 exits.

@@ -2,7 +2,11 @@
 // difference.
 import { expect, test } from "vitest";
 import { KvClient, KvError } from "../../../src/client/client.ts";
-import { FORMER, kvOfCommit, RELEASE_0_5_0 } from "../../support/former/release.ts";
+import {
+  PREVIOUS_COMMIT,
+  kvOfCommit,
+  RELEASE_0_5_0,
+} from "../../support/previous-release/release.ts";
 import { needsCommit } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 
@@ -17,7 +21,7 @@ const VALUES = [
 ];
 const KEYS = VALUES.map((_, at) => (at % 2 === 0 ? `k/é${at}` : new Uint8Array([255, at])));
 
-function factsOf(error: unknown): object {
+function errorFields(error: unknown): object {
   if (!(error instanceof KvError)) throw error;
   const { code, status, outcome, message } = error;
   return { code, status, outcome, message };
@@ -33,29 +37,33 @@ async function expectSameResults(
     main: main === undefined ? main : () => main,
   });
   await using batching = new KvClient({ endpoints: cluster.urls, ...LONG_TIMEOUT });
-  await using single = new KvClient({ endpoints: cluster.urls, ...LONG_TIMEOUT, autoBatch: false });
-  const both = async (
+  await using unbatched = new KvClient({
+    endpoints: cluster.urls,
+    ...LONG_TIMEOUT,
+    autoBatch: false,
+  });
+  const expectSameFromBoth = async (
     call: (client: KvClient, key: (typeof KEYS)[0], at: number) => Promise<object>,
   ) => {
     const all = (client: KvClient) =>
-      Promise.all(KEYS.map((key, at) => call(client, key, at).catch(factsOf)));
-    expect(await all(batching)).toStrictEqual(await all(single));
+      Promise.all(KEYS.map((key, at) => call(client, key, at).catch(errorFields)));
+    expect(await all(batching)).toStrictEqual(await all(unbatched));
   };
-  for (const mode of modes) await single.putBucket(mode, { mode });
+  for (const mode of modes) await unbatched.putBucket(mode, { mode });
   for (const bucket of ["default", ...modes, "missing"]) {
-    await both((client, key) => client.get(key, { bucket }));
+    await expectSameFromBoth((client, key) => client.get(key, { bucket }));
     const put = (client: KvClient, key: (typeof KEYS)[0], at: number) =>
       client.put(key, VALUES[at] ?? "", { bucket, writeId: `put-${at}`, ttlSeconds: 600 });
     await Promise.allSettled(KEYS.map((key, at) => put(batching, key, at)));
     // A write with a known id succeeds only if its content is the same, and then returns the same version.
-    await both(put);
-    await both((client, key) => client.get(key, { bucket }));
-    await both((client, key) => client.get(key, { bucket, r: 0 }));
-    await both((client, key) => client.put(key, "v", { bucket, ttlSeconds: -1 }));
+    await expectSameFromBoth(put);
+    await expectSameFromBoth((client, key) => client.get(key, { bucket }));
+    await expectSameFromBoth((client, key) => client.get(key, { bucket, r: 0 }));
+    await expectSameFromBoth((client, key) => client.put(key, "v", { bucket, ttlSeconds: -1 }));
     await Promise.allSettled(KEYS.map((key) => batching.put(key, "concurrent", { bucket })));
-    await both((client, key) => client.get(key, { bucket }));
+    await expectSameFromBoth((client, key) => client.get(key, { bucket }));
     await Promise.allSettled(KEYS.map((key) => batching.delete(key, { bucket })));
-    await both((client, key) => client.get(key, { bucket }));
+    await expectSameFromBoth((client, key) => client.get(key, { bucket }));
   }
 }
 
@@ -64,7 +72,7 @@ test("coalesced calls return what single requests return, in every mode", async 
 });
 
 // bbc5f6d is release 0.1.0.
-for (const commit of [FORMER, RELEASE_0_5_0, "bbc5f6d"]) {
+for (const commit of [PREVIOUS_COMMIT, RELEASE_0_5_0, "bbc5f6d"]) {
   test.runIf(needsCommit(commit))(
     `coalesced calls return what single requests return on a node built from the release commit ${commit}`,
     async () => {

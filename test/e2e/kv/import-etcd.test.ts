@@ -20,7 +20,7 @@ function runScript(script: string, cwd: string): void {
 }
 
 /** Runs the commands that `kv import` prints for the file. @returns the folder in which they ran */
-async function followAdvice(file: string): Promise<string> {
+async function runConversionScript(file: string): Promise<string> {
   const cwd = temporaryFolder();
   const { stderr } = await kv(["import", file, "--dry-run"]);
   // The default port might belong to a live server.
@@ -30,20 +30,23 @@ async function followAdvice(file: string): Promise<string> {
   return cwd;
 }
 
-describe.skipIf(!needsConda("etcd"))("the conversion script that kv import prints for an etcd snapshot", () => {
-  test("writes an importable keys.json, and leaves no other file", async () => {
-    const source = temporaryFolder();
-    runScript(SAVE_SNAPSHOT, source);
-    const folder = await followAdvice(join(source, "my data"));
-    const { stderr } = await kv(["import", join(folder, "keys.json"), "--dry-run"]);
-    expect(stderr).toContain('"key":"greeting","value":"hello"');
-    expect(readdirSync(folder)).toEqual(["keys.json"]);
-  });
+describe.skipIf(!needsConda("etcd"))(
+  "the conversion script that kv import prints for an etcd snapshot",
+  () => {
+    test("writes an importable keys.json, and leaves no other file", async () => {
+      const source = temporaryFolder();
+      runScript(SAVE_SNAPSHOT, source);
+      const folder = await runConversionScript(join(source, "my data"));
+      const { stderr } = await kv(["import", join(folder, "keys.json"), "--dry-run"]);
+      expect(stderr).toContain('"key":"greeting","value":"hello"');
+      expect(readdirSync(folder)).toEqual(["keys.json"]);
+    });
 
-  test("exits without writing keys.json if the snapshot is corrupt", async () => {
-    const file = join(temporaryFolder(), "damaged");
-    // Only the magic number of a bbolt database, by which kv recognises a snapshot.
-    writeFileSync(file, `${"\0".repeat(16)}\xed\xda\x0c\xed`, "latin1");
-    expect(existsSync(join(await followAdvice(file), "keys.json"))).toBe(false);
-  });
-});
+    test("exits without writing keys.json if the snapshot is corrupt", async () => {
+      const file = join(temporaryFolder(), "damaged");
+      // Only the magic number of a bbolt database, by which kv recognises a snapshot.
+      writeFileSync(file, `${"\0".repeat(16)}\xed\xda\x0c\xed`, "latin1");
+      expect(existsSync(join(await runConversionScript(file), "keys.json"))).toBe(false);
+    });
+  },
+);

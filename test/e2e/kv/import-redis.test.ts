@@ -18,12 +18,12 @@ const STRINGS = [
 ];
 
 /** Encodes a command as it appears in a Redis append-only file. */
-function command(...words: readonly string[]): string {
+function aofCommand(...words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
 }
 
 /** Runs the commands that `kv import` prints for a file with this content. @returns the lines of the rows */
-async function followAdvice(content: string): Promise<readonly string[]> {
+async function runConversionScript(content: string): Promise<readonly string[]> {
   const cwd = temporaryFolder();
   const file = join(cwd, "my data");
   writeFileSync(file, content, "latin1");
@@ -42,10 +42,10 @@ describe.skipIf(!needsConda("redis-server"))(
   () => {
     test("keeps every byte of keys and values, and TTLs", async () => {
       const texts = STRINGS.map((bytes) => bytes.toString("latin1"));
-      const lines = await followAdvice(
-        texts.map((text) => command("SET", text, text)).join("") +
-          command("SET", "expiring", "", "EX", "1000") +
-          command("HSET", "hash", "a", "b"),
+      const lines = await runConversionScript(
+        texts.map((text) => aofCommand("SET", text, text)).join("") +
+          aofCommand("SET", "expiring", "", "EX", "1000") +
+          aofCommand("HSET", "hash", "a", "b"),
       );
       const latin1 = (bytes: Uint8Array | null | undefined): string =>
         Buffer.from(bytes ?? []).toString("latin1");
@@ -59,7 +59,7 @@ describe.skipIf(!needsConda("redis-server"))(
     });
 
     test("exits without rows if Redis cannot load the file", async () => {
-      expect(await followAdvice("REDIS0999")).toEqual([]);
+      expect(await runConversionScript("REDIS0999")).toEqual([]);
     });
   },
 );

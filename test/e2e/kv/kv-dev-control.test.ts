@@ -6,13 +6,13 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
 import type { DevAction } from "../../../src/ports/dev-nodes.ts";
 import { send } from "../../support/http/raw-http.ts";
-import { DevRun } from "../../support/processes/dev-run.ts";
-import { RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { DevCluster } from "../../support/processes/dev-cluster.ts";
+import { Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { kv } from "../../support/processes/shell.ts";
 
-let dev: DevRun;
+let dev: DevCluster;
 beforeAll(async () => {
-  dev = await DevRun.open();
+  dev = await DevCluster.open();
 });
 beforeEach(() => dev.ensureServing());
 afterAll(() => dev[Symbol.asyncDispose]());
@@ -34,7 +34,7 @@ async function control(
   return { status, ...(body !== "" && (JSON.parse(body) as object)) };
 }
 
-const DONE = { status: 204 };
+const NO_CONTENT = { status: 204 };
 
 function portOf(node: string): number {
   return dev.port + Number(node.slice(1)) - 1;
@@ -57,20 +57,20 @@ function expectResponds(node: string): Promise<true> {
 test("kill terminates a node immediately, and start restarts it with its data", async () => {
   const pid = await dev.pidOf("n3");
   await kv(["put", "kept", "v", "-e", dev.url(0)]);
-  expect(await control("n1", "kill", "n3")).toEqual(DONE);
+  expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
   expect(commandOf(pid)).toBeUndefined();
   await dev.kv.waitForOutput(
     /n3 was killed in the console\n {2}start it again there, or .*n3\.json/,
   );
   // Kill is idempotent.
-  expect(await control("n1", "kill", "n3")).toEqual(DONE);
+  expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
   expect(await control("n1", "pause", "n3")).toMatchObject({
     status: 409,
     detail: "n3 has exited",
   });
   // Two concurrent requests start only one process.
   const both = await Promise.all([control("n1", "start", "n3"), control("n2", "start", "n3")]);
-  expect(both).toEqual([DONE, DONE]);
+  expect(both).toEqual([NO_CONTENT, NO_CONTENT]);
   await expectResponds("n3");
   expect(await dev.pidOf("n3")).not.toBe(pid);
   expect(dev.kv.stderr.match(/n3 was started/g)).toHaveLength(1);
@@ -78,8 +78,8 @@ test("kill terminates a node immediately, and start restarts it with its data", 
 });
 
 test("/v1/nodes reports whether each node's process is running, paused or ended", async () => {
-  expect(await control("n1", "kill", "n3")).toEqual(DONE);
-  expect(await control("n1", "pause", "n2")).toEqual(DONE);
+  expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
+  expect(await control("n1", "pause", "n2")).toEqual(NO_CONTENT);
   const processStates = async (): Promise<object> => {
     const { body } = await send({ port: dev.port, target: "/v1/nodes" });
     return (JSON.parse(body) as { readonly dev: object }).dev;
@@ -96,20 +96,20 @@ test("/v1/nodes reports whether each node's process is running, paused or ended"
 
 test("a node paused through one node can be resumed through another, but not started", async () => {
   const pid = await dev.pidOf("n2");
-  expect(await control("n1", "pause", "n2")).toEqual(DONE);
+  expect(await control("n1", "pause", "n2")).toEqual(NO_CONTENT);
   expect(await responds("n2")).toBe(false);
   expect(await control("n1", "start", "n2")).toMatchObject({
     status: 409,
     detail: "n2 is paused: resume it instead",
   });
-  expect(await control("n3", "resume", "n2")).toEqual(DONE);
+  expect(await control("n3", "resume", "n2")).toEqual(NO_CONTENT);
   await expectResponds("n2");
   expect(await dev.pidOf("n2")).toBe(pid);
 });
 
 test("resume also works on a node that was paused with SIGSTOP from a terminal", async () => {
   process.kill(await dev.pidOf("n2"), "SIGSTOP");
-  expect(await control("n1", "resume", "n2")).toEqual(DONE);
+  expect(await control("n1", "resume", "n2")).toEqual(NO_CONTENT);
   await expectResponds("n2");
 });
 
@@ -118,18 +118,18 @@ test.each([
   ["pause", "resume"],
 ] as const)(
   "a node responds to a request to %s itself, and another node can then %s it",
-  async (end, begin) => {
-    expect(await control("n1", end, "n1")).toEqual(DONE);
+  async (stopAction, undoAction) => {
+    expect(await control("n1", stopAction, "n1")).toEqual(NO_CONTENT);
     await waitFor("n1 to stop responding", async () => ((await responds("n1")) ? undefined : true));
     // Actions are queued, so this one runs after n1's.
-    expect(await control("n2", begin, "n1")).toEqual(DONE);
+    expect(await control("n2", undoAction, "n1")).toEqual(NO_CONTENT);
     await expectResponds("n1");
   },
 );
 
 test("the last running node cannot be killed or paused, because no console would be left", async () => {
-  expect(await control("n1", "kill", "n3")).toEqual(DONE);
-  expect(await control("n1", "pause", "n2")).toEqual(DONE);
+  expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
+  expect(await control("n1", "pause", "n2")).toEqual(NO_CONTENT);
   const detail = expect.stringContaining("n1 is the last running node") as string;
   for (const action of ["kill", "pause"] as const) {
     expect(await control("n1", action, "n1")).toMatchObject({ status: 409, detail });
@@ -138,7 +138,7 @@ test("the last running node cannot be killed or paused, because no console would
 
 test("Ctrl-C stops a paused node gracefully", async () => {
   const pid = await dev.pidOf("n2");
-  expect(await control("n1", "pause", "n2")).toEqual(DONE);
+  expect(await control("n1", "pause", "n2")).toEqual(NO_CONTENT);
   dev.kv.child.kill("SIGINT");
   const { exitCode, stderr } = await dev.kv.ended;
   expect([exitCode, stderr]).toEqual([0, expect.not.stringContaining("did not stop in time")]);
@@ -146,8 +146,8 @@ test("Ctrl-C stops a paused node gracefully", async () => {
 });
 
 test("a node started from a terminal cannot be controlled from the console, and has no /v1/dev route", async () => {
-  expect(await control("n1", "kill", "n3")).toEqual(DONE);
-  const byHand = new RealKv(["serve", "--config", "data/n3.json"], { cwd: dev.home });
+  expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
+  const manualNode = new Subprocess(["serve", "--config", "data/n3.json"], { cwd: dev.home });
   const pid = await waitFor("its pid file", async () => {
     const written = await dev.pidOf("n3").catch(() => 0);
     return written === 0 ? undefined : written;
@@ -162,13 +162,13 @@ test("a node started from a terminal cannot be controlled from the console, and 
   expect(unknown).toMatchObject({ status: 404, code: "route-not-found" });
   expect(unknown.detail).not.toContain("/v1/dev");
   expect(await dev.pidOf("n3")).toBe(pid);
-  byHand.child.kill();
-  await byHand.ended;
-  expect(await control("n1", "start", "n3")).toEqual(DONE);
+  manualNode.child.kill();
+  await manualNode.ended;
+  expect(await control("n1", "start", "n3")).toEqual(NO_CONTENT);
 });
 
 test("a failed start reports the node's exit code and error", async () => {
-  expect(await control("n1", "kill", "n3")).toEqual(DONE);
+  expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
   const config = join(dev.home, "data", "n3.json");
   const original = await readFile(config, "utf8");
   await writeFile(config, "{");
@@ -178,7 +178,7 @@ test("a failed start reports the node's exit code and error", async () => {
     expect.stringMatching(/^n3 exited with code 2\. .*n3\.json.*\]$/),
   ]);
   await writeFile(config, original);
-  expect(await control("n1", "start", "n3")).toEqual(DONE);
+  expect(await control("n1", "start", "n3")).toEqual(NO_CONTENT);
 });
 
 test("a cross-origin request is rejected and has no effect", async () => {
@@ -201,6 +201,6 @@ test("a request fails while kv dev is suspended, and is not executed after it re
   dev.kv.child.kill("SIGCONT");
   expect(refused).toMatchObject({ status: 409, outcome: "unknown" });
   expect(refused.detail).toContain("type fg in its terminal");
-  expect(await control("n1", "resume", "n3")).toEqual(DONE);
+  expect(await control("n1", "resume", "n3")).toEqual(NO_CONTENT);
   expect(commandOf(pid)).toBeDefined();
 });

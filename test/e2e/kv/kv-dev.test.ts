@@ -5,19 +5,19 @@ import { join } from "node:path";
 import process from "node:process";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
-import { KeepAliveConnection } from "../../support/http/kept-connection.ts";
+import { KeepAliveConnection } from "../../support/http/keep-alive-connection.ts";
 import { needs } from "../../support/needs.ts";
-import { DEV_IDS, DevRun } from "../../support/processes/dev-run.ts";
-import { RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { DEV_IDS, DevCluster } from "../../support/processes/dev-cluster.ts";
+import { Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { kv } from "../../support/processes/shell.ts";
 
 describe.skipIf(!needs("curl"))("kv dev", () => {
-  let dev: DevRun;
+  let dev: DevCluster;
   const sh = (command: string) =>
     spawnSync("sh", ["-c", command], { cwd: dev.home, encoding: "utf8" });
 
   beforeAll(async () => {
-    dev = await DevRun.open();
+    dev = await DevCluster.open();
   });
   // The tests share one `kv dev`, which is restarted if a test has stopped it or one of its nodes.
   beforeEach(() => dev.ensureServing());
@@ -115,7 +115,7 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
     expect(await dev.isServing(0)).toBe(true);
     expect(await kv(["put", "k", "v", "-e", dev.url(0)])).toMatchObject({ exitCode: 0 });
     expect(existsSync(join(dev.home, "data", "n2.pid"))).toBe(false);
-    const again = new RealKv(["-c", `exec ${command}`], { command: "sh", cwd: dev.home });
+    const again = new Subprocess(["-c", `exec ${command}`], { command: "sh", cwd: dev.home });
     await waitFor("n2", async () => (await dev.isServing(1)) || undefined);
     expect((await kv(["get", "k", "-e", dev.url(1)])).stdout.toString()).toBe("v");
     // The pid file works again, although `kv dev` did not start this process.

@@ -10,7 +10,7 @@ import { FakeNode, problem, WRITTEN } from "../../support/fakes/fake-node.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { KV, RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { KV_PATH, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 
 let cluster: Cluster;
 let client: KvClient;
@@ -27,25 +27,25 @@ afterAll(async () => {
 
 const bucket = "locks";
 /** Prints the process id of an orphan in a process group of its own, as under timeout(1). All ignore SIGTERM. */
-const STUBBORN = String.raw`trap "" TERM; bash -c "set -m; sleep 600 & echo child \$!"; sleep 600`;
+const IGNORES_SIGTERM = String.raw`trap "" TERM; bash -c "set -m; sleep 600 & echo child \$!"; sleep 600`;
 
 function start(
   argv: readonly string[],
   options: { stdin?: string | PassThrough; command?: string } = {},
 ) {
   const env = { KV_ENDPOINTS: cluster.urls.join(","), KV_BUCKET: bucket };
-  return new RealKv(argv, { ...options, env });
+  return new Subprocess(argv, { ...options, env });
 }
 
-const lock = (name: string, script: string, ...flags: readonly string[]): RealKv =>
+const lock = (name: string, script: string, ...flags: readonly string[]): Subprocess =>
   start(["lock", name, ...flags, "--", "sh", "-c", script]);
 
-async function childOf(run: RealKv): Promise<number> {
+async function childPidOf(run: Subprocess): Promise<number> {
   return Number((await run.waitForOutput(/child (\d+)/))[1]);
 }
 
 /** In a container nothing may reap an orphan, so a zombie counts as gone. */
-async function gone(pid: number): Promise<boolean> {
+async function waitForExit(pid: number): Promise<boolean> {
   return waitFor(`the end of process ${pid}`, () => {
     try {
       process.kill(pid, 0);
@@ -59,10 +59,10 @@ async function gone(pid: number): Promise<boolean> {
 describe("kv lock", () => {
   test("passes stdin and the fencing token to the command, exits with its exit code, and releases the lock", async () => {
     const script = 'cat; echo " $KV_FENCING_TOKEN"; exit 42';
-    const ran = await start(["lock", "a", "--", "sh", "-c", script], { stdin: "in" }).ended;
-    expect([ran.exitCode, ran.stderr]).toEqual([42, ""]);
+    const result = await start(["lock", "a", "--", "sh", "-c", script], { stdin: "in" }).ended;
+    expect([result.exitCode, result.stderr]).toEqual([42, ""]);
     await using next = await client.tryLock("a", { bucket });
-    expect(next?.token).toBeGreaterThan(Number(/^in (\d+)\n$/.exec(ran.stdout.toString())?.[1]));
+    expect(next?.token).toBeGreaterThan(Number(/^in (\d+)\n$/.exec(result.stdout.toString())?.[1]));
   });
 
   test("waits for the holder, or exits with 4 after --wait or with --no-wait", async () => {
@@ -111,11 +111,11 @@ describe("kv lock", () => {
   test("sends SIGTERM to a background job that ignores SIGINT, and kills it at the next interrupt", async () => {
     const job = 'trap "echo term" TERM; echo "child $$"; while :; do sleep 0.05; done';
     const run = lock("i", `sh -c '${job}' & wait`, "--ttl", "6");
-    const child = await childOf(run);
+    const child = await childPidOf(run);
     run.child.kill("SIGINT");
     await run.waitForOutput(/term/);
     run.child.kill("SIGINT");
-    expect([(await run.ended).exitCode, await gone(child)]).toEqual([130, true]);
+    expect([(await run.ended).exitCode, await waitForExit(child)]).toEqual([130, true]);
   });
 
   test("with --wait, keeps retrying if the cluster is unavailable at the start", async () => {
@@ -129,38 +129,38 @@ describe("kv lock", () => {
   });
 
   test("kills the command and its children when the lock is lost, and exits with 10", async () => {
-    const run = lock("d", STUBBORN, "--ttl", "6");
-    const child = await childOf(run);
+    const run = lock("d", IGNORES_SIGTERM, "--ttl", "6");
+    const child = await childPidOf(run);
     await client.delete("d", { bucket });
     const { exitCode, stderr } = await run.ended;
-    expect([exitCode, await gone(child)]).toEqual([10, true]);
+    expect([exitCode, await waitForExit(child)]).toEqual([10, true]);
     expect(stderr).toContain("the lease on 'd' was lost: its key was deleted or replaced");
   });
 
   test("the command's processes die when kv lock is killed", async () => {
-    const run = lock("e", STUBBORN);
-    const child = await childOf(run);
+    const run = lock("e", IGNORES_SIGTERM);
+    const child = await childPidOf(run);
     // By its first renewal kv has finished starting the command.
     for await (const held of client.watch("e", { bucket })) {
       if (held.kind === "value" && held.contentType?.includes("token=")) break;
     }
     run.child.kill("SIGKILL");
-    expect(await gone(child)).toBe(true);
+    expect(await waitForExit(child)).toBe(true);
   });
 
   test.skipIf(!needs("script"))(
     "lets the command read from the terminal, and still kills its children when the lock is lost",
     async () => {
       const stdin = new PassThrough();
-      const script = `echo asking; read word </dev/tty; echo "got $word"; trap "" HUP; ${STUBBORN}`;
-      const line = `exec "${KV}" lock f --ttl 6 -- sh -c '${script}'`;
+      const script = `echo asking; read word </dev/tty; echo "got $word"; trap "" HUP; ${IGNORES_SIGTERM}`;
+      const line = `exec "${KV_PATH}" lock f --ttl 6 -- sh -c '${script}'`;
       const run = start(["-qec", line, "/dev/null"], { command: "script", stdin });
       await run.waitForOutput(/asking/);
       stdin.write("typed\n");
       await run.waitForOutput(/got typed/);
-      const child = await childOf(run);
+      const child = await childPidOf(run);
       await client.delete("f", { bucket });
-      expect([(await run.ended).exitCode, await gone(child)]).toEqual([10, true]);
+      expect([(await run.ended).exitCode, await waitForExit(child)]).toEqual([10, true]);
     },
   );
 

@@ -3,7 +3,7 @@ import { readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { FakeNode, found, storesValues } from "../../support/fakes/fake-node.ts";
-import { KV, RealKv, kv, waitFor } from "../../support/processes/real-kv.ts";
+import { KV_PATH, Subprocess, kv, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const ROWS = 20_000;
@@ -17,7 +17,7 @@ beforeEach(async () => {
 
 /** Runs a pipeline in bash, and appends the exit code of each command to stderr. */
 async function pipeline(line: string, url: string) {
-  const script = `${line.replaceAll("kv ", `"${KV}" `)}; echo "codes \${PIPESTATUS[*]}" >&2`;
+  const script = `${line.replaceAll("kv ", `"${KV_PATH}" `)}; echo "codes \${PIPESTATUS[*]}" >&2`;
   const options = { command: "bash", cwd: folder, env: { KV_ENDPOINTS: url } };
   const { stdout, stderr } = await kv(["-c", script], options);
   return { stdout: stdout.toString(), stderr };
@@ -26,14 +26,14 @@ async function pipeline(line: string, url: string) {
 describe("when the reader closes the pipe", () => {
   test("kv export of 20,000 rows stops early and exits silently with 0", async () => {
     await using node = await FakeNode.open(() => found("x".repeat(1_000)));
-    const ran = await pipeline("kv export - --keys rows.jsonl | head -1", node.url);
-    expect(ran.stdout).toMatch(/^\{.*"key":"k0".*\}\n$/);
-    expect(ran.stderr).toBe("codes 0 0\n");
+    const result = await pipeline("kv export - --keys rows.jsonl | head -1", node.url);
+    expect(result.stdout).toMatch(/^\{.*"key":"k0".*\}\n$/);
+    expect(result.stderr).toBe("codes 0 0\n");
     expect(node.requests.length).toBeLessThan(ROWS);
   });
 
   test("kv status of an unreachable node still exits with 8", async () => {
-    const run = new RealKv(["status"], { env: { KV_ENDPOINTS: await FakeNode.closedUrl() } });
+    const run = new Subprocess(["status"], { env: { KV_ENDPOINTS: await FakeNode.closedUrl() } });
     run.child.stdout.destroy();
     expect(await run.ended).toMatchObject({ exitCode: 8, stderr: "" });
   });
@@ -42,8 +42,8 @@ describe("when the reader closes the pipe", () => {
     const keys = Array.from({ length: 1_000 }, (_, at) => ({ key: `${at}`.padStart(100, "k") }));
     const body = JSON.stringify({ keys, cursor: "next" });
     await using node = await FakeNode.open(() => found(body));
-    const ran = await pipeline("kv ls | head -1", node.url);
-    expect(ran.stderr).toBe("codes 0 0\n");
+    const result = await pipeline("kv ls | head -1", node.url);
+    expect(result.stderr).toBe("codes 0 0\n");
   });
 
   test.for([
@@ -51,7 +51,7 @@ describe("when the reader closes the pipe", () => {
     [["get", "nothing"], 3],
   ] as const)("%j still exits with %i if only stderr is closed", async ([argv, code]) => {
     await using node = await FakeNode.open(storesValues());
-    const run = new RealKv(argv, { env: { KV_ENDPOINTS: node.url } });
+    const run = new Subprocess(argv, { env: { KV_ENDPOINTS: node.url } });
     run.child.stderr.destroy();
     expect((await run.ended).exitCode).toBe(code);
   });
@@ -75,15 +75,15 @@ test("kv get fails if only part of the value can be written to stdout", async ()
 
 test("kv user add makes the users file world-readable, even under umask 077", async () => {
   const add = "kv user add shop --role reader --users users.json > token";
-  const ran = await pipeline(`umask 077; ${add}; stat -c %a token users.json`, "");
-  expect(ran.stdout).toBe("600\n644\n");
+  const result = await pipeline(`umask 077; ${add}; stat -c %a token users.json`, "");
+  expect(result.stdout).toBe("600\n644\n");
 });
 
 test("arguments that are not valid UTF-8 are rejected before any request is sent", async () => {
   await using node = await FakeNode.open(storesValues());
   for (const words of ["$'\\xff' v", "k $'a\\xff'"]) {
-    const ran = await pipeline(`kv put ${words}`, node.url);
-    expect(ran.stderr).toMatch(/was not UTF-8 on the command line\n.*\ncodes 2\n$/);
+    const result = await pipeline(`kv put ${words}`, node.url);
+    expect(result.stderr).toMatch(/was not UTF-8 on the command line\n.*\ncodes 2\n$/);
   }
   expect(node.requests).toHaveLength(0);
 });
@@ -92,7 +92,7 @@ describe("SIGINT", () => {
   /** Interrupts the command when the node has got its first request. */
   async function interrupted(argv: readonly string[]) {
     await using node = await FakeNode.open(() => "hang");
-    const run = new RealKv(argv, { cwd: folder, env: { KV_ENDPOINTS: node.url } });
+    const run = new Subprocess(argv, { cwd: folder, env: { KV_ENDPOINTS: node.url } });
     await waitFor("a request", () => (node.requests.length > 0 ? true : undefined));
     run.child.kill("SIGINT");
     return await run.ended;

@@ -8,10 +8,10 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
-import { killIfCommandMatches } from "../../support/processes/dev-run.ts";
+import { killIfCommandMatches } from "../../support/processes/dev-cluster.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { KV, RealKv, waitFor } from "../../support/processes/real-kv.ts";
-import { KeepAliveConnection } from "../../support/http/kept-connection.ts";
+import { KV_PATH, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
+import { KeepAliveConnection } from "../../support/http/keep-alive-connection.ts";
 import { run } from "../../support/processes/run.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -48,9 +48,9 @@ describe("kv serve", () => {
   });
 
   test("the restart script of docs/operate/upgrade.md waits for the old process to drain", async () => {
-    const operations = await readFile(join(ROOT, "docs/operate/upgrade.md"), "utf8");
+    const upgradePage = await readFile(join(ROOT, "docs/operate/upgrade.md"), "utf8");
     const [, restart = ""] =
-      /^```sh\n([^`]*serve --config data\/n3\.json)$/m.exec(operations) ?? [];
+      /^```sh\n([^`]*serve --config data\/n3\.json)$/m.exec(upgradePage) ?? [];
     const [port, peerPort] = await freePorts(2);
     const config = {
       id: "n3",
@@ -63,23 +63,23 @@ describe("kv serve", () => {
     };
     await mkdir(join(folder, "data"));
     await writeFile(join(folder, "data/n3.json"), JSON.stringify(config));
-    await symlink(KV, join(folder, "kv"));
-    const before = new RealKv(["serve", "--config", "data/n3.json"], { cwd: folder });
-    await before.waitForOutput(/node is ready/);
+    await symlink(KV_PATH, join(folder, "kv"));
+    const oldProcess = new Subprocess(["serve", "--config", "data/n3.json"], { cwd: folder });
+    await oldProcess.waitForOutput(/node is ready/);
     await waitFor("the pid file", () => existsSync(config.pidFile) || undefined);
     const client = await KeepAliveConnection.open(Number(port));
     await client.startUnfinishedRequest();
     // The cluster has only this node.
     const script = restart.replace("--wait", "--wait --accept-downtime");
-    const after = new RealKv(["-c", script.replace("./kv serve", "exec ./kv serve")], {
+    const newProcess = new Subprocess(["-c", script.replace("./kv serve", "exec ./kv serve")], {
       env: { KV_ENDPOINTS: config.listen },
       cwd: folder,
       command: "sh",
     });
-    await after.waitForOutput(/node is ready/);
-    expect(await before.ended).toMatchObject({ exitCode: 0 });
-    after.child.kill();
-    expect(await after.ended).toMatchObject({ exitCode: 0 });
+    await newProcess.waitForOutput(/node is ready/);
+    expect(await oldProcess.ended).toMatchObject({ exitCode: 0 });
+    newProcess.child.kill();
+    expect(await newProcess.ended).toMatchObject({ exitCode: 0 });
     client.close();
   });
 
@@ -91,9 +91,9 @@ describe("kv serve", () => {
       const peers = `n1=127.0.0.1:${peerPort},n2=127.0.0.1:${otherPeerPort}`;
       const argv = (id: string, own: number | undefined, peer: number | undefined) =>
         `serve --id ${id} --listen 127.0.0.1:${own} --peer-listen 127.0.0.1:${peer} --data ${join(folder, id)} --peers ${peers}`;
-      const n2 = new RealKv(argv("n2", otherPort, otherPeerPort).split(" "));
-      const limited = `ulimit -f ${blocks}; exec ${KV} ${argv("n1", port, peerPort)}`;
-      const n1 = new RealKv(["-c", limited], { command: "sh" });
+      const n2 = new Subprocess(argv("n2", otherPort, otherPeerPort).split(" "));
+      const limited = `ulimit -f ${blocks}; exec ${KV_PATH} ${argv("n1", port, peerPort)}`;
+      const n1 = new Subprocess(["-c", limited], { command: "sh" });
       let hasEnded = false;
       void n1.ended.then(() => (hasEnded = true));
       await waitFor("n1 to end", async () => {
@@ -117,10 +117,10 @@ describe("kv serve", () => {
       const child = require("node:child_process").spawn(process.execPath, ${JSON.stringify([MAIN, ...argv])},
         { detached: true, stdio: ["ignore", "ignore", "inherit", "ipc"] });
       console.log(child.pid);`;
-    const watcher = spawn(process.execPath, ["-e", script], {
+    const supervisor = spawn(process.execPath, ["-e", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
-    const [line] = (await once(watcher.stdout, "data")) as [Buffer];
+    const [line] = (await once(supervisor.stdout, "data")) as [Buffer];
     const pid = Number(line.toString());
     await waitFor("the node", () =>
       fetch(`http://127.0.0.1:${port}/readyz`).then(
@@ -128,7 +128,7 @@ describe("kv serve", () => {
         () => undefined,
       ),
     );
-    watcher.kill("SIGKILL");
+    supervisor.kill("SIGKILL");
     try {
       await waitFor("the node's end", () => (commandOf(pid) === undefined ? true : undefined));
       expect(commandOf(pid)).toBeUndefined();
@@ -147,12 +147,12 @@ describe("kv serve", () => {
     await writeFile(join(database, "LOG"), "Compacting 4@0 + 0@1 files\n");
     // The child locks the database, then blocks forever on this FIFO.
     run("mkfifo", join(database, "CURRENT"));
-    const killed = new RealKv(argv);
+    const killed = new Subprocess(argv);
     await waitFor("the child", () => existsSync(join(database, "LOCK")) || undefined);
     killed.child.kill("SIGKILL");
     await killed.ended;
     await rm(join(database, "CURRENT"));
-    const next = new RealKv(argv);
+    const next = new Subprocess(argv);
     await next.waitForOutput(/node is ready/);
     next.child.kill();
     expect(await next.ended).toMatchObject({ exitCode: 0 });
@@ -165,8 +165,8 @@ describe("kv serve", () => {
     const flags = ["--id", "n1", "--listen", `127.0.0.1:${port}`, "--peer-listen", peer];
     const data = join(cluster.folder, "n1");
     const argv = ["serve", ...flags, "--peers", `n1=${peer}`, "--data", data];
-    const ran = await new RealKv(argv).ended;
-    expect(ran).toMatchObject({ exitCode: 1 });
-    expect(ran.stderr).toContain("[directory-in-use]");
+    const result = await new Subprocess(argv).ended;
+    expect(result).toMatchObject({ exitCode: 1 });
+    expect(result.stderr).toContain("[directory-in-use]");
   });
 });

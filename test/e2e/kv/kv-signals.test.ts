@@ -6,7 +6,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { FakeNode, found } from "../../support/fakes/fake-node.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { needs } from "../../support/needs.ts";
-import { KV, RealKv, kv, waitFor } from "../../support/processes/real-kv.ts";
+import { KV_PATH, Subprocess, kv, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 let folder = "";
@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 
 /** A node that responds to the first request and lets all later ones hang. */
-function oneValue(value: string): Promise<FakeNode> {
+function nodeThatRespondsOnce(value: string): Promise<FakeNode> {
   let count = 0;
   return FakeNode.open(() => {
     count += 1;
@@ -24,8 +24,8 @@ function oneValue(value: string): Promise<FakeNode> {
 }
 
 test("kv watch exits as soon as its pipe is closed, without waiting for the next change", async () => {
-  await using node = await oneValue("ready");
-  const line = `"${KV}" watch job --timeout 60000 | grep -m1 ready; echo "\${PIPESTATUS[*]}"`;
+  await using node = await nodeThatRespondsOnce("ready");
+  const line = `"${KV_PATH}" watch job --timeout 60000 | grep -m1 ready; echo "\${PIPESTATUS[*]}"`;
   const env = { KV_ENDPOINTS: node.url };
   const { stdout, stderr } = await kv(["-c", line], { command: "bash", env });
   expect(stdout.toString()).toBe("ready\n0 0\n");
@@ -33,8 +33,8 @@ test("kv watch exits as soon as its pipe is closed, without waiting for the next
 });
 
 test("SIGHUP does not end a command without a terminal, as under nohup; SIGTERM still does", async () => {
-  await using node = await oneValue("ready");
-  const run = new RealKv(["watch", "job"], { env: { KV_ENDPOINTS: node.url } });
+  await using node = await nodeThatRespondsOnce("ready");
+  const run = new Subprocess(["watch", "job"], { env: { KV_ENDPOINTS: node.url } });
   await run.waitForOutput(/ready/);
   run.child.kill("SIGHUP");
   run.child.kill("SIGTERM");
@@ -47,10 +47,10 @@ describe.skipIf(!needs("script"))("kv serve in a terminal", () => {
     const pidFile = join(folder, "pid");
     const log = join(folder, "log");
     const serve = [
-      `exec "${KV}" serve --id n1 --listen 127.0.0.1:${port} --peer-listen 127.0.0.1:${peerPort}`,
+      `exec "${KV_PATH}" serve --id n1 --listen 127.0.0.1:${port} --peer-listen 127.0.0.1:${peerPort}`,
       `--peers n1=127.0.0.1:${peerPort} --data "${folder}/data" --pid-file "${pidFile}" >"${log}"`,
     ].join(" ");
-    const terminal = new RealKv(["-qc", serve, "/dev/null"], { command: "script" });
+    const terminal = new Subprocess(["-qc", serve, "/dev/null"], { command: "script" });
     const pid = await waitFor("the node's pid", async () =>
       existsSync(pidFile) ? Number(await readFile(pidFile, "utf8")) || undefined : undefined,
     );

@@ -10,7 +10,7 @@ import { kvMain } from "../../support/build-of.ts";
 import { FakeNode, found } from "../../support/fakes/fake-node.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -19,14 +19,14 @@ const IDS = ["n1", "n2", "n3"];
 describe("kv test matrix on a temporary cluster", () => {
   test("matches the prediction for all 9 R/W combinations, fails on a build with a quorum bug, and leaves no files", async () => {
     const TMPDIR = temporaryFolder();
-    const run = new RealKv(["test", "matrix", "-o", "json"], { env: { TMPDIR } });
+    const run = new Subprocess(["test", "matrix", "-o", "json"], { env: { TMPDIR } });
     // At the same time, because both mostly wait for a lease to expire.
-    const mutant = new RealKv([kvMain("suspicion-changes-quorum"), "test", "matrix"], {
+    const mutant = new Subprocess([kvMain("suspect-peers-shrink-quorum"), "test", "matrix"], {
       env: { TMPDIR },
       command: process.execPath,
     });
-    const [{ exitCode, stderr }, caught] = await Promise.all([run.ended, mutant.ended]);
-    expect(caught.exitCode, mutant.stdout + mutant.stderr).toBe(9);
+    const [{ exitCode, stderr }, mutantResult] = await Promise.all([run.ended, mutant.ended]);
+    expect(mutantResult.exitCode, mutant.stdout + mutant.stderr).toBe(9);
     expect(mutant.stdout).toContain("! R=3 W=1 MAJ READ: the request succeeded");
     expect(exitCode, run.stdout + stderr).toBe(0);
     const { rows } = JSON.parse(run.stdout) as Matrix;
@@ -38,41 +38,48 @@ describe("kv test matrix on a temporary cluster", () => {
 });
 
 describe("on a running cluster without background repair (N=3)", () => {
-  let proxies: Proxies;
+  let peerLinks: Proxies;
   let cluster: Cluster;
   beforeAll(async () => {
-    proxies = await Proxies.start(IDS);
+    peerLinks = await Proxies.start(IDS);
     const nodeOptions = { antiEntropyKeysPerSecond: "0" };
-    cluster = await startCluster({ nodes: 3, nodeOptions, ...proxies.placement });
+    cluster = await startCluster({ nodes: 3, nodeOptions, ...peerLinks.placement });
   });
   afterAll(async () => {
     await cluster.stop();
-    await proxies[Symbol.asyncDispose]();
+    await peerLinks[Symbol.asyncDispose]();
   });
 
-  async function run(...words: readonly string[]): Promise<{ exitCode: number; text: string }> {
-    const { exitCode, stdout } = await kv(words, { env: { KV_ENDPOINTS: cluster.urls.join(",") } });
+  async function run(...argv: readonly string[]): Promise<{ exitCode: number; text: string }> {
+    const { exitCode, stdout } = await kv(argv, { env: { KV_ENDPOINTS: cluster.urls.join(",") } });
     return { exitCode, text: stdout.toString() };
   }
 
   test("kv test matrix heals the network partition and removes its buckets after Ctrl-C", async () => {
     // The nemesis commands call this server, which cuts or heals the links between the nodes.
-    await using switchboard = await FakeNode.open(({ path }) => {
+    await using faultServer = await FakeNode.open(({ path }) => {
       const [, action, node = ""] = path.split("/");
-      if (action === "heal") proxies.heal();
-      else for (const to of IDS.filter((id) => id !== node)) proxies.cut({ from: node, to });
+      if (action === "heal") peerLinks.heal();
+      else for (const to of IDS.filter((id) => id !== node)) peerLinks.cut({ from: node, to });
       return found("");
     });
     const command = (action: string): string =>
-      `"${process.execPath}" -e 'fetch(process.argv[1])' ${switchboard.url}/${action}/"$NODE"`;
+      `"${process.execPath}" -e 'fetch(process.argv[1])' ${faultServer.url}/${action}/"$NODE"`;
     const file = join(temporaryFolder(), "nemesis.json");
     const nemesis = { nodes: IDS, partition: command("partition"), heal: command("heal") };
     writeFileSync(file, JSON.stringify(nemesis));
-    const matrix = new RealKv(["test", "matrix", "-e", cluster.urls.join(","), "--nemesis", file]);
-    await waitFor("the partition", () => switchboard.requests[0]);
+    const matrix = new Subprocess([
+      "test",
+      "matrix",
+      "-e",
+      cluster.urls.join(","),
+      "--nemesis",
+      file,
+    ]);
+    await waitFor("the partition", () => faultServer.requests[0]);
     matrix.child.kill("SIGINT");
     expect((await matrix.ended).exitCode, matrix.stderr).toBe(130);
-    expect(switchboard.requests.map(({ path }) => path)).toEqual(["/partition/n3", "/heal/n3"]);
+    expect(faultServer.requests.map(({ path }) => path)).toEqual(["/partition/n3", "/heal/n3"]);
     const { buckets } = JSON.parse((await run("bucket", "ls", "-o", "json")).text) as {
       buckets: readonly unknown[];
     };
@@ -80,20 +87,20 @@ describe("on a running cluster without background repair (N=3)", () => {
   });
 
   test("kv test quorum reports stale and missing replicas without repairing them", async () => {
-    const succeeds = (...words: readonly string[]): Promise<true> =>
-      waitFor(words.join(" "), async () => (await run(...words)).exitCode === 0 || undefined);
+    const retryUntilSuccess = (...argv: readonly string[]): Promise<true> =>
+      waitFor(argv.join(" "), async () => (await run(...argv)).exitCode === 0 || undefined);
     for (const key of ["user/ada", "user/bob"]) {
-      await succeeds("put", key, "old", "-w", "all");
+      await retryUntilSuccess("put", key, "old", "-w", "all");
     }
-    await succeeds("test", "quorum", "--prefix", "user/");
+    await retryUntilSuccess("test", "quorum", "--prefix", "user/");
     await cluster.node("n3").kill();
-    await succeeds("put", "user/bob", "new");
+    await retryUntilSuccess("put", "user/bob", "new");
     await cluster.node("n2").kill();
-    await succeeds("put", "user/joe", "new", "-w", "1");
+    await retryUntilSuccess("put", "user/joe", "new", "-w", "1");
     expect((await run("test", "quorum")).exitCode).toBe(5);
     expect((await run("test", "quorum", "user/joe", "--r", "1", "--w", "1")).exitCode).toBe(9);
     await cluster.recoverNodes();
-    await succeeds("test", "quorum");
+    await retryUntilSuccess("test", "quorum");
     for (let pass = 0; pass < 2; pass++) {
       const { exitCode, text } = await run("test", "quorum", "--prefix", "user/");
       const differences = text.match(/^'.*/gm) ?? [];

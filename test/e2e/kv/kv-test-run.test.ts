@@ -7,7 +7,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { expect, test } from "vitest";
 import { needs } from "../../support/needs.ts";
-import { kv, KV, RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { kv, KV_PATH, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const DRIVER = `
@@ -36,8 +36,8 @@ export default {
 };`;
 const RUN = ["test", "run", "--driver", "./memory.mjs", "--clients", "2", "--out", "runs"];
 /** The first fault begins within 3 s, and lasts until the run is ended. */
-const LONG = [...RUN, "--nemesis", "nemesis.json", "--time", "600", "--fault-seconds", "600"];
-const SHORT = [...RUN, "--nemesis", "nemesis.json", "--time", "1"];
+const LONG_RUN = [...RUN, "--nemesis", "nemesis.json", "--time", "600", "--fault-seconds", "600"];
+const SHORT_RUN = [...RUN, "--nemesis", "nemesis.json", "--time", "1"];
 
 function workspace(commands: object = {}) {
   const cwd = temporaryFolder();
@@ -49,25 +49,25 @@ function workspace(commands: object = {}) {
   return {
     cwd,
     folder,
-    appears: (file: string) => waitFor(file, () => has(file) || undefined),
-    leftovers: () => ["fault", "namespace"].filter(has),
+    waitForFile: (file: string) => waitFor(file, () => has(file) || undefined),
+    remainingFiles: () => ["fault", "namespace"].filter(has),
     results: (): unknown => JSON.parse(readFileSync(join(folder(), "results.json"), "utf8")),
   };
 }
 
 test("a run of 1 s injects a fault, and passes although nobody reads its output", async () => {
-  const { cwd, leftovers, results } = workspace();
-  const run = new RealKv(SHORT, { cwd });
+  const { cwd, remainingFiles, results } = workspace();
+  const run = new Subprocess(SHORT_RUN, { cwd });
   run.child.stdout.destroy();
   run.child.stderr.destroy();
   expect((await run.ended).exitCode).toBe(0);
   expect(results()).toMatchObject({ verdict: "true", faults: [{ fault: "kill", what: "a" }] });
-  expect(leftovers()).toEqual([]);
+  expect(remainingFiles()).toEqual([]);
 });
 
 test("the verdict is UNDECIDED if a kill has no visible effect, in kv test report too", async () => {
   const { cwd, folder } = workspace();
-  const run = await kv([...SHORT, "--time", "3", "--driver-option", "bug=survives"], { cwd });
+  const run = await kv([...SHORT_RUN, "--time", "3", "--driver-option", "bug=survives"], { cwd });
   for (const { exitCode, stdout } of [run, await kv(["test", "report", folder()], { cwd })]) {
     expect(exitCode).toBe(9);
     expect(stdout.toString()).toMatch(/^put +\d+ +0 +0$[^]*UNDECIDED.*\n.*an effect of kill a/m);
@@ -87,19 +87,19 @@ test("a run that loses writes exits with 9, and reports the failure in JSON and 
   const { cwd } = workspace();
   const flags = ["--workload", "set", "--driver-option", "bug=loses", "--junit", "ci/junit.xml"];
   writeFileSync(join(cwd, "fault"), "");
-  const { exitCode, stdout } = await kv([...SHORT, ...flags, "-o", "json"], { cwd });
+  const { exitCode, stdout } = await kv([...SHORT_RUN, ...flags, "-o", "json"], { cwd });
   expect([exitCode, JSON.parse(stdout.toString()).verdict]).toEqual([9, "false"]);
   expect(readFileSync(join(cwd, "ci/junit.xml"), "utf8")).toContain("<failure");
 });
 
 test("SIGTERM heals the fault, writes the report and removes the test data", async () => {
-  const { cwd, appears, leftovers, results } = workspace();
-  const run = new RealKv(LONG, { cwd });
-  await appears("fault");
+  const { cwd, waitForFile, remainingFiles, results } = workspace();
+  const run = new Subprocess(LONG_RUN, { cwd });
+  await waitForFile("fault");
   run.child.kill("SIGTERM");
   expect((await run.ended).exitCode).toBe(130);
   expect(results()).toMatchObject({ verdict: "unknown", incomplete: "interrupted by SIGTERM" });
-  expect(leftovers()).toEqual([]);
+  expect(remainingFiles()).toEqual([]);
 });
 
 /** Runs its arguments in a terminal, and closes the terminal once the fault is active. */
@@ -111,45 +111,57 @@ while not os.path.exists("fault"): time.sleep(0.05)
 os.close(terminal)
 os.waitpid(pid, 0)`;
 
-test.skipIf(!needs("python3"))("closing the terminal heals the fault, writes the report and removes the test data", async () => {
-  const { cwd, leftovers, results } = workspace();
-  await kv(["-c", HANG_UP, KV, ...LONG], { cwd, command: "python3" });
-  expect(results()).toMatchObject({ incomplete: "interrupted by SIGHUP" });
-  expect(leftovers()).toEqual([]);
-});
+test.skipIf(!needs("python3"))(
+  "closing the terminal heals the fault, writes the report and removes the test data",
+  async () => {
+    const { cwd, remainingFiles, results } = workspace();
+    await kv(["-c", HANG_UP, KV_PATH, ...LONG_RUN], { cwd, command: "python3" });
+    expect(results()).toMatchObject({ incomplete: "interrupted by SIGHUP" });
+    expect(remainingFiles()).toEqual([]);
+  },
+);
 
 test("repeated Ctrl-C to the whole process group does not interrupt the heal command", async () => {
   const start = "mkdir healing && until [ -e proceed ]; do sleep 0.05; done && rm fault";
-  const { cwd, appears, leftovers, results } = workspace({ start });
-  const child = spawn(KV, LONG, { cwd, detached: true, stdio: ["ignore", "ignore", "pipe"] });
+  const { cwd, waitForFile, remainingFiles, results } = workspace({ start });
+  const child = spawn(KV_PATH, LONG_RUN, {
+    cwd,
+    detached: true,
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   const exited = once(child, "exit");
   let stderr = "";
   child.stderr.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
-  await appears("fault");
+  await waitForFile("fault");
   for (const count of [1, 2, 3]) {
     process.kill(-Number(child.pid), "SIGINT");
-    await waitFor("kv to report the signal", () => stderr.split("SIGINT: healing").length > count || undefined);
-    await appears("healing");
+    await waitFor(
+      "kv to report the signal",
+      () => stderr.split("SIGINT: healing").length > count || undefined,
+    );
+    await waitForFile("healing");
   }
   writeFileSync(join(cwd, "proceed"), "");
   expect(await exited).toEqual([130, null]);
   expect(results()).toMatchObject({ verdict: "unknown" });
-  expect(leftovers()).toEqual([]);
+  expect(remainingFiles()).toEqual([]);
 });
 
 test("a failed fault command ends the run as UNDECIDED, and the fault is healed", async () => {
-  const { cwd, leftovers } = workspace({ kill: "touch fault; echo no such host >&2; exit 255" });
-  const { exitCode, stdout } = await kv(LONG, { cwd });
+  const { cwd, remainingFiles } = workspace({
+    kill: "touch fault; echo no such host >&2; exit 255",
+  });
+  const { exitCode, stdout } = await kv(LONG_RUN, { cwd });
   expect(exitCode).toBe(9);
   expect(stdout.toString()).toMatch(
     /UNDECIDED[^]*kill command for a exited with 255: no such host/,
   );
-  expect(leftovers()).toEqual([]);
+  expect(remainingFiles()).toEqual([]);
 });
 
 test("a heal command that fails exits with 1, and names the command to try again", async () => {
   const { cwd, results } = workspace({ start: "echo denied >&2; false" });
-  const { exitCode, stderr } = await kv(SHORT, { cwd });
+  const { exitCode, stderr } = await kv(SHORT_RUN, { cwd });
   expect(exitCode).toBe(1);
   expect(stderr).toMatch(
     /not healed: could not undo the kill of a.*denied\n.*kv test heal --nemesis/,
@@ -160,15 +172,18 @@ test("a heal command that fails exits with 1, and names the command to try again
 test.for([
   ["throws", 9, []],
   ["exits", 7, ["namespace"]],
-] as const)("the fault is healed even if the driver %s during the run", async ([bug, exitCode, left]) => {
-  const { cwd, leftovers } = workspace();
-  const ended = await kv([...LONG, "--driver-option", `bug=${bug}`], { cwd });
-  expect([ended.exitCode, leftovers()]).toEqual([exitCode, left]);
-});
+] as const)(
+  "the fault is healed even if the driver %s during the run",
+  async ([bug, exitCode, left]) => {
+    const { cwd, remainingFiles } = workspace();
+    const ended = await kv([...LONG_RUN, "--driver-option", `bug=${bug}`], { cwd });
+    expect([ended.exitCode, remainingFiles()]).toEqual([exitCode, left]);
+  },
+);
 
 test("after SIGKILL, kv test report lists the remaining fault, and kv test heal removes it", async () => {
-  const { cwd, folder, leftovers, results } = workspace();
-  const run = new RealKv(LONG, { cwd });
+  const { cwd, folder, remainingFiles, results } = workspace();
+  const run = new Subprocess(LONG_RUN, { cwd });
   await run.waitForOutput(/kill a/);
   const faults = join(folder(), "faults.jsonl");
   await waitFor("the fault", () => readFileSync(faults, "utf8").includes('"a"') || undefined);
@@ -179,9 +194,9 @@ test("after SIGKILL, kv test report lists the remaining fault, and kv test heal 
   expect(stderr).toMatch(/To heal: kv test heal --nemesis .*\n.*may still exist/);
   expect(results()).toMatchObject({ verdict: "unknown", faults: [{ what: "a", end: null }] });
   rmSync(join(cwd, "namespace"));
-  expect(leftovers()).toEqual(["fault"]);
+  expect(remainingFiles()).toEqual(["fault"]);
   await kv(["test", "heal", "--nemesis", "nemesis.json"], { cwd });
-  expect(leftovers()).toEqual([]);
+  expect(remainingFiles()).toEqual([]);
 });
 
 test.for([
@@ -190,8 +205,8 @@ test.for([
   [["--driver-option", "x=1"], "has no option x; it takes:\n  bug: what goes wrong"],
   [["--workload", "lock"], "acquire"],
 ] as const)("%j exits with 2, and leaves no fault or test data", async ([flags, message]) => {
-  const { cwd, leftovers } = workspace();
-  const { exitCode, stderr } = await kv([...SHORT, ...flags], { cwd });
-  expect([exitCode, leftovers()]).toEqual([2, []]);
+  const { cwd, remainingFiles } = workspace();
+  const { exitCode, stderr } = await kv([...SHORT_RUN, ...flags], { cwd });
+  expect([exitCode, remainingFiles()]).toEqual([2, []]);
   expect(stderr).toContain(message);
 });

@@ -6,8 +6,8 @@ import { PassThrough } from "node:stream";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { startCluster, waitConnected } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
-import { healthyStatus } from "../../support/processes/healthy.ts";
-import { KV, RealKv, waitFor } from "../../support/processes/real-kv.ts";
+import { waitUntilHealthy } from "../../support/processes/healthy.ts";
+import { KV_PATH, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
@@ -20,11 +20,11 @@ beforeEach(() => {
 
 describe("kv against three nodes (N=3 R=W=2)", () => {
   let cluster: Cluster;
-  let all = "";
+  let endpoints = "";
   beforeAll(async () => {
     // Anti-entropy is off, so a stale replica stays stale until the test repairs it.
     cluster = await startCluster({ nodes: 3, nodeOptions: { antiEntropyKeysPerSecond: "0" } });
-    all = cluster.urls.join(",");
+    endpoints = cluster.urls.join(",");
   });
   afterAll(() => cluster.stop());
 
@@ -32,24 +32,25 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
     const value = randomBytes(1024 * 1024);
     // The launcher must pass this key on as a single argument.
     const key = 'all  bytes * "ü 🙂"';
-    const put = await new RealKv(["put", key, "-", "-e", cluster.node("n1").url], { stdin: value })
-      .ended;
+    const put = await new Subprocess(["put", key, "-", "-e", cluster.node("n1").url], {
+      stdin: value,
+    }).ended;
     expect(put).toMatchObject({ exitCode: 0, stdout: Buffer.alloc(0) });
     for (const id of ["n2", "n3"]) {
-      const get = await new RealKv(["get", key, "-e", cluster.node(id).url]).ended;
+      const get = await new Subprocess(["get", key, "-e", cluster.node(id).url]).ended;
       expect(get.exitCode).toBe(0);
       expect(get.stdout.equals(value)).toBe(true);
     }
   });
 
   test("with one endpoint dead, put and get succeed and kv status reports it as unreachable", async () => {
-    await healthyStatus({ KV_ENDPOINTS: all });
+    await waitUntilHealthy({ KV_ENDPOINTS: endpoints });
     await cluster.node("n3").kill();
     for (let n = 0; n < 6; n += 1) {
-      expect((await kv(["put", "k", String(n), "-e", all])).exitCode).toBe(0);
-      expect((await kv(["get", "k", "-e", all])).stdout.toString()).toBe(String(n));
+      expect((await kv(["put", "k", String(n), "-e", endpoints])).exitCode).toBe(0);
+      expect((await kv(["get", "k", "-e", endpoints])).stdout.toString()).toBe(String(n));
     }
-    const status = await kv(["status", "-e", all]);
+    const status = await kv(["status", "-e", endpoints]);
     expect(status.exitCode).toBe(9);
     expect(status.stdout.toString()).toContain(`! ${cluster.node("n3").url} cannot be reached: `);
     await cluster.node("n3").restart();
@@ -62,19 +63,27 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
       readonly reads: readonly { readonly results: readonly { readonly outcome: string }[] }[];
     }
     const inspect = async (): Promise<Inspection> => {
-      const ran = await kv(["key", "inspect", "away", "-o", "json", "-e", cluster.node("n1").url]);
-      expect(ran.exitCode).toBe(0);
-      return JSON.parse(ran.stdout.toString()) as Inspection;
+      const result = await kv([
+        "key",
+        "inspect",
+        "away",
+        "-o",
+        "json",
+        "-e",
+        cluster.node("n1").url,
+      ]);
+      expect(result.exitCode).toBe(0);
+      return JSON.parse(result.stdout.toString()) as Inspection;
     };
     const relations = ({ replicas }: Inspection): Readonly<Record<string, string | null>> =>
       Object.fromEntries(replicas.map((replica) => [replica.node, replica.relation]));
 
-    await kv(["put", "away", "old", "-w", "all", "-e", all]);
+    await kv(["put", "away", "old", "-w", "all", "-e", endpoints]);
     await cluster.node("n3").kill();
-    await kv(["put", "away", "new", "-e", all]);
+    await kv(["put", "away", "new", "-e", endpoints]);
     expect(relations(await inspect())).toEqual({ n1: "equal", n2: "equal", n3: null });
-    const placed = await kv(["key", "locate", "away", "-e", cluster.node("n1").url]);
-    expect(placed.stdout.toString()).toMatch(/ n3 .* unreachable: /);
+    const located = await kv(["key", "locate", "away", "-e", cluster.node("n1").url]);
+    expect(located.stdout.toString()).toMatch(/ n3 .* unreachable: /);
     const partialRepair = await kv(["key", "repair", "away", "-e", cluster.node("n1").url]);
     expect(partialRepair.exitCode).toBe(9);
 
@@ -92,8 +101,8 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
     expect(repaired.exitCode).toBe(0);
     expect(repaired.stdout.toString()).toMatch(/^n3 +B +A +equal, repaired$/m);
     expect(relations(await inspect())).toEqual({ n1: "equal", n2: "equal", n3: "equal" });
-    const own = await kv(["get", "away", "-r", "1", "-e", cluster.node("n3").url]);
-    expect(own.stdout.toString()).toBe("new");
+    const localRead = await kv(["get", "away", "-r", "1", "-e", cluster.node("n3").url]);
+    expect(localRead.stdout.toString()).toBe("new");
   });
 
   test(`${ROWS} rows are imported although a node is killed, and an export reproduces the file`, async () => {
@@ -104,7 +113,7 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
     );
     await writeFile(file, rows.join(""));
     const stdin = new PassThrough();
-    const importing = new RealKv(["import", "-", "-e", all, "-o", "json"], { stdin });
+    const importing = new Subprocess(["import", "-", "-e", endpoints, "-o", "json"], { stdin });
     stdin.write(rows.slice(0, ROWS / 2).join(""));
     await waitFor("rows to arrive", async () => {
       const { status } = await fetch(`${cluster.node("n1").url}/v1/kv/default/row/0`);
@@ -125,16 +134,17 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
 
 describe("the ./kv launcher script", () => {
   test("runs through symbolic links, from any folder", async () => {
-    await symlink(KV, join(folder, "one"));
+    await symlink(KV_PATH, join(folder, "one"));
     await symlink("one", join(folder, "two"));
-    const ran = await new RealKv(["version"], { command: join(folder, "two"), cwd: "/" }).ended;
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stdout.toString()).toMatch(/^kv \d+\.\d+\.\d+ /);
+    const result = await new Subprocess(["version"], { command: join(folder, "two"), cwd: "/" })
+      .ended;
+    expect(result.exitCode).toBe(0);
+    expect(result.stdout.toString()).toMatch(/^kv \d+\.\d+\.\d+ /);
   });
 
   test("prints no error when its output pipe is closed early", async () => {
-    const script = `"${KV}" help | head -1; "${KV}" serve --help | true`;
-    const ran = await new RealKv(["-c", script], { command: "sh" }).ended;
-    expect(ran).toMatchObject({ exitCode: 0, stderr: "" });
+    const script = `"${KV_PATH}" help | head -1; "${KV_PATH}" serve --help | true`;
+    const result = await new Subprocess(["-c", script], { command: "sh" }).ended;
+    expect(result).toMatchObject({ exitCode: 0, stderr: "" });
   });
 });

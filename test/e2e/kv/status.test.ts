@@ -25,16 +25,16 @@ async function waitForStatus(urls: readonly string[], what: RegExp): Promise<{ e
 describe("kv status", () => {
   test("kv status and kv bucket show a bucket's size, and kv ls --long shows a key's size", async () => {
     const env = { KV_ENDPOINTS: cluster.urls.join(",") };
-    const printed = async (...words: readonly string[]): Promise<string> =>
-      (await kv(words, { env })).stdout.toString();
-    await printed("bucket", "create", "sized", "--w", "3", "--ttl-seconds", "36000");
-    await printed("put", "k", "12345", "-b", "sized", "--content-type", "text/csv");
+    const stdoutOf = async (...argv: readonly string[]): Promise<string> =>
+      (await kv(argv, { env })).stdout.toString();
+    await stdoutOf("bucket", "create", "sized", "--w", "3", "--ttl-seconds", "36000");
+    await stdoutOf("put", "k", "12345", "-b", "sized", "--content-type", "text/csv");
     await waitForStatus(cluster.urls, /^sized +1 +6 B +0$/m);
-    expect(await printed("bucket", "ls")).toMatch(/^sized .* 1 +6 B$/m);
-    expect(await printed("bucket", "show", "sized")).toMatch(/^1 +6 B +0$/m);
-    expect(await printed("ls", "--long", "-b", "sized")).toMatch(/^ +5 B +1\d h +text\/csv +k\n$/);
-    await printed("bucket", "rm", "sized", "--yes");
-    expect(await printed("status")).not.toContain("sized");
+    expect(await stdoutOf("bucket", "ls")).toMatch(/^sized .* 1 +6 B$/m);
+    expect(await stdoutOf("bucket", "show", "sized")).toMatch(/^1 +6 B +0$/m);
+    expect(await stdoutOf("ls", "--long", "-b", "sized")).toMatch(/^ +5 B +1\d h +text\/csv +k\n$/);
+    await stdoutOf("bucket", "rm", "sized", "--yes");
+    expect(await stdoutOf("status")).not.toContain("sized");
   });
 
   test("the availability that it reports matches what clients observe (N=3, one and two nodes killed, three buckets)", async () => {
@@ -73,10 +73,10 @@ describe("kv status", () => {
       await waitForStatus([cluster.urls[0] ?? ""], new RegExp(`n1 cannot reach ${id} `));
       // A node that has lost the majority keeps serving until its configuration lease expires.
       await expect
-        .poll(async () => ({ claims: await reported(), meets: await observed() }), {
+        .poll(async () => ({ byStatus: await reported(), byClients: await observed() }), {
           timeout: 30_000,
         })
-        .toSatisfy(({ claims, meets }) => isDeepStrictEqual(claims, meets));
+        .toSatisfy(({ byStatus, byClients }) => isDeepStrictEqual(byStatus, byClients));
     }
   });
 });

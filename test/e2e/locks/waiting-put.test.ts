@@ -6,7 +6,7 @@ import type { Cluster } from "../../support/processes/cluster.ts";
 import { untilFinalised } from "../backup/until-final.ts";
 
 const bucket = "locks";
-const WAITING = { bucket, ifAbsent: true, wait: true, timeoutMs: 60_000 };
+const WAIT_UNTIL_ABSENT = { bucket, ifAbsent: true, wait: true, timeoutMs: 60_000 };
 
 let cluster: Cluster;
 let client: KvClient;
@@ -24,28 +24,30 @@ afterAll(async () => {
 });
 
 test("a waiting put succeeds when the old value expires, with a higher fencing token and a waitedMs within the elapsed time", async () => {
-  const held = await client.put("expiring", "old", { ...WAITING, ttlSeconds: 1 });
+  const held = await client.put("expiring", "old", { ...WAIT_UNTIL_ABSENT, ttlSeconds: 1 });
   const calledAt = performance.now();
-  const { fencingToken, waitedMs } = await client.put("expiring", "new", WAITING);
+  const { fencingToken, waitedMs } = await client.put("expiring", "new", WAIT_UNTIL_ABSENT);
   expect(fencingToken).toBeGreaterThan(held.fencingToken ?? Infinity);
   expect(waitedMs).toBeLessThanOrEqual(performance.now() - calledAt);
 });
 
 test("a put with wait on a held key fails only after its full timeout", async () => {
-  await client.put("held", "old", WAITING);
+  await client.put("held", "old", WAIT_UNTIL_ABSENT);
   const calledAt = performance.now();
-  const put = client.put("held", "new", { ...WAITING, timeoutMs: 1_500 });
+  const put = client.put("held", "new", { ...WAIT_UNTIL_ABSENT, timeoutMs: 1_500 });
   await expect(put).rejects.toMatchObject({ code: "condition-unmet" });
   expect(performance.now() - calledAt).toBeGreaterThan(1_490);
 });
 
 test("a waiter that has closed its connection does not get the key", async () => {
-  await client.put("abandoned", "old", WAITING);
+  await client.put("abandoned", "old", WAIT_UNTIL_ABSENT);
   const signal = AbortSignal.timeout(500);
-  await expect(client.put("abandoned", "gone", { ...WAITING, signal })).rejects.toThrow(/timeout/);
+  await expect(client.put("abandoned", "gone", { ...WAIT_UNTIL_ABSENT, signal })).rejects.toThrow(
+    /timeout/,
+  );
   await client.get("abandoned", { bucket });
   await client.delete("abandoned", { bucket });
-  await client.put("abandoned", "next", { ...WAITING, timeoutMs: 10_000 });
+  await client.put("abandoned", "next", { ...WAIT_UNTIL_ABSENT, timeoutMs: 10_000 });
   const found = await client.get("abandoned", { bucket });
   expect(found.kind === "value" && found.text()).toBe("next");
 });

@@ -9,8 +9,8 @@ import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
-import { HAPROXY, NGINX } from "../../support/front/front-programs.ts";
-import { startFront } from "../../support/front/front.ts";
+import { HAPROXY, NGINX } from "../../support/proxy/proxy-programs.ts";
+import { startProxy } from "../../support/proxy/proxy.ts";
 import { BulkReceiver, INDEX_TEMPLATE } from "../../support/logs/bulk-receiver.ts";
 import type { LogDocument } from "../../support/logs/bulk-receiver.ts";
 import { Shipper } from "../../support/logs/shipper.ts";
@@ -31,7 +31,7 @@ interface SavedObject {
   };
 }
 
-function deployed(name: string): string {
+function readDeployFile(name: string): string {
   return readFileSync(join(PROJECT, "deploy/logs", name), "utf8");
 }
 
@@ -40,7 +40,7 @@ function deployed(name: string): string {
  * column must have a value in some hit.
  */
 function search(id: string, documents: readonly LogDocument[]): readonly LogDocument[] {
-  const objects = deployed("kibana.ndjson")
+  const objects = readDeployFile("kibana.ndjson")
     .trim()
     .split("\n")
     .map((line) => JSON.parse(line) as SavedObject);
@@ -68,13 +68,13 @@ function search(id: string, documents: readonly LogDocument[]): readonly LogDocu
 }
 
 /** The output of three nodes and both proxies, by container: first healthy, then with n3 paused, then without n2 and n3. */
-async function realLogs(): Promise<ReadonlyMap<string, string>> {
+async function generateLogs(): Promise<ReadonlyMap<string, string>> {
   await using cluster = await startCluster({ nodes: 3, nodeOptions: { logLevel: "debug" } });
   const [n1, n2, n3] = [cluster.node("n1"), cluster.node("n2"), cluster.node("n3")];
   const upstreams = [n1, n2, n3].map(({ url }) => new URL(url).host) as [string, string, string];
-  const nginx = await startFront(NGINX, { upstreams });
+  const nginx = await startProxy(NGINX, { upstreams });
   onTestFinished(() => nginx.stop());
-  const haproxy = await startFront(HAPROXY, { upstreams });
+  const haproxy = await startProxy(HAPROXY, { upstreams });
   onTestFinished(() => haproxy.stop());
   const send = async (
     url: string,
@@ -119,7 +119,7 @@ async function realLogs(): Promise<ReadonlyMap<string, string>> {
   ]);
 }
 
-function numbered(from: number, to: number): string {
+function numberedLines(from: number, to: number): string {
   return Array.from({ length: to - from }, (_, index) => `{"msg":"line ${from + index}"}\n`).join(
     "",
   );
@@ -135,7 +135,7 @@ async function expectLines(receiver: BulkReceiver, count: number): Promise<void>
 
 describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", () => {
   test("ships every line of nodes and proxies with mapped fields, and Kibana's saved searches find a request, errors and slow operations", async () => {
-    const logs = await realLogs();
+    const logs = await generateLogs();
     const [port = 0] = await freePorts(1);
     await using receiver = new BulkReceiver();
     await receiver.listen(port);
@@ -200,11 +200,11 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", 
   test("an outage of Elasticsearch loses none of 14,000 lines, although Docker rotates them away", async () => {
     const [port = 0] = await freePorts(1);
     await using shipper = new Shipper(`http://127.0.0.1:${port}`);
-    shipper.append("n1", numbered(0, 12_000)); // more than the queue holds in memory
+    shipper.append("n1", numberedLines(0, 12_000)); // more than the queue holds in memory
     shipper.start();
     await eventually(() => expect(shipper.hasRead("n1")).toBe(true));
     shipper.rotate("n1");
-    shipper.append("n1", numbered(12_000, 14_000));
+    shipper.append("n1", numberedLines(12_000, 14_000));
     await using receiver = new BulkReceiver();
     await receiver.listen(port);
     await expectLines(receiver, 14_000);
@@ -213,7 +213,7 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", 
   test("a restart of the shipper during an outage loses at most the two batches in flight (1,000 lines)", async () => {
     const [port = 0] = await freePorts(1);
     await using shipper = new Shipper(`http://127.0.0.1:${port}`);
-    shipper.append("n1", numbered(0, 3_000));
+    shipper.append("n1", numberedLines(0, 3_000));
     shipper.start();
     await eventually(() => expect(shipper.hasRead("n1")).toBe(true));
     await shipper.stop();
@@ -231,7 +231,7 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", 
     receiver.lostResponses = 1;
     await receiver.listen(port);
     await using shipper = new Shipper(`http://127.0.0.1:${port}`);
-    shipper.append("n1", numbered(0, 100));
+    shipper.append("n1", numberedLines(0, 100));
     shipper.start();
     await expectLines(receiver, 100);
   });
@@ -256,13 +256,15 @@ describe.skipIf(!needs("curl"))("setup.sh", () => {
   }
 
   test("installs the retention policy, then the template that names it, then the saved searches", async () => {
-    const policy = /"index.lifecycle.name": "(.+)"/.exec(deployed("index-template.json"))?.[1];
+    const policy = /"index.lifecycle.name": "(.+)"/.exec(
+      readDeployFile("index-template.json"),
+    )?.[1];
     expect([...(await setUp({ success: true }))]).toEqual([
-      [`PUT /_ilm/policy/${policy}`, deployed("lifecycle-policy.json")],
-      ["PUT /_index_template/quorate-logs", deployed("index-template.json")],
+      [`PUT /_ilm/policy/${policy}`, readDeployFile("lifecycle-policy.json")],
+      ["PUT /_index_template/quorate-logs", readDeployFile("index-template.json")],
       [
         "POST /api/saved_objects/_import?overwrite=true",
-        expect.stringContaining(deployed("kibana.ndjson")),
+        expect.stringContaining(readDeployFile("kibana.ndjson")),
       ],
     ]);
   });

@@ -5,10 +5,10 @@ import { gunzipSync } from "node:zlib";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { startFront } from "../../support/front/front.ts";
-import type { Front, FrontProgram } from "../../support/front/front.ts";
-import { HAPROXY, NGINX } from "../../support/front/front-programs.ts";
-import { NODE_NAMES, writePemBundle } from "../../support/front/front-tls.ts";
+import { startProxy } from "../../support/proxy/proxy.ts";
+import type { RunningProxy, ProxyProgram } from "../../support/proxy/proxy.ts";
+import { HAPROXY, NGINX } from "../../support/proxy/proxy-programs.ts";
+import { NODE_NAMES, writePemBundle } from "../../support/proxy/proxy-tls.ts";
 import { needs } from "../../support/needs.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { kv } from "../../support/processes/shell.ts";
@@ -22,7 +22,7 @@ const UNTIL_RELOADED = { timeout: 60_000, interval: 500 };
 
 interface SecuredSite {
   readonly site: Site;
-  readonly front: Front;
+  readonly proxy: RunningProxy;
   /** May only read {@link BUCKET} at this site. */
   readonly readerToken: string;
   readonly tokensFile: string;
@@ -40,9 +40,9 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
     const a = await startSecured(NGINX, caOfA, caOfB);
     const b = await startSecured(HAPROXY, caOfB, caOfA);
     await using relay = new SiteRelay();
-    const [urlOfA, urlOfB] = [await relay.expose(a.front.url), await relay.expose(b.front.url)];
-    await giveToken(a, urlOfB, b.readerToken);
-    await giveToken(b, urlOfA, a.readerToken);
+    const [urlOfA, urlOfB] = [await relay.expose(a.proxy.url), await relay.expose(b.proxy.url)];
+    await setPeerToken(a, urlOfB, b.readerToken);
+    await setPeerToken(b, urlOfA, a.readerToken);
     await a.site.client.admin.putBucket(BUCKET, {});
     // Larger than the proxies' buffers.
     const large = "large".repeat(100_000);
@@ -53,11 +53,11 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
     await vi.waitFor(() => b.site.kv(...add), UNTIL_RELOADED);
     await b.site.client.put("from-b", large, { bucket: BUCKET });
 
-    for (const { site, front, readerToken } of [a, b]) {
+    for (const { site, proxy, readerToken } of [a, b]) {
       await site.caughtUp(BUCKET);
       expect(await contentsOf(site, BUCKET)).toEqual({ "from-a": [large], "from-b": [large] });
       await site.kv("mirror", "verify", BUCKET);
-      await using reader = new KvClient({ endpoints: front.url, ca, token: readerToken });
+      await using reader = new KvClient({ endpoints: proxy.url, ca, token: readerToken });
       const forbidden = { code: "forbidden" };
       await expect(reader.put("k", "v", { bucket: BUCKET })).rejects.toMatchObject(forbidden);
     }
@@ -67,8 +67,8 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
     );
 
     // Error messages are the most likely place for a leak, so each site now sends a token that its peer rejects.
-    await giveToken(a, urlOfB, a.readerToken);
-    await giveToken(b, urlOfA, b.readerToken);
+    await setPeerToken(a, urlOfB, a.readerToken);
+    await setPeerToken(b, urlOfA, b.readerToken);
     for (const { site } of [a, b])
       await site.until(BUCKET, ({ problem }) => (problem ?? "").includes("rejected the token"));
     for (const secured of [a, b]) {
@@ -82,7 +82,7 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
 );
 
 async function startSecured(
-  program: FrontProgram,
+  program: ProxyProgram,
   own: CertificateAuthority,
   peer: CertificateAuthority,
 ): Promise<SecuredSite> {
@@ -102,21 +102,21 @@ async function startSecured(
     access: { ca: await readFile(own.ca, "utf8"), token, env },
   });
   onTestFinished(() => site[Symbol.asyncDispose]());
-  const front = await startFront(program, {
+  const proxy = await startProxy(program, {
     upstreams: site.cluster.urls.map((url) => new URL(url).host),
     certificate: program === NGINX ? issued : { cert: writePemBundle(issued) },
     upstreamTls: { ca: own.ca, name: "quorate" },
   });
-  onTestFinished(() => front.stop());
-  await front.waitForNodes();
-  return { site, front, readerToken, tokensFile };
+  onTestFinished(() => proxy.stop());
+  await proxy.waitForNodes();
+  return { site, proxy, readerToken, tokensFile };
 }
 
-function giveToken({ tokensFile }: SecuredSite, url: string, token: string): Promise<void> {
+function setPeerToken({ tokensFile }: SecuredSite, url: string, token: string): Promise<void> {
   return writeFile(tokensFile, JSON.stringify({ peers: [{ urls: [url], token }] }));
 }
 
-async function diagnosticsOf({ site, front }: SecuredSite): Promise<Record<string, string>> {
+async function diagnosticsOf({ site, proxy }: SecuredSite): Promise<Record<string, string>> {
   const bundle = join(temporaryFolder(), "bundle.tar.gz");
   await site.kv("debug", "bundle", "--file", bundle);
   // Its exit code reports the failing mirror.
@@ -126,6 +126,6 @@ async function diagnosticsOf({ site, front }: SecuredSite): Promise<Record<strin
     "kv mirror ls": await site.kv("mirror", "ls", "-o", "json"),
     bundle: String(gunzipSync(await readFile(bundle))),
     "node logs": site.logs(),
-    "proxy log": await front.output(),
+    "proxy log": await proxy.output(),
   };
 }

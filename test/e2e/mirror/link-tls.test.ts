@@ -12,10 +12,10 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { openApi } from "../../unit/io/http/api.ts";
 
 test("a peer with mutual TLS is reached only with --mirror-ca and the node's certificate", async () => {
-  const authority = CertificateAuthority.create(temporaryFolder(), "ca");
-  const { cert: tlsCert, key: tlsKey } = authority.issue("IP:127.0.0.1");
+  const testCa = CertificateAuthority.create(temporaryFolder(), "ca");
+  const { cert: tlsCert, key: tlsKey } = testCa.issue("IP:127.0.0.1");
   const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };
-  const certificates = await Certificates.open({ tlsCert, tlsKey, tlsCa: authority.ca }, modules);
+  const certificates = await Certificates.open({ tlsCert, tlsKey, tlsCa: testCa.ca }, modules);
   const api = await openApi({
     certificates,
     options: { tlsClients: "verified" },
@@ -26,14 +26,17 @@ test("a peer with mutual TLS is reached only with --mirror-ca and the node's cer
     bucket: parseBucketName("carts"),
     urls: [`https://127.0.0.1:${api.address.port}`],
   };
-  const request = async (mirrorCa: string | undefined, own?: Certificates) => {
-    const link = await HttpMirrorLink.open({ mirrorCa }, { ...modules, certificates: own });
+  const request = async (mirrorCa: string | undefined, clientCertificates?: Certificates) => {
+    const link = await HttpMirrorLink.open(
+      { mirrorCa },
+      { ...modules, certificates: clientCertificates },
+    );
     return link
       .request(peer, utf8("echo"), 60_000)
       .then(utf8Text, messageOf)
       .finally(() => link.close());
   };
   expect(await request(undefined, certificates)).toContain("not trusted (check --mirror-ca");
-  expect(await request(authority.ca)).toContain("denied access: no certificate was sent");
-  expect(await request(authority.ca, certificates)).toBe("echo");
+  expect(await request(testCa.ca)).toContain("denied access: no certificate was sent");
+  expect(await request(testCa.ca, certificates)).toBe("echo");
 });

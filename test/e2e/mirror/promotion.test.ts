@@ -19,7 +19,7 @@ const WRITES_PER_PHASE = 40;
 /** A reseed waits this long for messages in flight. */
 const SITE = { nodeOptions: { requestTimeoutMaxMs: "5000" } };
 /** With equal clocks, timestamps and fencing tokens would grow across a promotion by themselves. */
-const SLOW_SITE = {
+const SITE_WITH_CLOCKS_BEHIND = {
   ...SITE,
   execArgv: [
     "--import",
@@ -83,7 +83,7 @@ class Writer {
 
 describe("a target whose clocks are ten minutes behind", () => {
   test("a planned failover and failback under load lose no acknowledged write, and fencing tokens grow", async () => {
-    await using sites = await startSites(SITE, SLOW_SITE);
+    await using sites = await startSites(SITE, SITE_WITH_CLOCKS_BEHIND);
     const { a, b } = sites;
     const writers = await mirrorBuckets(sites);
     const stopLoad = await startWriting(writers);
@@ -104,7 +104,7 @@ describe("a target whose clocks are ten minutes behind", () => {
   });
 
   test("after a forced promotion, every missing write is newer than the reported recovery point and is saved at failback", async () => {
-    await using sites = await startSites(SITE, SLOW_SITE);
+    await using sites = await startSites(SITE, SITE_WITH_CLOCKS_BEHIND);
     const { a, b, relay } = sites;
     const writers = await mirrorBuckets(sites);
     const stopLoad = await startWriting(writers);
@@ -127,11 +127,13 @@ describe("a target whose clocks are ten minutes behind", () => {
           "-o",
           "json",
         );
-        const pointMs = (JSON.parse(output) as MirrorStatus).completeUpToMs ?? 0;
+        const recoveryPointMs = (JSON.parse(output) as MirrorStatus).completeUpToMs ?? 0;
         const missing = await writer.missingAt(b);
-        expect(pointMs).toBeGreaterThan(replicatedMs);
+        expect(recoveryPointMs).toBeGreaterThan(replicatedMs);
         expect(missing.length).toBeGreaterThan(WRITES_PER_PHASE / 2);
-        expect(missing.filter(({ acknowledgedMs }) => acknowledgedMs < pointMs)).toEqual([]);
+        expect(missing.filter(({ acknowledgedMs }) => acknowledgedMs < recoveryPointMs)).toEqual(
+          [],
+        );
         for (const { key } of missing) writer.writes.delete(key);
         writer.site = b;
         return { bucket: writer.bucket, missing };

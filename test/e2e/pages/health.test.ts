@@ -4,7 +4,7 @@ import type { Browser, Page, Response } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
-import { DevRun } from "../../support/processes/dev-run.ts";
+import { DevCluster } from "../../support/processes/dev-cluster.ts";
 
 /** On a busy machine a node takes a while to start. */
 const TIMEOUT_MS = 60_000;
@@ -12,14 +12,14 @@ const TIMEOUT_MS = 60_000;
 const CONSOLE_BYTES_MAX = 150_000;
 
 describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", () => {
-  let dev: DevRun;
+  let dev: DevCluster;
   let browser: Browser;
   let page: Page;
   /** What the first page loaded. */
   const loaded: Response[] = [];
 
   beforeAll(async () => {
-    dev = await DevRun.open();
+    dev = await DevCluster.open();
     browser = await openBrowser();
     page = await browser.newPage();
     page.setDefaultTimeout(TIMEOUT_MS);
@@ -33,12 +33,12 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
   });
 
   const press = (name: string): Promise<void> => page.getByRole("button", { name }).click();
-  const headline = (name: string): Promise<void> =>
+  const expectHeadline = (name: string): Promise<void> =>
     page.getByRole("heading", { name, level: 1 }).waitFor();
-  const shows = (text: string): Promise<void> => page.getByText(text).first().waitFor();
+  const expectText = (text: string): Promise<void> => page.getByText(text).first().waitFor();
 
   test(`loads less than ${CONSOLE_BYTES_MAX / 1_000} kB, all of it from its node`, async () => {
-    await headline("Healthy");
+    await expectHeadline("Healthy");
     const origins = new Set(loaded.map((response) => new URL(response.url()).origin));
     expect([...origins]).toEqual([dev.url(0)]);
     const files = loaded.filter((response) => !response.url().includes("/v1/"));
@@ -49,39 +49,39 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
   });
 
   test("lets the user store a first key, and read it after a node is killed", async () => {
-    await headline("Healthy");
+    await expectHeadline("Healthy");
     await fetch(`${dev.url(0)}/v1/kv/default/greeting`, { method: "PUT", body: "theirs" });
     await press("Save");
-    await shows("The key 'greeting' already has a value.");
+    await expectText("The key 'greeting' already has a value.");
     await page.getByLabel("Key", { exact: true }).fill("mine");
     await press("Save");
-    await shows("on 3 of 3 replicas");
+    await expectText("on 3 of 3 replicas");
     await press("Kill n3");
-    await headline("1 problem");
-    await shows("Clients can read and write all keys.");
+    await expectHeadline("1 problem");
+    await expectText("Clients can read and write all keys.");
     expect(await page.title()).toBe("Quorate: 1 problem");
     await press("Read key");
-    await shows("“Hello, world”");
+    await expectText("“Hello, world”");
   });
 
   test("reports the loss of quorum, and offers to start the stopped nodes", async () => {
     await press("Kill n2");
-    await shows("Clients cannot read or write.");
-    await shows("n2 is stopped");
-    await shows("0 of 3 nodes are ready");
+    await expectText("Clients cannot read or write.");
+    await expectText("n2 is stopped");
+    await expectText("0 of 3 nodes are ready");
     await page.getByText("No majority", { exact: true }).waitFor();
     expect(await page.getByText("Down", { exact: true }).count()).toBe(2);
     await press("Start n2");
     await press("Start n3");
-    await headline("Healthy");
+    await expectHeadline("Healthy");
   });
 
   test("when its own node is killed, links to another node that can restart it", async () => {
     await press("Kill n1");
-    await shows("n1 is not responding.");
+    await expectText("n1 is not responding.");
     await page.getByRole("link", { name: "n2" }).click();
     await press("Start n1");
-    await headline("Healthy");
+    await expectHeadline("Healthy");
     expect(page.url()).toContain(dev.url(1));
   });
 });

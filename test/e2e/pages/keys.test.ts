@@ -14,13 +14,13 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
   let cluster: Cluster;
   let browser: Browser;
   let page: Page;
-  let node = "";
+  let nodeUrl = "";
   /** Stands for the other users of the cluster. */
   let otherClient: KvClient;
 
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 3 });
-    [node = ""] = cluster.urls;
+    [nodeUrl = ""] = cluster.urls;
     otherClient = new KvClient({ endpoints: cluster.urls, timeoutMs: TIMEOUT_MS });
     await otherClient.admin.putBucket("carts", { mode: "siblings", blindWrites: "sibling" });
     await otherClient.admin.putBucket("users", { changes: "on" });
@@ -42,25 +42,25 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
   };
   const valueOf = async (bucket: string, key: string): Promise<string | undefined> =>
     (await otherClient.get(key, { bucket })).text();
-  const open = (place: string) => page.goto(`${node}/#/keys/${place}`);
+  const open = (routePath: string) => page.goto(`${nodeUrl}/#/keys/${routePath}`);
   const press = (name: string): Promise<void> =>
     page.getByRole("button", { name, exact: true }).click();
-  const follow = (name: string): Promise<void> => page.getByRole("link", { name }).click();
+  const clickLink = (name: string): Promise<void> => page.getByRole("link", { name }).click();
   const expectValue = (text: string): Promise<void> =>
     page.locator("pre", { hasText: text }).first().waitFor();
   const expectText = (text: string): Promise<void> => page.getByText(text).waitFor();
 
   it("creates a key, lists it in its folder, and deletes it", async () => {
     await open("default/");
-    await follow("New key");
+    await clickLink("New key");
     await page.getByLabel("Key", { exact: true }).fill("städte/köln/dom");
     await page.getByRole("textbox", { name: "Value" }).fill("632");
     await press("Save");
     await expectValue("632");
     await open("default/");
-    await follow("städte/ 1 key");
-    await follow("köln/ 1 key");
-    await follow("dom");
+    await clickLink("städte/ 1 key");
+    await clickLink("köln/ 1 key");
+    await clickLink("dom");
     await press("Delete");
     await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
     await expectText("This key has no value.");
@@ -134,7 +134,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
   it("keeps typed text when the user cancels navigation by Back or by a link", async () => {
     await put("default", "draft", "old");
     await open("default/");
-    await follow("draft");
+    await clickLink("draft");
     await press("Edit");
     const field = page.getByRole("textbox", { name: "Value" });
     await field.fill("much work");
@@ -151,7 +151,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     page.once("dialog", (dialog) => void dialog.accept());
     await page.evaluate("history.back()");
     await field.waitFor({ state: "detached" });
-    expect(page.url()).toBe(`${node}/#/keys/default/`);
+    expect(page.url()).toBe(`${nodeUrl}/#/keys/default/`);
   });
 
   it("keeps typed text when the bucket is changed or removed, or the token is rejected", async () => {
@@ -163,7 +163,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     await otherClient.admin.putBucket("short", { ttlSeconds: 600 });
     await page.getByText("After 10 minutes").waitFor({ state: "attached" });
     const listed = page.waitForResponse((response) => response.url().endsWith("/v1/buckets"));
-    await fetch(`${node}/v1/buckets/short`, { method: "DELETE" });
+    await fetch(`${nodeUrl}/v1/buckets/short`, { method: "DELETE" });
     await listed;
     await page.route("**/v1/nodes", (route) => route.fulfill({ status: 401 }));
     await page.getByLabel("Token").fill("second");
@@ -237,7 +237,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
 
   it("shows a bucket's changes live", async () => {
     // The feed starts at the first response, which has no visible effect on the page.
-    const first = page.waitForResponse((answer) => answer.url().includes("since=now"));
+    const first = page.waitForResponse((response) => response.url().includes("since=now"));
     await open("users/?pane=changes");
     await first;
     await expectText("No changes yet.");
@@ -248,11 +248,16 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
 
   it("has no accessibility violations", async () => {
     await put("default", "seen", '{"a": 1}');
-    for (const place of ["", "default/seen", "default/seen?pane=replicas", "users/?pane=changes"]) {
-      await open(place);
+    for (const routePath of [
+      "",
+      "default/seen",
+      "default/seen?pane=replicas",
+      "users/?pane=changes",
+    ]) {
+      await open(routePath);
       await page.getByRole("heading", { level: 1 }).waitFor({ state: "attached" });
       const found = await accessibilityViolations(page);
-      expect([place, found]).toEqual([place, []]);
+      expect([routePath, found]).toEqual([routePath, []]);
     }
   });
 });

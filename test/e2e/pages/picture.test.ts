@@ -7,7 +7,7 @@ import { openBrowser } from "../../support/browser.ts";
 import { addMirror } from "../../support/http/add-mirror.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
-import { DevRun } from "../../support/processes/dev-run.ts";
+import { DevCluster } from "../../support/processes/dev-cluster.ts";
 import { PROJECT } from "../../support/project.ts";
 
 /** The README's screenshot. `npm run pictures` regenerates it. */
@@ -18,7 +18,7 @@ const LOAD_MS = 180_000;
 
 describe.skipIf(!RENEWS || !needs("chromium"))("npm run pictures", () => {
   test("takes a screenshot of the console after client load, with a mirror and one node dead", async () => {
-    await using dev = await DevRun.open();
+    await using dev = await DevCluster.open();
     await using target = await startCluster({ nodes: 1 });
     await addMirror("default", [dev.url(0), dev.url(1)], target.urls);
     const browser = await openBrowser();

@@ -68,7 +68,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
 
   const press = (name: string | RegExp): Promise<void> =>
     page.getByRole("button", { name }).click();
-  const verdict = (title: string): Promise<void> =>
+  const expectVerdict = (title: string): Promise<void> =>
     page.getByRole("heading", { name: title, exact: true }).waitFor();
 
   const open = async (address: string): Promise<void> => {
@@ -77,7 +77,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
   };
 
   /** Expects no page errors, and no requests outside the playground's folder. */
-  const expectQuiet = (): void => {
+  const expectNoErrorsOrOutsideRequests = (): void => {
     expect(errors).toEqual([]);
     expect(requested.filter((address) => !address.startsWith(url))).toEqual([]);
   };
@@ -88,10 +88,10 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     await press("Next");
     await press("Next");
     await press("Next");
-    await verdict("Stale read");
+    await expectVerdict("Stale read");
     await press("Replay with R = W = 2");
-    await verdict("Up to date");
-    expectQuiet();
+    await expectVerdict("Up to date");
+    expectNoErrorsOrOutsideRequests();
   });
 
   it("advances one step per click, even if the clicks come faster than the steps", async () => {
@@ -100,8 +100,8 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     await page.evaluate(
       "for (let pressed = 0; pressed < 4; pressed += 1) document.querySelector('.guide .primary').click()",
     );
-    await verdict("Stale read");
-    expectQuiet();
+    await expectVerdict("Stale read");
+    expectNoErrorsOrOutsideRequests();
   });
 
   it("a copied link replays the same run", async () => {
@@ -117,7 +117,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     await page.getByText("idle").waitFor();
     expect(await page.getByRole("log").textContent()).toBe(log);
     expect(page.url()).toBe(link);
-    expectQuiet();
+    expectNoErrorsOrOutsideRequests();
   });
 
   it("has no accessibility violations", async () => {

@@ -5,14 +5,19 @@ import { LISTED_RECORD_BYTES_MAX } from "../../../src/core/listing/listed-values
 import { kvMain } from "../../support/build-of.ts";
 import { openCollector } from "../../support/collector.ts";
 import type { CollectedSpan, Collector } from "../../support/collector.ts";
-import { FORMER, formerRelease, needsFormer, RELEASE_0_5_0 } from "../../support/former/release.ts";
+import {
+  PREVIOUS_COMMIT,
+  previousRelease,
+  needsPreviousReleases,
+  RELEASE_0_5_0,
+} from "../../support/previous-release/release.ts";
 import { startCluster, waitConnected } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
 const SENSITIVE = "hunter2";
 const CALLER_SPAN = "b7ad6b7169203331";
-const STATE = `ot=th:8,vendor=${"x".repeat(256)}`;
+const TRACE_STATE = `ot=th:8,vendor=${"x".repeat(256)}`;
 const PUT = { method: "PUT", body: `${SENSITIVE}-value` };
 
 let collector: Collector;
@@ -59,7 +64,7 @@ async function send(url: string, init: RequestInit = {}, flags = "01"): Promise<
   const traceId = randomBytes(16).toString("hex");
   const headers = new Headers(init.headers);
   headers.set("traceparent", `00-${traceId}-${CALLER_SPAN}-${flags}`);
-  headers.set("tracestate", STATE);
+  headers.set("tracestate", TRACE_STATE);
   const response = await fetch(url, { ...init, headers });
   expect(response.status, await response.text()).toBeLessThan(500);
   return traceId;
@@ -86,7 +91,7 @@ async function expectPaths(traceId: string, ...paths: readonly (string | RegExp)
   await expect.poll(missing, { timeout: 20_000 }).toEqual([]);
 }
 
-const WRITE = "PUT /v1/kv/{bucket}/{key} > coordinate write";
+const WRITE_SPAN_PATH = "PUT /v1/kv/{bucket}/{key} > coordinate write";
 
 test.each([
   ["the fast path", () => PUT],
@@ -94,10 +99,10 @@ test.each([
 ])("a PUT on %s is traced from the caller to each replica's queue and fsync", async (_, init) => {
   await expectPaths(
     await send(urlOf("n1", `kv/default/${SENSITIVE}`), init()),
-    `${WRITE} > timestamp query phase > timestamp query on n1 @n1`,
-    `${WRITE} > write phase > write on n1 > fsync @n1`,
-    `${WRITE} > write phase > write on n2 > serve write > commit queue @n2`,
-    `${WRITE} > write phase > write on n3 > serve write > fsync @n3`,
+    `${WRITE_SPAN_PATH} > timestamp query phase > timestamp query on n1 @n1`,
+    `${WRITE_SPAN_PATH} > write phase > write on n1 > fsync @n1`,
+    `${WRITE_SPAN_PATH} > write phase > write on n2 > serve write > commit queue @n2`,
+    `${WRITE_SPAN_PATH} > write phase > write on n3 > serve write > fsync @n3`,
   );
 });
 
@@ -165,7 +170,7 @@ test("a request that the caller did not sample has no spans, but its log line ha
       ? sent
       : undefined;
   });
-  await expectPaths(await send(urlOf("n2", "kv/default/sampled"), PUT), `${WRITE} @n2`);
+  await expectPaths(await send(urlOf("n2", "kv/default/sampled"), PUT), `${WRITE_SPAN_PATH} @n2`);
   expect(pathsOf(traceId)).toEqual([]);
 });
 
@@ -212,7 +217,9 @@ test("read repair is traced to the stale replica's fsync", async () => {
 });
 
 test("every span from the tests above has the caller's tracestate", () => {
-  expect(new Set(collector.spans().map(({ traceState }) => traceState))).toEqual(new Set([STATE]));
+  expect(new Set(collector.spans().map(({ traceState }) => traceState))).toEqual(
+    new Set([TRACE_STATE]),
+  );
 });
 
 test("no export from the tests above contains a key or a value", () => {
@@ -220,13 +227,13 @@ test("no export from the tests above contains a key or a value", () => {
   for (const { body } of collector.exports) expect(String(body)).not.toContain(SENSITIVE);
 });
 
-describe.skipIf(!needsFormer())("in a cluster with one 0.6.0 node", () => {
+describe.skipIf(!needsPreviousReleases())("in a cluster with one 0.6.0 node", () => {
   test("a trace continues to and from that node, without its tracestate", async () => {
-    const [former, current] = [formerRelease(FORMER).main, kvMain(undefined)];
+    const [previous, current] = [previousRelease(PREVIOUS_COMMIT).main, kvMain(undefined)];
     await using mixed = await startCluster({
       nodes: 3,
       nodeEnv: () => exportingTo(collector),
-      main: (id) => (id === "n3" ? former : current),
+      main: (id) => (id === "n3" ? previous : current),
     });
     for (const [from, to] of [
       ["n1", "n3"],
@@ -234,30 +241,30 @@ describe.skipIf(!needsFormer())("in a cluster with one 0.6.0 node", () => {
     ] as const) {
       const traceId = await send(`${mixed.node(from).url}/v1/kv/default/k?w=3`, PUT);
       const served = ["n2", to].map(
-        (id) => `${WRITE} > write phase > write on ${id} > serve write @${id}`,
+        (id) => `${WRITE_SPAN_PATH} > write phase > write on ${id} > serve write @${id}`,
       );
       await expectPaths(traceId, ...served);
       const nodesWithState = collector
         .spans()
-        .filter((span) => span.traceId === traceId && span.traceState === STATE)
+        .filter((span) => span.traceId === traceId && span.traceState === TRACE_STATE)
         .map(({ attributes }) => attributes["service.instance.id"]);
       expect(new Set(nodesWithState)).toEqual(new Set(from === "n1" ? ["n1", "n2"] : []));
     }
   });
 });
 
-describe.skipIf(!needsFormer())("in a cluster with one 0.5.0 node", () => {
+describe.skipIf(!needsPreviousReleases())("in a cluster with one 0.5.0 node", () => {
   test("a traced write reaches that node without a trace context", async () => {
-    const [former, current] = [formerRelease(RELEASE_0_5_0).main, kvMain(undefined)];
+    const [previous, current] = [previousRelease(RELEASE_0_5_0).main, kvMain(undefined)];
     await using mixed = await startCluster({
       nodes: 3,
       nodeEnv: () => exportingTo(collector),
-      main: (id) => (id === "n3" ? former : current),
+      main: (id) => (id === "n3" ? previous : current),
     });
     await expectPaths(
       await send(`${mixed.node("n1").url}/v1/kv/default/k?w=3`, PUT),
-      `${WRITE} > write phase > write on n2 > serve write @n2`,
-      `${WRITE} > write phase > write on n3 @n1`,
+      `${WRITE_SPAN_PATH} > write phase > write on n2 > serve write @n2`,
+      `${WRITE_SPAN_PATH} > write phase > write on n3 @n1`,
     );
   });
 });

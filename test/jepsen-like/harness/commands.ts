@@ -3,7 +3,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { summary } from "../../../src/checker/summary.ts";
 import { REPORT_FILE } from "../../../src/harness/report/write-report.ts";
-import { reportDeadRun, reportingDeath } from "./dead-run.ts";
+import { reportCrashedRun, withCrashReport } from "./crashed-run.ts";
 import { checkRequirements, unmetRequirements } from "./doctor.ts";
 import { judge, readResults } from "./judge.ts";
 import type { Judged } from "./judge.ts";
@@ -13,7 +13,7 @@ import type { RunOptions } from "./run-options.ts";
 import { runOnce } from "./run.ts";
 
 /** Performs one run, checks it and writes the report. @returns whether the verdict is `true`. */
-export async function runAndJudge(options: RunOptions, out: string): Promise<boolean> {
+export async function runAndCheck(options: RunOptions, out: string): Promise<boolean> {
   const doctor = checkRequirements();
   const needs = needsOf(options, doctor);
   const lacks = unmetRequirements(doctor, [...needs]);
@@ -22,7 +22,7 @@ export async function runAndJudge(options: RunOptions, out: string): Promise<boo
   const began = new Date().toISOString();
   const folder = join(out, `${began.replaceAll(":", "-").replace(/\..*/, "")}-${nameOf(options)}`);
   mkdirSync(folder, { recursive: true });
-  const ran = await reportingDeath(folder, options, () => runOnce(options, needs, folder));
+  const ran = await withCrashReport(folder, options, () => runOnce(options, needs, folder));
   const judged = judge(folder, options, {
     commit: commitText(),
     began,
@@ -35,7 +35,7 @@ export async function runAndJudge(options: RunOptions, out: string): Promise<boo
 export function checkAgain(folder: string): boolean {
   const { options, commit, began, incomplete, ...ran } = readResults(folder);
   if (incomplete !== undefined) {
-    console.log(reportDeadRun(folder, options, incomplete));
+    console.log(reportCrashedRun(folder, options, incomplete));
     return false;
   }
   const { recovered, calm, exits, unread, changes, followed } = ran;
@@ -44,7 +44,7 @@ export function checkAgain(folder: string): boolean {
 }
 
 export function replay(folder: string, out: string): Promise<boolean> {
-  return runAndJudge(readResults(folder).options, out);
+  return runAndCheck(readResults(folder).options, out);
 }
 
 function printVerdict(folder: string, judged: Judged): boolean {

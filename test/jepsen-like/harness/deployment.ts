@@ -2,12 +2,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { KvClient } from "../../../src/client/client.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { kvMain } from "../../support/build-of.ts";
-import { formerRelease } from "../../support/former/release.ts";
+import { previousRelease } from "../../support/previous-release/release.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
-import { startFront } from "../../support/front/front.ts";
-import { NGINX } from "../../support/front/front-programs.ts";
+import { startProxy } from "../../support/proxy/proxy.ts";
+import { NGINX } from "../../support/proxy/proxy-programs.ts";
 import { LoopDisk } from "../nemesis/loop-disk.ts";
 import type { Links } from "../../../src/harness/links/links.ts";
 import { Network } from "../nemesis/network.ts";
@@ -17,7 +17,7 @@ import type { Need } from "../nemesis/fault.ts";
 import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
 import { addMember } from "./add-member.ts";
 import { ReleaseChooser } from "./releases.ts";
-import { CoordinatorChurn } from "./passing.ts";
+import { CoordinatorChurn } from "./coordinator-churn.ts";
 import { nodesOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
 
@@ -79,7 +79,7 @@ async function open(
 ): Promise<Omit<Deployment, typeof Symbol.asyncDispose>> {
   const ids = nodesOf(options);
   const members = ids.slice(0, options.nodes);
-  const releases = options.releases === "mixed" ? drawnReleases(members, options) : undefined;
+  const releases = options.releases === "mixed" ? randomReleases(members, options) : undefined;
   const links = await openLinks(ids, needs, closeWith);
   const passingIds = Array.from({ length: options.coordinators ?? 0 }, (_, i) => `c${i + 1}`);
   const clocks = new WallClocks([...ids, ...passingIds]);
@@ -146,13 +146,13 @@ async function open(
   };
   if (options.through === "nodes") return { ...own, clientEndpoints };
   const upstreams = nodes.slice(0, options.nodes).map(({ url }) => new URL(url).host);
-  const front = await startFront(NGINX, { upstreams });
+  const front = await startProxy(NGINX, { upstreams });
   closeWith(() => front.stop());
   return { ...own, clientEndpoints: [endpointOf(undefined, front.url)] };
 }
 
-function drawnReleases(members: readonly string[], { seed, mutant }: RunOptions): ReleaseChooser {
-  const { main: former } = formerRelease();
+function randomReleases(members: readonly string[], { seed, mutant }: RunOptions): ReleaseChooser {
+  const { main: former } = previousRelease();
   const options = { members, former, present: kvMain(mutant) };
   return new ReleaseChooser(options, new SeededRng(seed).fork("releases"));
 }

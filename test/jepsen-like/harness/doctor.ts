@@ -2,7 +2,7 @@ import { needsFsyncFaults } from "../nemesis/fsync.ts";
 import { FAULTS } from "../nemesis/faults.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { needsLoopDisks } from "../nemesis/loop-disk.ts";
-import { needsFormer } from "../../support/former/release.ts";
+import { needsPreviousReleases } from "../../support/previous-release/release.ts";
 import { needsNetwork } from "../nemesis/network.ts";
 
 /**
@@ -15,7 +15,7 @@ const PROBES: readonly (readonly [need: Need, probe: () => boolean, lacks: strin
   ["namespaces", needsNetwork, "root, network namespaces, iproute2 and nftables"],
   ["loop disks", needsLoopDisks, "root, loop devices, xfsprogs or e2fsprogs, util-linux"],
   ["strace", needsFsyncFaults, "strace, and permission to trace"],
-  ["history", needsFormer, "git, and the project's full history"],
+  ["history", needsPreviousReleases, "git, and the project's full history"],
 ];
 
 /** Probes the machine for what faults require, and leaves nothing behind. */

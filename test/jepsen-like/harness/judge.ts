@@ -27,7 +27,7 @@ import type { CompletedRun, RecordedExit } from "./run.ts";
  * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy
  * machine.
  */
-const ANSWER_NS_MAX = (TIMEOUT_MS + 1_000) * 1_000_000;
+const RESPONSE_NS_MAX = (TIMEOUT_MS + 1_000) * 1_000_000;
 
 /** What a run knew when it ended. Everything else is read from its files. */
 export interface RunFacts extends CompletedRun {
@@ -55,15 +55,15 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
     ...checkAll(history, checkersFor(history)),
     recovery(facts),
     liveness(operationsOf(history), {
-      responseLimit: ANSWER_NS_MAX,
+      responseLimit: RESPONSE_NS_MAX,
       quiescent: facts.calm === null ? [] : [facts.calm],
       excused: ["condition-unmet", "lock-held", "not-holder"],
     }),
     processHealth(eventsOf(folder, options, facts)),
-    ...(facts.followed === undefined ? [] : [followers(facts.followed)]),
+    ...(facts.followed === undefined ? [] : [checkSubscriber(facts.followed)]),
   ];
   const faults = faultsOf(folder);
-  const sometimes = sometimesOf(history, faults, facts);
+  const sometimes = requiredStatesOf(history, faults, facts);
   const neverSeen = [...sometimes].filter(([, count]) => count === 0).map(([state]) => state);
   const report = {
     name: nameOf(options),
@@ -139,7 +139,7 @@ function recovery({ recovered, unread }: RunFacts): Finding {
 }
 
 /** A subscriber's copy must match the bucket once writes have stopped. */
-function followers({ delivered, wrong }: SubscriptionResult): Finding {
+function checkSubscriber({ delivered, wrong }: SubscriptionResult): Finding {
   return {
     checker: "followers",
     verdict: wrong.length === 0 ? "true" : "false",
@@ -153,7 +153,7 @@ function operationsOf({ operations, collections = [] }: History): readonly AnyOp
 }
 
 /** States without which a run proves little. */
-function sometimesOf(
+function requiredStatesOf(
   history: History,
   faults: readonly FaultSpan[],
   { changes, followed }: RunFacts,

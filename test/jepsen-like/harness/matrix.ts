@@ -1,4 +1,4 @@
-import { runAndJudge } from "./commands.ts";
+import { runAndCheck } from "./commands.ts";
 import { checkRequirements, unmetRequirements } from "./doctor.ts";
 import { commandOf } from "./run-options.ts";
 import type { RunOptions } from "./run-options.ts";
@@ -9,7 +9,7 @@ type Row = Pick<RunOptions, "workload" | "faults" | "time"> & Partial<RunOptions
 const SMOKE_SECONDS = 60;
 const SMOKE_SHORT_SECONDS = 20;
 const UPGRADE_SECONDS = 15;
-const FOLLOWERS_SECONDS = 15;
+const SUBSCRIBER_SECONDS = 15;
 const NIGHTLY_SECONDS = 300;
 const LONG_SECONDS = 1_200;
 
@@ -25,7 +25,7 @@ const UPGRADE = {
 } as const;
 
 /** Faults that could make a subscriber miss a change. */
-const FOLLOWED = {
+const SUBSCRIBER_FAULTS = {
   faults: ["kill", "wipe", "partition"],
   join: true,
   follow: true,
@@ -33,9 +33,9 @@ const FOLLOWED = {
 } as const;
 
 /** What can happen to disks and clocks. */
-const MACHINES = ["bit-rot", "disk-full", "io-error", "wipe", "clock"] as const;
+const MACHINE_FAULTS = ["bit-rot", "disk-full", "io-error", "wipe", "clock"] as const;
 
-const NIGHTLY = lasting(NIGHTLY_SECONDS, [
+const NIGHTLY = withDuration(NIGHTLY_SECONDS, [
   { workload: "register", faults: ["partition"], nodes: 5 },
   { workload: "register", faults: ["partition", "kill", "pause"], nodes: 5 },
   { workload: "register", faults: ["kill", "power", "disk-full"] },
@@ -55,7 +55,7 @@ const NIGHTLY = lasting(NIGHTLY_SECONDS, [
   { workload: "cas-register", ...UPGRADE, join: true },
 ]);
 
-const LONG = lasting(LONG_SECONDS, [
+const LONG = withDuration(LONG_SECONDS, [
   { workload: "register", faults: ["partition", "kill", "pause", "loss", "resets"], nodes: 5 },
   { workload: "register", faults: ["power", "kill", "wipe", "clock", "slow-fsync", "io-error"] },
   { workload: "siblings", faults: ["partition", "flapping", "delay", "kill", "pause"], nodes: 5 },
@@ -69,7 +69,7 @@ export const MATRICES: ReadonlyMap<string, readonly Row[]> = new Map([
       { workload: "register", faults: ["kill", "power"], time: SMOKE_SECONDS },
       { workload: "cas-register", faults: ["partition", "kill"], time: SMOKE_SHORT_SECONDS },
       { workload: "set-in-a-key", faults: ["partition", "kill"], time: SMOKE_SHORT_SECONDS },
-      { workload: "register", faults: MACHINES, time: SMOKE_SECONDS },
+      { workload: "register", faults: MACHINE_FAULTS, time: SMOKE_SECONDS },
     ],
   ],
   [
@@ -82,10 +82,10 @@ export const MATRICES: ReadonlyMap<string, readonly Row[]> = new Map([
   ],
   [
     "followers",
-    lasting(FOLLOWERS_SECONDS, [
-      { workload: "register", ...FOLLOWED },
-      { workload: "siblings", ...FOLLOWED },
-      { workload: "cas-register", ...FOLLOWED },
+    withDuration(SUBSCRIBER_SECONDS, [
+      { workload: "register", ...SUBSCRIBER_FAULTS },
+      { workload: "siblings", ...SUBSCRIBER_FAULTS },
+      { workload: "cas-register", ...SUBSCRIBER_FAULTS },
     ]),
   ],
   ["nightly", [...NIGHTLY, ...LONG]],
@@ -132,7 +132,7 @@ export async function runMatrix(
       ...row,
       faults,
     };
-    const hasPassed = await runAndJudge(options, out).catch((error: unknown) => {
+    const hasPassed = await runAndCheck(options, out).catch((error: unknown) => {
       console.log(`BROKE OFF: ${commandOf(options)}`, error);
       return false;
     });
@@ -141,6 +141,6 @@ export async function runMatrix(
   return passed;
 }
 
-function lasting(time: number, rows: readonly Omit<Row, "time">[]): readonly Row[] {
+function withDuration(time: number, rows: readonly Omit<Row, "time">[]): readonly Row[] {
   return rows.map((row) => ({ ...row, time }));
 }

@@ -30,8 +30,8 @@ export const TIMEOUT_MS = 2_000;
  */
 const QUIESCENT_MS = 5_000;
 /** Corrupt records are repaired a few seconds after they are found. */
-const SOUND_MS_MAX = 60_000;
-const SOUND_POLL_MS = 500;
+const REPAIR_MS_MAX = 60_000;
+const REPAIR_POLL_MS = 500;
 
 /** The fraction of the fault phase that passes before the extra node joins. */
 const BEFORE_JOIN_SHARE = 0.25;
@@ -111,7 +111,7 @@ export async function runOnce(
       ? new Subscriber({ bucket, endpoints: deployment.clientEndpoints, rng: rng.fork("follower") })
       : undefined;
   const verifyAndRepair = (): Promise<boolean> =>
-    vouchesForAll(() =>
+    areAllRecordsIntact(() =>
       workload.mode === "strong"
         ? explainAll(endpoints, { bucket, keys: recorder.written })
         : listAll(endpoints, { bucket, r: n }),
@@ -159,10 +159,10 @@ function joinLater({ join }: Deployment, options: RunOptions): () => Promise<voi
 }
 
 /** Whether, within a time limit, every replica confirms that all of its records are intact. */
-async function vouchesForAll(vouch: () => Promise<boolean>): Promise<boolean> {
-  for (const until = performance.now() + SOUND_MS_MAX; performance.now() < until;) {
+async function areAllRecordsIntact(vouch: () => Promise<boolean>): Promise<boolean> {
+  for (const until = performance.now() + REPAIR_MS_MAX; performance.now() < until;) {
     if (await vouch().catch(() => false)) return true;
-    await sleep(SOUND_POLL_MS);
+    await sleep(REPAIR_POLL_MS);
   }
   return false;
 }

@@ -13,7 +13,7 @@ const BRIDGE_HOST = 254;
  */
 const SETS: readonly (Cut | "some")[] = ["everything", "connects", "some"];
 /** The packet loss, in percent, on the links in "some". */
-const LOST_OF_100 = 25;
+const LOSS_PERCENT = 25;
 
 export function needsNetwork(): boolean {
   const programs = ["ip", "nft", "nsenter"].map(needs);
@@ -144,7 +144,7 @@ export class Network implements Links, Disposable {
           type filter hook forward priority 0
           ip saddr . ip daddr @everything drop
           ip saddr . ip daddr @connects tcp flags & (syn | ack) == syn drop
-          ip saddr . ip daddr @some numgen random mod 100 < ${LOST_OF_100} drop
+          ip saddr . ip daddr @some numgen random mod 100 < ${LOSS_PERCENT} drop
         }
       }`;
     run("nft", rules);

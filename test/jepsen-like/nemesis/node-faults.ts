@@ -75,7 +75,7 @@ function shared(
  * Makes one disk lose data. Up to W − 1 of N disks may, one after another, so with W = 1 none may.
  * The next disk is touched only when the previous one is back in sync.
  */
-async function onALostDisk(
+async function diskLossFault(
   context: FaultContext,
   { what, lose }: { what: string; lose: (data: string) => Promise<unknown> },
 ): Promise<ActiveFault> {
@@ -164,7 +164,7 @@ export const NODE_FAULTS: readonly Fault[] = [
     doc: "a node restarts with an empty data directory",
     needs: [],
     begin: (context) =>
-      onALostDisk(context, {
+      diskLossFault(context, {
         what: "wiped",
         lose: (data) => rm(data, { recursive: true, force: true }),
       }),
@@ -174,7 +174,7 @@ export const NODE_FAULTS: readonly Fault[] = [
     doc: "a bit flips in each table of a node that is down",
     needs: [],
     async begin(context) {
-      const fault = await onALostDisk(context, {
+      const fault = await diskLossFault(context, {
         what: "bits flipped",
         lose: (data) => flipOneBitInEachTable(join(data, "db"), context.rng),
       });
@@ -271,7 +271,7 @@ export const NODE_FAULTS: readonly Fault[] = [
         node.expectExit();
       }
       for (const node of pair) {
-        if (await serves(node)) {
+        if (await becomesReady(node)) {
           throw new Error(
             `${node.id} serves another node's directory\n${node.log().slice(-LOG_TAIL)}`,
           );
@@ -290,7 +290,7 @@ export const NODE_FAULTS: readonly Fault[] = [
 ];
 
 /** Whether a started node becomes ready rather than exiting. */
-function serves(node: ClusterNode): Promise<boolean> {
+function becomesReady(node: ClusterNode): Promise<boolean> {
   const ended = node.ended().then(() => false);
   const ready = node.waitReady().then(() => true);
   return Promise.race([ended, ready.catch(() => ended)]);

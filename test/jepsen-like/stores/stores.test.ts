@@ -8,7 +8,7 @@ import { needsConda } from "../../support/conda-tools.ts";
 import { folderPrefix, removeFolder } from "../../support/processes/leftovers.ts";
 import { kv } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
-import { jepsen } from "../jepsen-process.ts";
+import { runJepsen } from "../jepsen-process.ts";
 import { needsNetwork, Network } from "../nemesis/network.ts";
 import { startEtcd, startRedis } from "./clusters.ts";
 import { Site } from "./site.ts";
@@ -29,7 +29,7 @@ function verdictsOf(output: string): readonly string[] {
 
 describe.skipIf(!needsNetwork() || !needsConda("etcd", "redis-server"))("other stores", () => {
   test("the same partitions find Redis' lost writes and etcd's stale serializable reads, and nothing else", () => {
-    const { status, output } = jepsen(
+    const { status, output } = runJepsen(
       scratch(),
       "stores",
       "quorate:register",
@@ -63,7 +63,14 @@ describe.skipIf(!needsNetwork() || !needsConda("etcd", "redis-server"))("other s
     const tests = ["etcd-linearizable", "redis"].flatMap((store) =>
       ["cas", "counter", "lock"].map((workload) => `${store}:${workload}`),
     );
-    const { status, output } = jepsen(scratch(), "stores", "--no-faults", "--jobs", "6", ...tests);
+    const { status, output } = runJepsen(
+      scratch(),
+      "stores",
+      "--no-faults",
+      "--jobs",
+      "6",
+      ...tests,
+    );
     expect(verdictsOf(output), output).toEqual(tests.map(() => expect.stringMatching(/ passed$/)));
     expect(status).toBe(0);
   });

@@ -48,7 +48,7 @@ export interface FaultRun {
   /** Operations that failed or got no response. An operation's node is its URL. */
   readonly failed: readonly Operation[];
   /** Violated guarantees, including reads that found nothing although every key has a value. */
-  readonly broken: readonly string[];
+  readonly violations: readonly string[];
   /**
    * Successes per second: in the slower second before the fault, and in the last second of the
    * fault.
@@ -57,7 +57,7 @@ export interface FaultRun {
   readonly lastSecond: number;
   readonly slow: readonly Operation[];
   /** Slow requests that began after the fault was detected and before it ended. */
-  readonly slowOnceKnown: readonly Operation[];
+  readonly slowAfterDetection: readonly Operation[];
 }
 
 /** Keep-alive clients through `urls`, half of them gets and half puts of 1 KiB, before, during and after a fault. */
@@ -73,10 +73,10 @@ export async function runFault(fault: Fault, urls: readonly string[]): Promise<F
   await fault.end();
   await sleep(AFTER_MS);
   await clients.stop();
-  const answered = operations.filter(({ outcome }) => outcome === "ok");
-  const secondFrom = (from: number): number => {
+  const successes = operations.filter(({ outcome }) => outcome === "ok");
+  const throughputFrom = (from: number): number => {
     const to = from + SECOND_MS;
-    const succeeded = answered.filter(({ end = 0 }) => end >= from && end < to).length;
+    const succeeded = successes.filter(({ end = 0 }) => end >= from && end < to).length;
     return (succeeded * SECOND_MS) / Math.max(1, SECOND_MS - stalls.within({ from, to }));
   };
   const slow = operations.filter(
@@ -85,13 +85,16 @@ export async function runFault(fault: Fault, urls: readonly string[]): Promise<F
   const history = { operations, replicas: [] };
   return {
     failed: operations.filter(({ outcome }) => outcome !== "ok"),
-    broken: checkAll(history, checkersFor(history)).flatMap(({ violations }) =>
+    violations: checkAll(history, checkersFor(history)).flatMap(({ violations }) =>
       violations.map(({ sentence }) => sentence),
     ),
-    before: Math.min(secondFrom(startedAt - SECOND_MS), secondFrom(startedAt - 2 * SECOND_MS)),
-    lastSecond: secondFrom(ended - SECOND_MS),
+    before: Math.min(
+      throughputFrom(startedAt - SECOND_MS),
+      throughputFrom(startedAt - 2 * SECOND_MS),
+    ),
+    lastSecond: throughputFrom(ended - SECOND_MS),
     slow,
-    slowOnceKnown: slow.filter(
+    slowAfterDetection: slow.filter(
       ({ call }) => call > startedAt + DETECTION_MS && call + SLOW_MS < ended,
     ),
   };
@@ -162,10 +165,10 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
  * node.
  */
 export function expectLimitedClientImpact(run: FaultRun): void {
-  const { failed, broken, before, lastSecond, slow, slowOnceKnown } = run;
+  const { failed, violations, before, lastSecond, slow, slowAfterDetection } = run;
   expect(new Set(failed.map(({ kind, error }) => `${kind}: ${error}`))).toEqual(new Set());
-  expect(broken).toEqual([]);
+  expect(violations).toEqual([]);
   expect(slow.length, `requests slower than ${SLOW_MS} ms`).toBeLessThanOrEqual(SLOW_MAX);
-  expect(slowOnceKnown, `slow requests ${DETECTION_MS} ms after the fault began`).toEqual([]);
+  expect(slowAfterDetection, `slow requests ${DETECTION_MS} ms after the fault began`).toEqual([]);
   expect(lastSecond, "operations in the last second").toBeGreaterThan(before / 2);
 }

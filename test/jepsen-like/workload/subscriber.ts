@@ -8,9 +8,9 @@ import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.t
 const STAY_MS_MAX = 3_000;
 const REFUSED_PAUSE_MS = 200;
 /** Values that expire while the run lasts, and the pause between two of them. */
-const BRIEF_SECONDS_MAX = 3;
-const BRIEF_PAUSE_MS = 50;
-const ANSWER_MS_MAX = 5_000;
+const TTL_SECONDS_MAX = 3;
+const TTL_WRITE_PAUSE_MS = 50;
+const RESPONSE_MS_MAX = 5_000;
 /** By then subscribers have received the last expiry. */
 const DELIVERY_MS_MAX = 30_000;
 
@@ -93,7 +93,7 @@ export class Subscriber implements Disposable {
   }
 
   async #hearRest(): Promise<void> {
-    const request = { values: true, timeoutMs: ANSWER_MS_MAX } as const;
+    const request = { values: true, timeoutMs: RESPONSE_MS_MAX } as const;
     for (let isCurrent = false; !isCurrent;) {
       const { client } = this.#next();
       const page = await client.changesPage(this.#modules.bucket, {
@@ -117,7 +117,7 @@ export class Subscriber implements Disposable {
   #take(changes: readonly ChangedValue[], cursor: string | undefined): void {
     for (const change of changes) {
       this.#deliveredCount += 1;
-      const held = change.kind === "absent" ? undefined : heldBy(change);
+      const held = change.kind === "absent" ? undefined : versionsIn(change);
       if (held === undefined) this.#copy.delete(nameOf(change));
       else this.#copy.set(nameOf(change), held);
     }
@@ -132,8 +132,8 @@ export class Subscriber implements Disposable {
   async #writeBrief(): Promise<void> {
     const { bucket, endpoints, rng } = this.#modules;
     while (!this.#ended.signal.aborted) {
-      await sleep(BRIEF_PAUSE_MS);
-      const ttlSeconds = 1 + rng.below(BRIEF_SECONDS_MAX);
+      await sleep(TTL_WRITE_PAUSE_MS);
+      const ttlSeconds = 1 + rng.below(TTL_SECONDS_MAX);
       try {
         const key = `brief-${this.#brief}`;
         await endpoints[rng.below(endpoints.length)]?.client.put(key, "v", { bucket, ttlSeconds });
@@ -148,7 +148,7 @@ export class Subscriber implements Disposable {
     const held = new Map<string, string>();
     const { client } = this.#next();
     for await (const { entries } of client.list({ bucket: this.#modules.bucket, values: true })) {
-      for (const entry of entries) held.set(nameOf(entry), heldBy(entry));
+      for (const entry of entries) held.set(nameOf(entry), versionsIn(entry));
     }
     return held;
   }
@@ -163,7 +163,7 @@ type Held =
   | { readonly kind: "siblings"; readonly siblings: readonly { readonly writeId: string }[] };
 
 /** Identifies the writes that a read returns. */
-function heldBy(held: Held): string {
+function versionsIn(held: Held): string {
   if (held.kind === "value") return held.writeId ?? "";
   const writeIds = held.siblings.map(({ writeId }) => writeId);
   return writeIds.toSorted().join(" ");

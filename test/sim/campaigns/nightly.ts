@@ -68,7 +68,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
     }
   };
   await Promise.all(Array.from({ length: jobs }, worker));
-  const total = summed(reports);
+  const total = mergeReports(reports);
   const below = signal.aborted ? [] : belowMinimums(total.counts, seeds, options.required);
   const result: NightlyResult = {
     format: 1,
@@ -86,7 +86,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
     sometimes: Object.fromEntries(total.counts),
   };
   const passed = total.done === seeds && total.failures.length === 0 && below.length === 0;
-  leave(out, result, passed);
+  writeResults(out, result, passed);
   return passed;
 }
 
@@ -106,7 +106,7 @@ interface NightlyResult {
   readonly sometimes: Readonly<Record<string, number>>;
 }
 
-function leave(out: string, result: NightlyResult, passed: boolean): void {
+function writeResults(out: string, result: NightlyResult, passed: boolean): void {
   const text = textOf(result, passed);
   const kept = result.failures.filter(({ shrunk }) => shrunk !== undefined);
   const lines = kept.map(({ shrunk }) => `${JSON.stringify(shrunk)}\n`);
@@ -157,7 +157,8 @@ function runChunk(
       // A worker that is interrupted while it starts has no signal handlers yet.
       const neverStarted = signal.aborted && killedBy !== null && killedBy !== "SIGKILL";
       resolve(
-        reportIn(file) ?? (neverStarted ? emptyReport(from) : broken({ from, seeds }, words)),
+        reportIn(file) ??
+          (neverStarted ? emptyReport(from) : crashedChunkReport({ from, seeds }, words)),
       );
     });
   });
@@ -177,7 +178,7 @@ function reportIn(file: string): ChunkReport | undefined {
  * The process exited without writing its report. This counts as a failure of the seed named in its
  * last output.
  */
-function broken({ from, seeds }: Chunk, output: string): ChunkReport {
+function crashedChunkReport({ from, seeds }: Chunk, output: string): ChunkReport {
   const seed =
     /FAILED: seed (\S+) .*unhandled rejection/.exec(output)?.[1] ??
     `${from} to ${from + seeds - 1}`;
@@ -189,7 +190,7 @@ function emptyReport(from: number): ChunkReport {
   return { from, done: 0, operations: 0, counts: {}, failures: [] };
 }
 
-function summed(reports: readonly ChunkReport[]) {
+function mergeReports(reports: readonly ChunkReport[]) {
   const counts = new Map<string, number>();
   for (const report of reports) {
     for (const [state, count] of Object.entries(report.counts)) {

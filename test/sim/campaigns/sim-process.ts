@@ -22,13 +22,13 @@ export const CAMPAIGN_FLAGS = [
 const SIM_FLAGS = [...CAMPAIGN_FLAGS, "--no-turbo-inlining"];
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
-export interface SimEnded {
+export interface SimulatorResult {
   readonly status: number;
   readonly output: string;
 }
 
 /** Runs `npm run sim -- …` in a child process, on the build of `mutant` if one is given. */
-export function sim(args: readonly string[], mutant?: string): Promise<SimEnded> {
+export function runSimulator(args: readonly string[], mutant?: string): Promise<SimulatorResult> {
   const main = join(buildOf(mutant), "test/sim/main.js");
   return new Promise((resolve) => {
     execFile(

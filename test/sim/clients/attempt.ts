@@ -11,7 +11,12 @@ import type { Operations, ReadResult } from "../../../src/ports/operations.ts";
 import type { SessionToken } from "./client.ts";
 import { identityOf } from "../../../src/harness/workload/identity.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
-import { changesSizes, hasUsualExpiry, isGuarded, isStrong } from "../scenario/scenario.ts";
+import {
+  changesQuorums,
+  mayHaveDefaultTtl,
+  hasClockGuard,
+  isStrong,
+} from "../scenario/scenario.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 import { WALL_MS } from "../world/world.ts";
 import type { World } from "../world/world.ts";
@@ -28,7 +33,7 @@ export const RESPONSE_GRACE_MS = 500;
  */
 const SKEW_MS_MIN = 5_000;
 /** While clock skew is within this limit, no node may report its clock as unsafe. */
-const AGREEING_MS = 400;
+const SAFE_SKEW_MS = 400;
 
 export interface Plan {
   readonly kind: Operation["kind"];
@@ -132,7 +137,7 @@ export function attempt(
         version: version ?? reported?.identity,
         timestamp: reported?.timestamp,
         expiresAt: reported?.expiresAt,
-        expires: plan.ttlSeconds !== undefined || hasUsualExpiry(scenario) || undefined,
+        expires: plan.ttlSeconds !== undefined || mayHaveDefaultTtl(scenario) || undefined,
         expired: reported?.expired ?? false,
         n: scenario.n,
         ...sizesOf(scenario, plan, reported),
@@ -203,7 +208,7 @@ function sizesOf(
   const { needed } = reported ?? {};
   if (kind === "get") return { r: needed ?? r, w };
   const sizes = { n: scenario.n, r, w: needed ?? w };
-  return { r: changesSizes(scenario) ? weakestR(sizes) : r, w: sizes.w };
+  return { r: changesQuorums(scenario) ? weakestR(sizes) : r, w: sizes.w };
 }
 
 function causalityOf(
@@ -231,7 +236,7 @@ function noteSkew({ sometimes }: World, timestamp: number | undefined, wallMs: n
 
 function noteGuard(world: World, { key }: Plan, { message }: KvError): void {
   const spreadMs = world.clockSpreadMs;
-  if (spreadMs >= AGREEING_MS) return;
+  if (spreadMs >= SAFE_SKEW_MS) return;
   world.liveness.violation(
     key,
     [],
@@ -292,7 +297,7 @@ async function perform(
   const { version, context } = result;
   const { timestamp } = version;
   // With the clock guard on, a TTL is not counted from a timestamp that is too far ahead.
-  const ttlSeconds = isGuarded(scenario) ? undefined : plan.ttlSeconds;
+  const ttlSeconds = hasClockGuard(scenario) ? undefined : plan.ttlSeconds;
   const expiresAt =
     ttlSeconds === undefined ? undefined : msOfTimestamp(timestamp) + ttlSeconds * 1_000;
   return {

@@ -103,7 +103,7 @@ function countBatch({ machines, sometimes }: World, sender: SupervisedMachine): 
   if (sender.clusterConfig?.layout.transfer?.stage === "moving") {
     sometimes.note("a batch was sent while partitions moved");
   }
-  if (!sender.isFormer && machines.some((it) => it.isFormer && it.isServing)) {
+  if (!sender.isPreviousRelease && machines.some((it) => it.isPreviousRelease && it.isServing)) {
     sometimes.note("a batch was sent to a node with peers of the previous release");
   }
 }

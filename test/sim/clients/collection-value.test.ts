@@ -4,17 +4,17 @@ import { expect, test } from "vitest";
 import { addAmount, addElement, elementsIn, sumOf } from "./collection-value.ts";
 
 test("adding to a set with two siblings gives their union plus the new element, without duplicates", () => {
-  const one = addElement([], "1.1");
-  const other = addElement([], "1.2");
-  expect(elementsIn([addElement([one, other], "1.3")])).toEqual(["1.1", "1.2", "1.3"]);
-  expect(elementsIn([one, one])).toEqual(["1.1"]);
+  const siblingA = addElement([], "1.1");
+  const siblingB = addElement([], "1.2");
+  expect(elementsIn([addElement([siblingA, siblingB], "1.3")])).toEqual(["1.1", "1.2", "1.3"]);
+  expect(elementsIn([siblingA, siblingA])).toEqual(["1.1"]);
 });
 
 test("a counter written from two siblings counts each client's amounts once", () => {
   const base = addAmount([], { id: "1.1", entry: "c0.0", amount: 3 });
-  const one = addAmount([base], { id: "1.2", entry: "c0.0", amount: 1 });
-  const other = addAmount([base], { id: "1.3", entry: "c1.0", amount: 2 });
-  expect(sumOf([one, other])).toBe(6);
-  expect(sumOf([addAmount([one, other], { id: "1.4", entry: "c1.0", amount: 1 })])).toBe(7);
+  const siblingA = addAmount([base], { id: "1.2", entry: "c0.0", amount: 1 });
+  const siblingB = addAmount([base], { id: "1.3", entry: "c1.0", amount: 2 });
+  expect(sumOf([siblingA, siblingB])).toBe(6);
+  expect(sumOf([addAmount([siblingA, siblingB], { id: "1.4", entry: "c1.0", amount: 1 })])).toBe(7);
   expect(sumOf([])).toBe(0);
 });

@@ -1,6 +1,6 @@
 import type { Plan } from "./attempt.ts";
 import type { Client } from "./client.ts";
-import { changesSizes } from "../scenario/scenario.ts";
+import { changesQuorums } from "../scenario/scenario.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 
 const TIMEOUTS_MS = [100, 500, 2_000, 2_000] as const;
@@ -42,7 +42,7 @@ function registerPlan(scenario: Scenario, { number, rng, ttlRng }: Client, id: s
     r: weak && !write ? 1 + rng.below(n) : r,
     w: weak && write ? 1 + rng.below(n) : w,
     // Half of the clients leave R and W to the bucket.
-    sizedByBucket: (changesSizes(scenario) && !weak && number % 2 === 0) || undefined,
+    sizedByBucket: (changesQuorums(scenario) && !weak && number % 2 === 0) || undefined,
     durability: rng.fraction() < asyncShare ? "async" : "sync",
     timeoutMs: scenario.loneFaults === true ? LONG_TIMEOUT_MS : timeoutMs(rng),
     attempt: 1,

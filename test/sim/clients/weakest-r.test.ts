@@ -4,21 +4,22 @@ import type { Operation } from "../../../src/checker/history.ts";
 import { queriesFrom } from "../../../src/checker/indexed/version-history.ts";
 import { weakestR } from "./weakest-r.ts";
 
-const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
+const oneTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
 /** The smallest W of an earlier write that this write is certain to be ordered after. Higher is a weaker guarantee. */
-const assumed = (n: number, r: number, w: number): number => queriesFrom({ n, r, w } as Operation);
+const requiredEarlierW = (n: number, r: number, w: number): number =>
+  queriesFrom({ n, r, w } as Operation);
 
-test.for(upTo(7))(
+test.for(oneTo(7))(
   "with N = %i, weakestR gives the weakest guarantee of any R at or above the requested one",
   (n) => {
-    for (const r of upTo(n)) {
-      for (const w of upTo(n)) {
-        const possible = upTo(n).filter((other) => other >= r);
-        const weakest = Math.max(...possible.map((other) => assumed(n, other, w)));
-        expect({ r, w, least: assumed(n, weakestR({ n, r, w }), w) }).toEqual({
+    for (const r of oneTo(n)) {
+      for (const w of oneTo(n)) {
+        const possibleRs = oneTo(n).filter((other) => other >= r);
+        const weakest = Math.max(...possibleRs.map((other) => requiredEarlierW(n, other, w)));
+        expect({ r, w, requiredW: requiredEarlierW(n, weakestR({ n, r, w }), w) }).toEqual({
           r,
           w,
-          least: weakest,
+          requiredW: weakest,
         });
       }
     }

@@ -18,7 +18,7 @@ const BURST_MS_MAX = 6_000;
 const FINISH_MS_MAX = 10_000;
 /** After that, a healthy cluster must collect the tombstones within this time. */
 const COLLECT_MS_MAX = 120_000;
-const LOOK_EVERY_MS = 250;
+const POLL_MS = 250;
 
 /** Runs the clients of a counter or lock workload in bursts. Between two bursts, tombstones may be collected. */
 export class Coordination {
@@ -119,7 +119,7 @@ export class Coordination {
     const until = time.now() + ms;
     while (!(await succeeds())) {
       if (time.now() >= until) return false;
-      await this.#world.pause(LOOK_EVERY_MS);
+      await this.#world.pause(POLL_MS);
     }
     return true;
   }

@@ -10,12 +10,15 @@ export const CLOCKS: readonly Schedule[] = [
   {
     name: "a coordinator whose clock is behind does not return an expired value",
     catches: ["expiry-by-local-clock"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({ wallOffsetsMs: [-10_000, 0, 0] });
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(b, key, "for a second", { ttlSeconds: 1, w: 3 }));
       const early = await cluster.run(stage.get(a, key));
-      stage.expect(!early.expired && valueIn(early) !== undefined, "The value is readable before it expires.");
+      stage.expect(
+        !early.expired && valueIn(early) !== undefined,
+        "The value is readable before it expires.",
+      );
       await stage.advance(2_000);
       const late = await cluster.run(stage.get(a, key));
       stage.expect(late.expired, "A sees from another replica's clock that the value has expired.");
@@ -25,8 +28,8 @@ export const CLOCKS: readonly Schedule[] = [
   {
     // D is not a replica of the key, so it learns A's clock only from A's response.
     name: "a read that fetches records in a second round still honours expiry by the first replica's clock",
-    catches: ["clock-of-first-replica-forgotten"],
-    play: async () => {
+    catches: ["expiry-ignores-first-replica-clock"],
+    run: async () => {
       const stage = await Stage.open({ nodes: 4, wallOffsetsMs: [10_000, 0, 0, 0] });
       const { cluster, a, b, c, key } = stage;
       const missed = stage.hold({ kind: "write", leg: "request", to: b.id });
@@ -42,7 +45,7 @@ export const CLOCKS: readonly Schedule[] = [
   {
     name: "a node whose clock jumped stops coordinating until it is corrected, but still serves as a replica",
     catches: ["clock-guard-off"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({
         options: { clockOffsetMaxMs: 500, heartbeatEveryMs: HEARTBEAT_MS },
       });

@@ -23,11 +23,11 @@ const SETTLED_MS = 15_000;
 export const CONFIG_CHANGES: readonly Schedule[] = [
   {
     name: "a configuration change that a majority accepted survives if its proposer dies before announcing it",
-    catches: ["accepted-document-ignored", "vote-forgotten-at-restart"],
-    play: async () => {
+    catches: ["accepted-config-ignored", "vote-lost-at-restart"],
+    run: async () => {
       const stage = await openWithVoters();
       const { cluster, a, b, c } = stage;
-      await decideUnheard(stage);
+      await decideThenKillProposer(stage);
       b.kill();
       await cluster.run(b.start());
       const after = await retryBucketChange(stage, c, { ttlSeconds: 7 });
@@ -39,15 +39,15 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
   },
   {
     name: "a member that lost its disk cannot vote on a configuration that it may already have voted on",
-    catches: ["vote-of-another-directory"],
-    play: async () => {
+    catches: ["wiped-member-votes"],
+    run: async () => {
       const stage = await openWithVoters();
       const { cluster, a, b, c } = stage;
-      await decideUnheard(stage);
+      await decideThenKillProposer(stage);
       b.kill();
       b.disk = new MemoryDisk();
       await cluster.run(b.start());
-      const early = await changed(stage, c, { ttlSeconds: 7 });
+      const early = await tryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(
         early === undefined,
         "No change succeeds while A, which alone has the decision, is down.",
@@ -61,12 +61,12 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
   },
   {
     name: "a partitioned member cannot change the configuration",
-    catches: ["document-decided-by-one"],
-    play: async () => {
+    catches: ["config-decided-by-one-vote"],
+    run: async () => {
       const stage = await openWithVoters();
       const { cluster, a, b, c } = stage;
       cluster.cut([a], [b, c]);
-      const alone = await changed(stage, a, { ttlSeconds: 7 });
+      const alone = await tryBucketChange(stage, a, { ttlSeconds: 7 });
       stage.expect(alone === undefined, "The isolated member's change fails.");
       await retryBucketChange(stage, b, { r: 3 });
       cluster.heal([a], [b, c]);
@@ -76,8 +76,8 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
   },
   {
     name: "a member that missed a change of R and W does not read with the old quorum",
-    catches: ["acts-without-the-right", "change-counts-at-once"],
-    play: async () => {
+    catches: ["config-lease-ignored", "config-change-skips-lease-wait"],
+    run: async () => {
       const stage = await openWithVoters({ bucket: { r: 1, w: 3 } });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "old"));
@@ -107,7 +107,7 @@ export async function openWithVoters(options: VirtualClusterOptions = {}): Promi
 }
 
 /** A and B accept R=3, and A dies while it is the only node that uses the new configuration. */
-async function decideUnheard(stage: Stage): Promise<void> {
+async function decideThenKillProposer(stage: Stage): Promise<void> {
   const { a, c } = stage;
   stage.hold({ kind: "document", ask: "take", from: a.id }).drop();
   stage.hold({ kind: "document", ask: "accept", from: a.id, to: c.id }).drop();
@@ -121,7 +121,7 @@ function put(properties: Partial<BucketProperties>) {
 }
 
 /** @returns undefined if, as far as the node knows, the change was not applied */
-async function changed(
+async function tryBucketChange(
   { cluster }: Stage,
   node: VirtualNode,
   properties: Partial<BucketProperties>,
@@ -140,7 +140,7 @@ export async function retryBucketChange(
   properties: Partial<BucketProperties>,
 ): Promise<ClusterConfig | undefined> {
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-    const clusterConfig = await changed(stage, node, properties);
+    const clusterConfig = await tryBucketChange(stage, node, properties);
     if (clusterConfig !== undefined) return clusterConfig;
   }
   stage.expect(false, `${JSON.stringify(properties)} succeeds with two members.`);

@@ -4,7 +4,7 @@ import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
 /** Longer than a member assumes that it is in sync when no peer reports otherwise. */
-const BELIEVED_MS = 3_000;
+const ASSUMED_IN_SYNC_MS = 3_000;
 
 /**
  * Schedules with D, a coordinator-only node: no member waits for it, and it must not mislead any.
@@ -12,8 +12,8 @@ const BELIEVED_MS = 3_000;
 export const COORDINATORS: readonly Schedule[] = [
   {
     name: "a delayed read repair from a coordinator-only node does not resurrect a key after tombstone GC",
-    catches: ["coordinator-revives-the-forgotten"],
-    play: async () => {
+    catches: ["coordinator-resurrects-deleted-key"],
+    run: async () => {
       const stage = await Stage.open({ options: FAST_GC });
       const { cluster, b, c, key } = stage;
       const d = await cluster.coordinator();
@@ -34,7 +34,7 @@ export const COORDINATORS: readonly Schedule[] = [
   {
     name: "a coordinator-only node that missed a change of R and W does not read with the old quorum",
     catches: ["coordinators-not-waited-for"],
-    play: async () => {
+    run: async () => {
       const stage = await openWithVoters({ bucket: { r: 1, w: 3 } });
       const { cluster, a, b, key } = stage;
       const d = await cluster.coordinator();
@@ -52,8 +52,8 @@ export const COORDINATORS: readonly Schedule[] = [
   },
   {
     name: "a coordinator-only node does not count a rolled-back member that no peer has verified",
-    catches: ["coordinator-believes-the-unheard"],
-    play: async () => {
+    catches: ["coordinator-trusts-unverified-disk"],
+    run: async () => {
       const stage = await openWithVoters();
       const { cluster, a, b, c, key } = stage;
       const d = await cluster.coordinator();
@@ -66,7 +66,7 @@ export const COORDINATORS: readonly Schedule[] = [
       a.disk = older;
       cluster.cut([a], [b, c]);
       await cluster.run(a.start());
-      await stage.advance(BELIEVED_MS);
+      await stage.advance(ASSUMED_IN_SYNC_MS);
       stage.expect(d.isConnectedTo(a) && d.isConnectedTo(c), "D reaches two of three members.");
       await cluster.run(stage.get(d, key, { timeoutMs: 500 }));
       cluster.heal([a], [b, c]);

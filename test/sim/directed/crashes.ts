@@ -7,8 +7,8 @@ export const CRASHES: readonly Schedule[] = [
   {
     // The coordinator is not a replica, so its clock lease is its only record of the first write.
     name: "after a power loss, a coordinator writes with a new actor id and higher timestamps",
-    catches: ["actor-not-renewed", "lease-forgotten"],
-    play: async () => {
+    catches: ["actor-not-renewed", "clock-lease-lost-at-restart"],
+    run: async () => {
       const stage = await Stage.open({ nodes: 4 });
       const { cluster, a, b, c, key } = stage;
       const x = cluster.node(4);
@@ -42,7 +42,7 @@ export const CRASHES: readonly Schedule[] = [
   {
     name: "a write whose fsync fails has an unknown outcome, and stays readable if it survives the restart",
     catches: ["storage-error-as-refusal"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "1"));
@@ -76,7 +76,7 @@ export const CRASHES: readonly Schedule[] = [
     // the node resyncs from the others before the loss is visible.
     name: "a write that two nodes acknowledge after recovering from full disks survives a power loss on both",
     catches: ["full-disk-not-reopened", "actor-not-renewed-after-full-disk"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({ options: { diskFreeBytesMin: 1_048_576 } });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "1"));

@@ -21,8 +21,8 @@ export class Hold {
   readonly #pending: (() => void)[] = [];
   #state: "holding" | "released" | "dropping" = "holding";
 
-  constructor(which: MessageFilter) {
-    this.#filter = which;
+  constructor(filter: MessageFilter) {
+    this.#filter = filter;
   }
 
   /** How many are held back. */
@@ -44,7 +44,7 @@ export class Hold {
   /** The messages held back arrive now, and later ones travel as usual. */
   release(): void {
     this.#state = "released";
-    for (const letGo of this.#pending.splice(0)) letGo();
+    for (const deliver of this.#pending.splice(0)) deliver();
   }
 
   /** The messages held back never arrive, and neither do later ones that match, until {@link release}. */
@@ -55,16 +55,17 @@ export class Hold {
 
   #matches({ leg, from, to, request }: Message): boolean {
     if (leg !== "request" && leg !== "response") return false;
-    const which = this.#filter;
-    if (which.leg !== undefined && which.leg !== leg) return false;
-    if (!isAmong(from, which.from) || !isAmong(to, which.to)) return false;
+    const filter = this.#filter;
+    if (filter.leg !== undefined && filter.leg !== leg) return false;
+    if (!isAmong(from, filter.from) || !isAmong(to, filter.to)) return false;
     const decoded = decodeRequest(request).request;
     const step = decoded.kind === "document" ? decoded.question.ask : undefined;
-    return isAmong(decoded.kind, which.kind) && (which.ask === undefined || which.ask === step);
+    return isAmong(decoded.kind, filter.kind) && (filter.ask === undefined || filter.ask === step);
   }
 }
 
-function isAmong<T extends string>(one: T, which: T | readonly T[] | undefined): boolean {
-  if (which === undefined || typeof which === "string") return which === undefined || which === one;
-  return which.includes(one);
+function isAmong<T extends string>(one: T, filter: T | readonly T[] | undefined): boolean {
+  if (filter === undefined || typeof filter === "string")
+    return filter === undefined || filter === one;
+  return filter.includes(one);
 }

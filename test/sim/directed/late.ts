@@ -7,8 +7,8 @@ import { Stage, valueIn } from "./stage.ts";
 export const LATE: readonly Schedule[] = [
   {
     name: "a write message that arrives after a newer write was acknowledged changes nothing",
-    catches: ["replica-keeps-the-older"],
-    play: async () => {
+    catches: ["merge-keeps-older-version"],
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       const late = stage.hold({ kind: "write", leg: "request", from: a.id, to: [b.id, c.id] });
@@ -29,7 +29,7 @@ export const LATE: readonly Schedule[] = [
   {
     name: "a coordinator paused past its deadline in the timestamp query phase does not overwrite a newer write",
     catches: ["deadline-ignored"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "before"));
@@ -58,15 +58,15 @@ export const LATE: readonly Schedule[] = [
   {
     name: "a replica refuses a write whose deadline passed while it waited for the disk",
     catches: ["deadline-ignored"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       const other = `${key} of another batch`;
       await cluster.run(stage.put(a, key, "before"));
       await stage.advance(1_000);
-      let goOn: () => void = () => {};
+      let unblockDisk: () => void = () => {};
       const stuck = new Promise<void>((resolve) => {
-        goOn = resolve;
+        unblockDisk = resolve;
       });
       b.disk.pause = (work) => (work === "sync" ? stuck : Promise.resolve());
       const first = stage.put(a, other, "occupies the disk of B", { w: 3, timeoutMs: 5_000 });
@@ -75,7 +75,7 @@ export const LATE: readonly Schedule[] = [
       const result = await cluster.run(stage.put(a, key, "too late", { timeoutMs: 300 }));
       stage.expect(result.outcome === "unknown", "The write times out with an unknown outcome.");
       await stage.advance(100);
-      goOn();
+      unblockDisk();
       await stage.advance(1_000);
       stage.expect(
         b.record(key)?.version.writeId !== "too-late",
@@ -90,8 +90,8 @@ export const LATE: readonly Schedule[] = [
     // The coordinator is not a replica. A missed the newer write and is slow, so a hedged request
     // goes to C.
     name: "a hedged read goes to another replica, not to the slow one again",
-    catches: ["spare-counts-one-node-twice"],
-    play: async () => {
+    catches: ["hedge-counts-one-node-twice"],
+    run: async () => {
       const stage = await Stage.open({ nodes: 4 });
       const { cluster } = stage;
       const [a, b, c, x] = [1, 2, 3, 4].map((number) => cluster.node(number)) as [
@@ -110,10 +110,15 @@ export const LATE: readonly Schedule[] = [
       // list order.
       await stage.advance(2_000);
       stage.hold({ kind: ["read", "digest"], leg: "request", from: x.id, to: b.id });
-      const ofA = stage.hold({ kind: ["read", "digest"], leg: "response", from: a.id, to: x.id });
+      const responsesOfA = stage.hold({
+        kind: ["read", "digest"],
+        leg: "response",
+        from: a.id,
+        to: x.id,
+      });
       const read = stage.get(x, key, { timeoutMs: 1_000 });
       await stage.advance(500);
-      ofA.release();
+      responsesOfA.release();
       const found = valueIn(await cluster.run(read));
       stage.expect(found === "newer", "The read returns the newer value, from C.");
       return stage.end();

@@ -9,14 +9,14 @@ import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
 /** Unanswered requests time out before any node suspects a peer. */
-const SOON_MS = 50;
+const SHORT_TIMEOUT_MS = 50;
 
 /** Schedules in which the layout changes, or nodes disagree about it. */
 export const LAYOUTS: readonly Schedule[] = [
   {
     name: "during a rebalance, a read returns a value only once enough replicas of the new layout have it",
-    catches: ["write-back-of-usual-size"],
-    play: async () => {
+    catches: ["repair-quorum-not-enlarged"],
+    run: async () => {
       const stage = await Stage.open({ options: { requestTimeoutMaxMs: 1_000 } });
       const { cluster } = stage;
       const joining = await cluster.join();
@@ -25,13 +25,19 @@ export const LAYOUTS: readonly Schedule[] = [
       // No node then learns that the joining node is ready for the next stage.
       const heartbeats = stage.hold({ kind: "heartbeat", from: joining.id });
       const writes = stage.hold({ kind: "write", leg: "request", from: leaving.id });
-      const put = stage.put(leaving, key, "1", { timeoutMs: SOON_MS });
-      stage.expect((await cluster.run(put)).outcome !== "ok", "The write reaches only one replica.");
+      const put = stage.put(leaving, key, "1", { timeoutMs: SHORT_TIMEOUT_MS });
+      stage.expect(
+        (await cluster.run(put)).outcome !== "ok",
+        "The write reaches only one replica.",
+      );
       writes.drop();
       const repairs = stage.hold({ kind: "repair", leg: "request", to: [two.id, joining.id] });
-      await cluster.run(stage.get(leaving, key, { timeoutMs: SOON_MS }));
+      await cluster.run(stage.get(leaving, key, { timeoutMs: SHORT_TIMEOUT_MS }));
       repairs.drop();
-      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "The rebalance is still in progress.");
+      stage.expect(
+        joining.clusterConfig.layout.transfer !== undefined,
+        "The rebalance is still in progress.",
+      );
       heartbeats.release();
       await cluster.untilRebalanced();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: one.id }).drop();
@@ -41,8 +47,8 @@ export const LAYOUTS: readonly Schedule[] = [
   },
   {
     name: "during a rebalance, a write is acknowledged only once enough replicas of the new layout have it",
-    catches: ["writes-of-usual-size"],
-    play: async () => {
+    catches: ["write-quorum-not-enlarged"],
+    run: async () => {
       const stage = await Stage.open({ options: { requestTimeoutMaxMs: 1_000 } });
       const { cluster } = stage;
       const joining = await cluster.join();
@@ -50,9 +56,12 @@ export const LAYOUTS: readonly Schedule[] = [
       const [one, two] = staying;
       const heartbeats = stage.hold({ kind: "heartbeat", from: joining.id });
       const writes = stage.hold({ kind: "write", leg: "request", to: [one.id, two.id] });
-      await cluster.run(stage.put(leaving, key, "1", { timeoutMs: SOON_MS }));
+      await cluster.run(stage.put(leaving, key, "1", { timeoutMs: SHORT_TIMEOUT_MS }));
       writes.drop();
-      stage.expect(joining.clusterConfig.layout.transfer !== undefined, "The rebalance is still in progress.");
+      stage.expect(
+        joining.clusterConfig.layout.transfer !== undefined,
+        "The rebalance is still in progress.",
+      );
       heartbeats.release();
       await cluster.untilRebalanced();
       stage.hold({ kind: ["read", "digest"], leg: "request", to: joining.id }).drop();
@@ -62,8 +71,8 @@ export const LAYOUTS: readonly Schedule[] = [
   },
   {
     name: "during a rebalance, a stale replica and a joining replica do not form a read quorum",
-    catches: ["reads-of-usual-size"],
-    play: async () => {
+    catches: ["read-quorum-not-enlarged"],
+    run: async () => {
       const stage = await Stage.open({ options: { requestTimeoutMaxMs: 1_000 } });
       const { cluster } = stage;
       const joining = cluster.machine();
@@ -79,7 +88,7 @@ export const LAYOUTS: readonly Schedule[] = [
       stage.hold({ kind: "scan", from: joining.id });
       await cluster.run(cluster.node(1).change(addition));
       await cluster.time.runUntil(() => one.clusterConfig.layout.transfer?.stage === "moving");
-      await stage.advance(SOON_MS);
+      await stage.advance(SHORT_TIMEOUT_MS);
       const late = stage.hold({
         kind: ["read", "digest"],
         leg: "request",
@@ -96,7 +105,7 @@ export const LAYOUTS: readonly Schedule[] = [
     // two of the three.
     name: "a node with a different layout cannot reach a write quorum",
     catches: ["epoch-ignored"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({ nodes: 4, bucket: { n: 3, r: 2, w: 2 } });
       const { cluster, a, b, c, key } = stage;
       const d = cluster.node(4);
@@ -145,12 +154,12 @@ function keyMovingTo(
   to: readonly Member[],
 ): MovingKey {
   const next = new Layout({ number: 1, members: to });
-  const founders = cluster.nodes.filter((node) => node !== joining);
+  const originalNodes = cluster.nodes.filter((node) => node !== joining);
   for (let i = 0; i < 1_000; i++) {
     const key = `key-${i}`;
-    const list = next.preferenceList(partitionOfRecordKey(addressOf(key)), founders.length);
-    const [leaving, ...others] = founders.filter(({ id }) => !list.includes(id));
-    const [one, two] = founders.filter((node) => node !== leaving);
+    const list = next.preferenceList(partitionOfRecordKey(addressOf(key)), originalNodes.length);
+    const [leaving, ...others] = originalNodes.filter(({ id }) => !list.includes(id));
+    const [one, two] = originalNodes.filter((node) => node !== leaving);
     if (leaving !== undefined && others.length === 0 && one && two) {
       return { key, leaving, staying: [one, two] };
     }

@@ -5,7 +5,7 @@ import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
 /** A resync starts only after the longest request could have ended, so keep requests short. */
-const SHORT = { requestTimeoutMaxMs: 2_000 } as const;
+const SHORT_REQUESTS = { requestTimeoutMaxMs: 2_000 } as const;
 
 /** Writes the value so that only A and B have it, and C never gets it. */
 async function putWithoutC(stage: Stage, value: string): Promise<void> {
@@ -18,7 +18,7 @@ async function putWithoutC(stage: Stage, value: string): Promise<void> {
  * Expects that A, which lost the value, resyncs it: without B, a read can get the value only from
  * A.
  */
-async function expectCopied(stage: Stage, value: string): Promise<void> {
+async function expectResynced(stage: Stage, value: string): Promise<void> {
   const { cluster, a, b, c, key } = stage;
   await cluster.untilConnected();
   await stage.until(() => a.isInSync, "A resyncs from B and C.");
@@ -32,9 +32,9 @@ async function expectCopied(stage: Stage, value: string): Promise<void> {
 export const LOST_DIRECTORIES: readonly Schedule[] = [
   {
     name: "a wiped replica does not count towards a read quorum until it has resynced",
-    catches: ["resynchronising-node-answers"],
-    play: async () => {
-      const stage = await Stage.open({ options: SHORT });
+    catches: ["reads-served-during-resync"],
+    run: async () => {
+      const stage = await Stage.open({ options: SHORT_REQUESTS });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       await putWithoutC(stage, "2");
@@ -46,7 +46,10 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.time.runUntil(() => a.isConnectedTo(c) && c.isConnectedTo(a));
       await stage.advance(2_000);
       const result = await cluster.run(stage.get(c, key));
-      stage.expect(result.outcome !== "ok", "The read fails, because neither A nor C has the last write.");
+      stage.expect(
+        result.outcome !== "ok",
+        "The read fails, because neither A nor C has the last write.",
+      );
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
       await stage.until(() => a.isInSync, "A resyncs once all nodes are reachable.");
@@ -56,9 +59,9 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
   },
   {
     name: "peers detect a rolled-back data directory, and its node resyncs",
-    catches: ["rolled-back-directory-believed"],
-    play: async () => {
-      const stage = await Stage.open({ options: SHORT });
+    catches: ["disk-rollback-undetected"],
+    run: async () => {
+      const stage = await Stage.open({ options: SHORT_REQUESTS });
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       const older = a.disk.copy();
@@ -68,15 +71,15 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       a.kill();
       a.disk = older;
       await cluster.run(a.start());
-      await expectCopied(stage, "2");
+      await expectResynced(stage, "2");
       return stage.end();
     },
   },
   {
     name: "peers detect a rolled-back data directory even after they have restarted",
-    catches: ["peer-memory-forgotten"],
-    play: async () => {
-      const stage = await Stage.open({ options: SHORT });
+    catches: ["peer-disk-state-lost-at-restart"],
+    run: async () => {
+      const stage = await Stage.open({ options: SHORT_REQUESTS });
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       const older = a.disk.copy();
@@ -86,15 +89,15 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       for (const node of cluster.nodes) node.kill();
       a.disk = older;
       for (const node of cluster.nodes) await cluster.run(node.start());
-      await expectCopied(stage, "2");
+      await expectResynced(stage, "2");
       return stage.end();
     },
   },
   {
     name: "a node with a salvaged data directory resyncs the record that it lost",
     catches: ["salvage-without-resync"],
-    play: async () => {
-      const stage = await Stage.open({ options: SHORT });
+    run: async () => {
+      const stage = await Stage.open({ options: SHORT_REQUESTS });
       const { cluster, a, key } = stage;
       await putWithoutC(stage, "1");
       await stage.advance(10_000);
@@ -107,15 +110,15 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       stage.expect(lost === 1, "The salvage drops the corrupt record.");
       await Promise.all([from.close(), to.close()]);
       await cluster.run(a.start());
-      await expectCopied(stage, "1");
+      await expectResynced(stage, "1");
       return stage.end();
     },
   },
   {
     // B loses the newer of two writes, and then the older one arrives there. A has the older one alone.
     name: "a replica with a corrupt record does not serve an older write that arrives later",
-    catches: ["quarantine-counts"],
-    play: async () => {
+    catches: ["quarantined-record-served"],
+    run: async () => {
       const stage = await Stage.open({ options: { recordCacheBytes: 0 } });
       const { cluster, a, b, c, key } = stage;
       const toB = stage.hold({ kind: "write", leg: "request", from: a.id, to: b.id });
@@ -132,7 +135,10 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       stage.expect(read.outcome !== "ok", "The read fails, because B's record is quarantined.");
       cluster.heal([c], [a, b]);
       await cluster.untilConnected();
-      stage.expect(valueIn(await cluster.run(stage.get(a, key))) === "newer", "A read returns the newer value, from C.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(a, key))) === "newer",
+        "A read returns the newer value, from C.",
+      );
       await stage.advance(40_000);
       return stage.end();
     },
@@ -141,9 +147,9 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     // A can dial C, but C cannot dial A. So C responds to A's requests, but cannot report A's
     // directory history.
     name: "a rolled-back node does not count a peer that has not yet verified its data directory",
-    catches: ["peers-counted-before-their-word"],
-    play: async () => {
-      const stage = await Stage.open({ options: SHORT });
+    catches: ["peer-counted-before-heartbeat"],
+    run: async () => {
+      const stage = await Stage.open({ options: SHORT_REQUESTS });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       const older = a.disk.copy();
@@ -156,7 +162,10 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(a.start());
       await stage.advance(5_000);
       const result = await cluster.run(stage.get(a, key));
-      stage.expect(result.outcome !== "ok", "The read fails, because C has not verified A's data directory.");
+      stage.expect(
+        result.outcome !== "ok",
+        "The read fails, because C has not verified A's data directory.",
+      );
       cluster.network.heal(c.id, a.id);
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
@@ -168,7 +177,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
   {
     name: "a record corrupted during its write is not repaired from replicas that lack the write",
     catches: ["repair-before-writes-ended"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({ options: { recordCacheBytes: 0 } });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
@@ -198,9 +207,9 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
   },
   {
     name: "a corrupt record is not repaired while only one of the two other replicas is reachable",
-    catches: ["repair-from-one"],
-    play: async () => {
-      const stage = await Stage.open({ options: { ...SHORT, recordCacheBytes: 0 } });
+    catches: ["repair-from-one-replica"],
+    run: async () => {
+      const stage = await Stage.open({ options: { ...SHORT_REQUESTS, recordCacheBytes: 0 } });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "1", { w: 3 }));
       await putWithoutC(stage, "2");
@@ -210,10 +219,16 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(stage.get(a, key, { r: 1, timeoutMs: 300 }));
       await stage.advance(5_000);
       const read = await cluster.run(stage.get(c, key));
-      stage.expect(read.outcome !== "ok", "The read fails, because A cannot be repaired from C alone.");
+      stage.expect(
+        read.outcome !== "ok",
+        "The read fails, because A cannot be repaired from C alone.",
+      );
       cluster.heal([b], [a, c]);
       await cluster.untilConnected();
-      stage.expect(valueIn(await cluster.run(stage.get(c, key))) === "2", "A read returns 2, from B.");
+      stage.expect(
+        valueIn(await cluster.run(stage.get(c, key))) === "2",
+        "A read returns 2, from B.",
+      );
       await stage.advance(10_000);
       return stage.end();
     },

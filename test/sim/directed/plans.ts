@@ -12,21 +12,21 @@ import type { Schedule } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
 
 const TRANSFER_MS_MAX = 60_000;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /** Schedules in which a rebalance moves data that only some replicas store. */
 export const PLANS: readonly Schedule[] = [
   {
     name: "when N decreases, the remaining replicas copy the writes that only the other replicas acknowledged",
-    catches: ["n-falls-without-a-copy"],
-    play: async () => {
+    catches: ["n-lowered-without-transfer"],
+    run: async () => {
       const stage = await openWithVoters({ bucket: { r: 3, w: 1 } });
       const { cluster, a, b, c } = stage;
       const key = cluster.keyOf(b, c, a);
       const writes = stage.hold({ kind: "write", leg: "request", from: a.id });
       await cluster.run(stage.put(a, key, "1"));
       writes.drop();
-      await make(stage, a, { sizes: new Map([[DEFAULT_BUCKET, { n: 2 }]]) });
+      await rebalance(stage, a, { sizes: new Map([[DEFAULT_BUCKET, { n: 2 }]]) });
       stage.expect(
         cluster.replicaIdsOf(key).join() === [b.id, c.id].join(),
         "A is no longer a replica of the key.",
@@ -37,13 +37,13 @@ export const PLANS: readonly Schedule[] = [
   },
   {
     name: "the removal of a dead member completes without waiting for its data",
-    catches: ["dead-members-copied-from"],
-    play: async () => {
+    catches: ["transfer-waits-for-dead-member"],
+    run: async () => {
       const stage = await openWithVoters({ nodes: 4 });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "1"));
       c.kill();
-      await make(stage, a, { dead: [c.id] });
+      await rebalance(stage, a, { dead: [c.id] });
       await cluster.run(stage.get(b, key));
       stage.expect(
         !cluster.replicaIdsOf(key).includes(c.id),
@@ -55,11 +55,15 @@ export const PLANS: readonly Schedule[] = [
 ];
 
 /** Submits the plan and waits for the rebalance to complete. */
-async function make(stage: Stage, node: VirtualNode, plan: Partial<PlanChange>): Promise<void> {
+async function rebalance(
+  stage: Stage,
+  node: VirtualNode,
+  plan: Partial<PlanChange>,
+): Promise<void> {
   const { cluster } = stage;
   await cluster.run(node.change({ ...NO_PLAN, ...plan }));
-  for (let ms = 0; ms < TRANSFER_MS_MAX && node.clusterConfig.layout.transfer; ms += LOOK_MS) {
-    await stage.advance(LOOK_MS);
+  for (let ms = 0; ms < TRANSFER_MS_MAX && node.clusterConfig.layout.transfer; ms += POLL_MS) {
+    await stage.advance(POLL_MS);
   }
   stage.expect(node.clusterConfig.layout.transfer === undefined, "The transfer completes.");
 }
@@ -78,7 +82,7 @@ export const DRAINS: readonly Schedule[] = [
   {
     name: "a rebalance does not copy data while a member reports a write in flight under the old layout",
     catches: ["running-operations-ignored"],
-    play: async () => {
+    run: async () => {
       const stage = await openWithVoters({ nodes: 4 });
       return writeAcrossJoin(stage, { writer: stage.cluster.node(4) });
     },
@@ -86,7 +90,7 @@ export const DRAINS: readonly Schedule[] = [
   {
     name: "a rebalance waits for the maximum request timeout if a member does not respond",
     catches: ["silent-member-not-waited-for"],
-    play: async () => {
+    run: async () => {
       const stage = await openWithVoters({ nodes: 4 });
       const writer = stage.cluster.node(4);
       const silence: MessageFilter = { kind: ["heartbeat", "document"], from: writer.id };
@@ -96,7 +100,7 @@ export const DRAINS: readonly Schedule[] = [
   {
     name: "a transfer waits for a silent coordinator-only node, also after its lease has expired",
     catches: ["coordinator-operations-ignored"],
-    play: async () => {
+    run: async () => {
       const stage = await openWithVoters({ nodes: 4 });
       const writer = await stage.cluster.coordinator();
       await stage.advance(CATCH_UP_MS);
@@ -108,8 +112,8 @@ export const DRAINS: readonly Schedule[] = [
   },
   {
     name: "a write coordinated by a removed member cannot be acknowledged and then lost in the next rebalance",
-    catches: ["removed-member-still-heard"],
-    play: async () => {
+    catches: ["removed-member-still-writes"],
+    run: async () => {
       const stage = await openWithVoters({ nodes: 4 });
       const { cluster, a } = stage;
       const writer = cluster.node(4);
@@ -120,7 +124,7 @@ export const DRAINS: readonly Schedule[] = [
   },
 ];
 
-interface Circumstances {
+interface DelayedWriteOptions {
   /** Coordinates the write, and is no replica of its key. */
   readonly writer: VirtualNode;
   /** Held back while the write is delayed. */
@@ -135,7 +139,7 @@ interface Circumstances {
  */
 async function writeAcrossJoin(
   stage: Stage,
-  { writer, silence, isLeaving = false }: Circumstances,
+  { writer, silence, isLeaving = false }: DelayedWriteOptions,
 ): ReturnType<Stage["end"]> {
   const { cluster, a } = stage;
   const joining = cluster.machine();

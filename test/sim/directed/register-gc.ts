@@ -16,7 +16,7 @@ function untilCollected(stage: Stage): Promise<void> {
 }
 
 /** A restarts on a disk from before the delete, after all replicas have collected the register. */
-async function playRollback(
+async function runRollback(
   between: (stage: Stage) => Promise<void> = () => Promise.resolve(),
 ): Promise<readonly Finding[]> {
   const stage = await open();
@@ -44,7 +44,7 @@ export const REGISTER_GC: readonly Schedule[] = [
   {
     name: "a ballot that was promised before a register was collected is rejected afterwards",
     catches: ["ballots-not-fenced"],
-    play: async () => {
+    run: async () => {
       const stage = await open(4);
       const { cluster, a, key } = stage;
       const d = cluster.node(4);
@@ -72,7 +72,7 @@ export const REGISTER_GC: readonly Schedule[] = [
   {
     name: "a register is kept while a replica that has the value cannot be repaired",
     catches: ["registers-not-compared"],
-    play: async () => {
+    run: async () => {
       const stage = await open();
       const { cluster, a, c, key } = stage;
       await cluster.run(stage.put(a, key, "value"));
@@ -97,7 +97,7 @@ export const REGISTER_GC: readonly Schedule[] = [
   {
     name: "the first version after a collected one has a higher timestamp, although the clock was set back",
     catches: ["first-version-below-its-ballot"],
-    play: async () => {
+    run: async () => {
       const stage = await open();
       const { cluster, a, b, key } = stage;
       await stage.advance(10_000);
@@ -116,13 +116,13 @@ export const REGISTER_GC: readonly Schedule[] = [
   {
     name: "a rolled-back data directory does not resurrect a strong key after tombstone GC",
     catches: ["resync-keeps-collected-register"],
-    play: () => playRollback(),
+    run: () => runRollback(),
   },
   {
     name: "a rolled-back data directory does not resurrect a collected strong key for which its peers hold only a Paxos promise",
     catches: ["promise-hides-collected-register"],
-    play: () =>
-      playRollback(async (stage) => {
+    run: () =>
+      runRollback(async (stage) => {
         const { cluster, b, c, key } = stage;
         // Both promise, but neither proposes anything without the response of the other.
         const promises = stage.hold({ kind: "promise", leg: "response" });

@@ -11,7 +11,7 @@ const TIMEOUT_MS = 10_000;
  * older, then gets a request from B, whose clock is behind. A then continues with C's earlier
  * promise.
  */
-async function playTwoThatFollow(
+async function raceConditionalWrites(
   between: (stage: Stage) => Promise<void> = () => Promise.resolve(),
 ): Promise<readonly Finding[]> {
   const stage = await Stage.open({ bucket: BUCKET, wallOffsetsMs: [0, -10_000] });
@@ -31,9 +31,9 @@ async function playTwoThatFollow(
   // This write gives A a clock lease, so that it can number the next proposal without its disk.
   await cluster.run(stage.put(a, other, "other"));
   cluster.cut([a], [b]);
-  let open = (): void => {};
+  let unblockDisk = (): void => {};
   const gate = new Promise<void>((resolve) => {
-    open = resolve;
+    unblockDisk = resolve;
   });
   a.disk.pause = (work) => (work === "getMany" ? Promise.resolve() : gate);
   const request = { timeoutMs: TIMEOUT_MS };
@@ -42,7 +42,7 @@ async function playTwoThatFollow(
   await between(stage);
   const byB = stage.replace(b, key, { value: "first", by: "b", timestamp }, request);
   stage.expect((await cluster.run(byB)).outcome === "ok", "B's write succeeds with C's vote.");
-  open();
+  unblockDisk();
   a.disk.pause = () => Promise.resolve();
   stage.expect(
     (await cluster.run(byA)).code === "condition-unmet",
@@ -58,13 +58,13 @@ export const REGISTERS: readonly Schedule[] = [
   {
     name: "only one of two writes conditional on the same version succeeds if the later one has the lower ballot",
     catches: ["lower-ballot-promised"],
-    play: () => playTwoThatFollow(),
+    run: () => raceConditionalWrites(),
   },
   {
     name: "only one of two writes conditional on the same version succeeds if their shared acceptor loses power",
     catches: ["promise-not-synced"],
-    play: () =>
-      playTwoThatFollow(async (stage) => {
+    run: () =>
+      raceConditionalWrites(async (stage) => {
         const { cluster, a, b, c } = stage;
         c.losePower();
         await cluster.run(c.start());
@@ -77,8 +77,8 @@ export const REGISTERS: readonly Schedule[] = [
   },
   {
     name: "a wiped replica does not count towards a majority until it has resynced",
-    catches: ["lost-directory-votes"],
-    play: async () => {
+    catches: ["wiped-replica-votes"],
+    run: async () => {
       const stage = await Stage.open({ bucket: BUCKET });
       const { cluster, a, b, c, key } = stage;
       const { timestamp } = await cluster.run(stage.put(a, key, "first"));

@@ -9,7 +9,7 @@ export const REPAIR: readonly Schedule[] = [
     // A has 2, B and C have 1; a read of {A, B} may return 2 only when a read of {B, C} will too.
     name: "a read does not return a version held by one replica until read repair has copied it",
     catches: ["no-write-back", "write-back-waits-for-one"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, c, key } = stage;
       await cluster.run(stage.put(a, key, "1"));
@@ -34,7 +34,7 @@ export const REPAIR: readonly Schedule[] = [
     // for it.
     name: "a read waits for the acknowledgement of its read repair",
     catches: ["no-write-back", "write-back-waits-for-one"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "1"));
@@ -46,10 +46,10 @@ export const REPAIR: readonly Schedule[] = [
       writes.release();
       const first = stage.get(a, key, { timeoutMs: 1_000 });
       await stage.until(() => acks.count === 2, "The read writes back to B and C.");
-      let answered = false;
-      void first.then(() => (answered = true));
+      let hasReturned = false;
+      void first.then(() => (hasReturned = true));
       await stage.advance(100);
-      stage.expect(!answered, "A read waits for the acknowledgement of its write-back.");
+      stage.expect(!hasReturned, "A read waits for the acknowledgement of its write-back.");
       acks.release();
       stage.expect(
         valueIn(await cluster.run(first)) === "2",
@@ -62,16 +62,16 @@ export const REPAIR: readonly Schedule[] = [
     // A has a tombstone, B has nothing, and C has an older value. The outcome of both writes is
     // unknown.
     name: "a read distinguishes a tombstone from a missing record, and repairs it",
-    catches: ["digest-takes-tombstones-for-absence"],
-    play: async () => {
+    catches: ["digest-ignores-tombstones"],
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, c, key } = stage;
-      const ofC = stage.hold({ kind: "write", leg: "request", from: c.id });
+      const writesFromC = stage.hold({ kind: "write", leg: "request", from: c.id });
       await cluster.run(stage.put(c, key, "older", { timeoutMs: 200 }));
-      ofC.drop();
-      const ofA = stage.hold({ kind: "write", leg: "request", from: a.id });
+      writesFromC.drop();
+      const writesFromA = stage.hold({ kind: "write", leg: "request", from: a.id });
       await cluster.run(stage.delete(a, key, { timeoutMs: 200 }));
-      ofA.drop();
+      writesFromA.drop();
       stage.hold({ kind: ["read", "digest"], leg: "request", from: a.id, to: c.id });
       stage.hold({ kind: ["read", "digest"], leg: "request", from: c.id, to: a.id });
       stage.hold({ kind: "repair", leg: "request", from: a.id, to: c.id });
@@ -92,7 +92,7 @@ export const TREES: readonly Schedule[] = [
   {
     name: "trees are rebuilt after a power loss that undid a write but kept a later one",
     catches: ["stale-tree-trusted"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(b, key, "lost", { w: 3, durability: "async" }));
@@ -108,7 +108,7 @@ export const TREES: readonly Schedule[] = [
   {
     name: "a replica whose tree wrongly includes a tombstone gets it before it is collected",
     catches: ["tombstone-collected-on-equal-trees"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({ options: FAST_GC });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "value", { w: 3 }));

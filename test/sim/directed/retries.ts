@@ -12,8 +12,8 @@ export const RETRIES: readonly Schedule[] = [
     // No replica in the query quorum has seen the first attempt, so the second may become a new
     // version.
     name: "a delayed first attempt does not overwrite a write that followed its retry",
-    catches: ["replica-keeps-the-older"],
-    play: async () => {
+    catches: ["merge-keeps-older-version"],
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "before"));
@@ -23,10 +23,10 @@ export const RETRIES: readonly Schedule[] = [
       const first = stage.put(a, key, "tried twice", { writeId, timeoutMs: 300 });
       await cluster.run(first);
       // A itself stores the first attempt; the retry queries B and C.
-      const away = stage.hold({ kind: "timestamp", to: a.id });
-      const again = stage.put(b, key, "tried twice", { writeId, attempt: 2 });
-      stage.expect((await cluster.run(again)).outcome === "ok", "The retry reaches W.");
-      away.release();
+      const queriesToA = stage.hold({ kind: "timestamp", to: a.id });
+      const retry = stage.put(b, key, "tried twice", { writeId, attempt: 2 });
+      stage.expect((await cluster.run(retry)).outcome === "ok", "The retry reaches W.");
+      queriesToA.release();
       await cluster.run(stage.put(c, key, "after"));
       held.release();
       await stage.advance(100);
@@ -41,14 +41,14 @@ export const RETRIES: readonly Schedule[] = [
   {
     name: "a retry of an acknowledged write does not overwrite a later write",
     catches: ["write-id-ignored"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       const first = await cluster.run(stage.put(a, key, "first"));
       await cluster.run(stage.put(b, key, "second"));
-      const again = await cluster.run(stage.put(c, key, "first", { attempt: 2 }));
+      const retry = await cluster.run(stage.put(c, key, "first", { attempt: 2 }));
       stage.expect(
-        again.timestamp === first.timestamp,
+        retry.timestamp === first.timestamp,
         "The retry returns the timestamp of the first attempt.",
       );
       const read = await cluster.run(stage.get(b, key));
@@ -60,7 +60,7 @@ export const RETRIES: readonly Schedule[] = [
     // Only A has the first attempt. B learns of it from A, and must make sure that W replicas hold it.
     name: "a retry of a write that reached one replica is acknowledged only once W replicas have it",
     catches: ["known-write-not-replicated"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "before"));
@@ -70,14 +70,14 @@ export const RETRIES: readonly Schedule[] = [
       stage.expect(first.outcome === "unknown", "A alone holds the first attempt.");
       writes.drop();
       const repairs = stage.hold({ kind: ["write", "repair"], leg: "request", from: b.id });
-      const again = stage.put(b, key, "again", { attempt: 2 });
+      const retry = stage.put(b, key, "again", { attempt: 2 });
       await stage.advance(100);
       stage.hold({ kind: ["read", "digest"], to: a.id });
       // This get queries B and C. Whatever it finds, the retry must not be acknowledged while only
       // A has the write.
       await cluster.run(stage.get(c, key));
       repairs.release();
-      const result = await cluster.run(again);
+      const result = await cluster.run(retry);
       stage.expect(
         result.outcome === "ok" && result.timestamp === first.timestamp,
         "The retry succeeds with the version of the first attempt.",
@@ -91,8 +91,8 @@ export const RETRIES: readonly Schedule[] = [
   },
   {
     name: "a write id that was used for other content is refused, and changes nothing",
-    catches: ["other-content-acknowledged"],
-    play: async () => {
+    catches: ["reused-write-id-accepted"],
+    run: async () => {
       const stage = await Stage.open();
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(a, key, "first"));
@@ -110,7 +110,7 @@ export const RETRIES: readonly Schedule[] = [
   {
     name: "if the replicas reject one key of a batch, only that key fails, and a retry of the batch writes it",
     catches: ["group-write-counts-messages"],
-    play: async () => {
+    run: async () => {
       // Each replica has room for the first key of the group only.
       const stage = await Stage.open({ options: { commitQueueMax: 1 } });
       const { cluster, a, b } = stage;

@@ -9,5 +9,5 @@ export interface Schedule {
   readonly name: string;
   /** Mutants of `test/support/mutants/table.ts`. */
   readonly catches: readonly string[];
-  readonly play: () => Promise<readonly Finding[]>;
+  readonly run: () => Promise<readonly Finding[]>;
 }

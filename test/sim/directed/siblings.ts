@@ -16,7 +16,7 @@ function open(
 }
 
 /** Blind writes make siblings, which shortens the scripts. */
-const BESIDE = { blindWrites: "sibling" } as const;
+const KEEP_BLIND_WRITES = { blindWrites: "sibling" } as const;
 
 /** A creates a version that B and C acknowledge, and loses power before its own disk has it. */
 async function writeThenLosePower(stage: Stage, value: string): Promise<void> {
@@ -44,9 +44,9 @@ export const SIBLINGS: readonly Schedule[] = [
     // Riak's kv679_dataloss: versions that a node creates after data loss must not be mistaken for
     // the lost ones.
     name: "siblings: a replica that lost its copy of a key writes with a new actor id",
-    catches: ["actor-not-renewed", "dots-counted-by-the-record"],
-    play: async () => {
-      const stage = await open(BESIDE);
+    catches: ["actor-not-renewed", "dots-reused-after-data-loss"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES);
       const { cluster, a, b, c, key } = stage;
       await writeThenLosePower(stage, "bob");
       await cluster.run(stage.put(a, key, "jon"));
@@ -61,9 +61,9 @@ export const SIBLINGS: readonly Schedule[] = [
   {
     // kv679_dataloss_fb and _fb2: others hold older and newer versions, and hand them over in a hostile order.
     name: "siblings: a delayed write from a replica that lost data supersedes no concurrent version",
-    catches: ["dots-counted-by-the-record"],
-    play: async () => {
-      const stage = await open(BESIDE);
+    catches: ["dots-reused-after-data-loss"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES);
       const { cluster, a, b, c, key } = stage;
       await writeThenLosePower(stage, "bob");
       const fromB = stage.hold({ kind: "write", leg: "request", from: b.id });
@@ -83,19 +83,19 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: a replica that failed to store a version that it sent out writes with a new actor id",
-    catches: ["refused-by-own-disk-is-nothing"],
-    play: async () => {
-      const stage = await open(BESIDE, { options: { recordCacheBytes: 0 } });
+    catches: ["actor-kept-after-local-write-error"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES, { options: { recordCacheBytes: 0 } });
       const { cluster, a, b, c, key } = stage;
-      const usual = cluster.deliveryPolicy;
+      const defaultPolicy = cluster.deliveryPolicy;
       cluster.deliveryPolicy = (message) => {
         // By then A's own copy is on its way to the disk, where the record that it supersedes is read first.
         if (cluster.requests.at(-1)?.kind === "write")
           a.disk.fail("getMany", { key: addressOf(key) });
-        return usual(message);
+        return defaultPolicy(message);
       };
       const bob = await cluster.run(stage.put(a, key, "bob"));
-      cluster.deliveryPolicy = usual;
+      cluster.deliveryPolicy = defaultPolicy;
       stage.expect(bob.outcome === "ok", "B and C acknowledge the write.");
       await stage.advance(50);
       stage.expect(a.siblings(key) === undefined, "A has failed to store the version.");
@@ -109,9 +109,9 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: if a full disk rejects a new actor id, no write is acknowledged until the database is reopened",
-    catches: ["new-name-past-the-queue"],
-    play: async () => {
-      const stage = await open(BESIDE, { options: { recordCacheBytes: 0 } });
+    catches: ["actor-renewal-skips-commit-queue"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES, { options: { recordCacheBytes: 0 } });
       const { cluster, a, b, c, key } = stage;
       const full = { kind: "no-space" } as const;
       for (const node of [a, b]) {
@@ -132,9 +132,9 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: a replica that missed a version receives it with the same actor's next write",
-    catches: ["new-version-alone"],
-    play: async () => {
-      const stage = await open(BESIDE);
+    catches: ["version-replicated-without-siblings"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES);
       const { cluster, a, b, c, key } = stage;
       const toB = stage.hold({ kind: "write", leg: "request", from: a.id, to: b.id });
       await cluster.run(stage.put(a, key, "1"));
@@ -150,9 +150,9 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: a write and its retry that were stored as two versions are read as one, and supersede no other sibling",
-    catches: ["fold-discards"],
-    play: async () => {
-      const stage = await open(BESIDE);
+    catches: ["deduplication-drops-siblings"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES);
       const { cluster, a, b, c, key } = stage;
       const writes = stage.hold({ kind: "write", leg: "request", from: a.id });
       await cluster.run(stage.put(a, key, "other", { w: 1 }));
@@ -160,10 +160,10 @@ export const SIBLINGS: readonly Schedule[] = [
       const first = await cluster.run(stage.put(a, key, "twice", { writeId, timeoutMs: 300 }));
       stage.expect(first.outcome === "unknown", "A alone holds the first attempt.");
       // A knows the first attempt, so it must not be queried.
-      const away = stage.hold({ kind: "timestamp", to: a.id });
+      const queriesToA = stage.hold({ kind: "timestamp", to: a.id });
       const again = await cluster.run(stage.put(b, key, "twice", { writeId, attempt: 2 }));
       stage.expect(again.outcome === "ok", "The retry succeeds through B.");
-      away.release();
+      queriesToA.release();
       writes.release();
       const read = await cluster.run(stage.get(c, key, { r: 3 }));
       stage.expect(
@@ -179,21 +179,21 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: an undetected reuse of a write id with other content keeps both versions",
-    catches: ["one-id-one-version"],
-    play: async () => {
-      const stage = await open(BESIDE);
+    catches: ["siblings-merged-by-write-id"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES);
       const { cluster, a, b, c, key } = stage;
       const writes = stage.hold({ kind: "write", leg: "request", from: a.id });
       const writeId = writeIdOf("used-twice");
       await cluster.run(stage.put(a, key, "one", { writeId, w: 1 }));
       // A knows the write id, so it must not be queried.
-      const away = stage.hold({ kind: "timestamp", to: a.id });
+      const queriesToA = stage.hold({ kind: "timestamp", to: a.id });
       const again = await cluster.run(stage.put(b, key, "another", { writeId }));
       stage.expect(
         again.outcome === "ok",
         "The write succeeds, because no queried replica knows its id.",
       );
-      away.release();
+      queriesToA.release();
       writes.release();
       const read = await cluster.run(stage.get(c, key, { r: 3 }));
       stage.expect(valuesIn(read) === "another,one", "A read returns both versions.");
@@ -203,7 +203,7 @@ export const SIBLINGS: readonly Schedule[] = [
   {
     name: "siblings: a retry of an acknowledged write does not overwrite a later write",
     catches: ["sequencer-ignores-write-id"],
-    play: async () => {
+    run: async () => {
       const stage = await open();
       const { cluster, a, b, c, key } = stage;
       const first = await cluster.run(stage.put(a, key, "first"));
@@ -220,8 +220,8 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: a blind write supersedes an acknowledged version that its coordinator missed",
-    catches: ["blind-write-sees-own-disk-alone"],
-    play: async () => {
+    catches: ["blind-write-uses-local-context"],
+    run: async () => {
       const stage = await open();
       const { cluster, a, b, c, key } = stage;
       const toC = stage.hold({ kind: "write", leg: "request", from: a.id, to: c.id });
@@ -236,8 +236,8 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: a context of another key is refused, and supersedes nothing",
-    catches: ["context-of-any-key"],
-    play: async () => {
+    catches: ["context-of-other-key-accepted"],
+    run: async () => {
       const stage = await open();
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(a, key, "here"));
@@ -250,8 +250,8 @@ export const SIBLINGS: readonly Schedule[] = [
   {
     name: "siblings: the context of a write covers nothing that its writer has not seen",
     catches: ["context-of-a-write-covers-too-much"],
-    play: async () => {
-      const stage = await open(BESIDE);
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES);
       const { cluster, a, c, key } = stage;
       await cluster.run(stage.put(a, key, "theirs"));
       const mine = await cluster.run(stage.put(a, key, "mine"));
@@ -267,8 +267,8 @@ export const SIBLINGS: readonly Schedule[] = [
   {
     name: "siblings: at the sibling limit, another sibling is rejected and a merging write is accepted",
     catches: ["siblings-max-ignored"],
-    play: async () => {
-      const stage = await open({ ...BESIDE, siblingsMax: 2 });
+    run: async () => {
+      const stage = await open({ ...KEEP_BLIND_WRITES, siblingsMax: 2 });
       const { cluster, a, b, key } = stage;
       for (const value of ["1", "2"]) await cluster.run(stage.put(a, key, value, { w: 3 }));
       const over = await cluster.run(stage.put(b, key, "3"));
@@ -281,9 +281,9 @@ export const SIBLINGS: readonly Schedule[] = [
   },
   {
     name: "siblings: a delete removes only the versions in its context",
-    catches: ["deletes-take-nothing"],
-    play: async () => {
-      const stage = await open(BESIDE);
+    catches: ["delete-keeps-seen-siblings"],
+    run: async () => {
+      const stage = await open(KEEP_BLIND_WRITES);
       const { cluster, a, b, c, key } = stage;
       const { context } = await cluster.run(stage.put(a, key, "1"));
       await cluster.run(stage.put(b, key, "2"));
@@ -302,7 +302,7 @@ export const SIBLINGS: readonly Schedule[] = [
     // Riak's sibling_explosion: without dots, every round would add a sibling.
     name: "siblings: two clients that are always one write behind make two siblings and no more",
     catches: ["contexts-cover-all-or-nothing"],
-    play: async () => {
+    run: async () => {
       const stage = await open();
       const { cluster, a, key } = stage;
       const contexts: (string | undefined)[] = [undefined, undefined];
@@ -323,7 +323,7 @@ export const SIBLINGS: readonly Schedule[] = [
   {
     name: "siblings: ten clients that read, merge and write a set lose no element across a network partition",
     catches: ["context-ignored"],
-    play: async () => {
+    run: async () => {
       const stage = await open();
       const { cluster, a, b, c, key } = stage;
       const clients = Array.from({ length: 10 }, (_, number) => number);

@@ -32,7 +32,7 @@ import type { MessageFilter } from "./hold.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 
 /** Longer than any operation may take: what has not happened by then never will. */
-const REST_MS = 10_000;
+const SETTLE_MS = 10_000;
 /** Keeps connections open while their messages are held back. */
 const NO_PEER_TIMEOUT = { peerSilenceMs: 600_000 } as const;
 
@@ -86,8 +86,8 @@ export class Stage {
   }
 
   /** Holds back these messages from now on, overriding any earlier hold. */
-  hold(which: MessageFilter): Hold {
-    const hold = new Hold(which);
+  hold(filter: MessageFilter): Hold {
+    const hold = new Hold(filter);
     this.#holds.unshift(hold);
     return hold;
   }
@@ -97,11 +97,11 @@ export class Stage {
   }
 
   /** Advances time until the condition holds. If it never does, an expectation fails. */
-  async until(condition: () => boolean, sentence: string): Promise<void> {
-    for (let passedMs = 0; passedMs < REST_MS && !condition(); passedMs += LATENCY_MS) {
+  async until(condition: () => boolean, expectation: string): Promise<void> {
+    for (let passedMs = 0; passedMs < SETTLE_MS && !condition(); passedMs += LATENCY_MS) {
       await this.advance(LATENCY_MS);
     }
-    this.expect(condition(), sentence);
+    this.expect(condition(), expectation);
   }
 
   /** Writes the value. The default write id is the value with hyphens for spaces. */
@@ -163,15 +163,16 @@ export class Stage {
     });
   }
 
-  expect(condition: boolean, sentence: string): void {
+  expect(condition: boolean, expectation: string): void {
     this.#expectations.examine();
-    if (!condition) this.#expectations.violation("", [], () => `Expectation failed: ${sentence}`);
+    if (!condition)
+      this.#expectations.violation("", [], () => `Expectation failed: ${expectation}`);
   }
 
   /** Releases everything that is held back, reads every key at R = N through every node, and returns the verdicts. */
   async end(): Promise<readonly Finding[]> {
     for (const hold of this.#holds) hold.release();
-    await this.advance(REST_MS);
+    await this.advance(SETTLE_MS);
     // A plan may have changed it.
     const n = this.cluster.node(1).clusterConfig.buckets.get(DEFAULT_BUCKET)?.n ?? this.#n;
     for (const key of this.#keys) {
@@ -182,10 +183,10 @@ export class Stage {
         if (this.#isStrong) await this.cluster.errorOf(node.delete(key, { condition: REPAIR }));
       }
     }
-    await this.advance(REST_MS);
+    await this.advance(SETTLE_MS);
     const history = { operations: this.#operations, replicas: this.#replicas(), n };
-    const ofRegisters = this.#isStrong ? STRONG_CHECKERS : LWW_CHECKERS;
-    const checkers = this.#keepsSiblings ? SIBLINGS_CHECKERS : ofRegisters;
+    const registerCheckers = this.#isStrong ? STRONG_CHECKERS : LWW_CHECKERS;
+    const checkers = this.#keepsSiblings ? SIBLINGS_CHECKERS : registerCheckers;
     return [...checkAll(history, checkers), this.#expectations.finding()];
   }
 

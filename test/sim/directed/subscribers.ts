@@ -1,7 +1,7 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { hasCode } from "../../../src/core/errors.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
-import { FeedSubscriber } from "../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../support/virtual/feed-subscriber.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
@@ -14,30 +14,30 @@ const FAST_GC = {
   requestTimeoutMaxMs: 2_000,
 } as const;
 
-interface Followed {
+interface Subscription {
   readonly stage: Stage;
-  readonly copy: FeedSubscriber;
+  readonly subscriber: FeedSubscriber;
 }
 
 /** A subscriber that has received the value "1", which all replicas store. */
-async function followed(
+async function openWithSubscriber(
   antiEntropyEveryMs: number = FAST_GC.antiEntropyEveryMs,
-): Promise<Followed> {
+): Promise<Subscription> {
   const stage = await Stage.open({ options: { ...FAST_GC, antiEntropyEveryMs } });
   const { a, cluster, key } = stage;
-  const on = {
+  const enableFeed = {
     kind: "put",
     name: DEFAULT_BUCKET,
     properties: { changes: "on" },
     expect: "any",
   } as const;
-  await cluster.run(a.change(on));
-  const copy = new FeedSubscriber(cluster);
+  await cluster.run(a.change(enableFeed));
+  const subscriber = new FeedSubscriber(cluster);
   await cluster.run(stage.put(a, key, "1", { w: 3 }));
   await stage.advance(10_000);
-  await copy.follow([a]);
-  stage.expect(copy.values.get(key) === "1", "The subscriber received the existing value.");
-  return { stage, copy };
+  await subscriber.follow([a]);
+  stage.expect(subscriber.values.get(key) === "1", "The subscriber received the existing value.");
+  return { stage, subscriber };
 }
 
 async function replaceDisk({ cluster }: Stage, node: VirtualNode): Promise<void> {
@@ -50,37 +50,37 @@ async function replaceDisk({ cluster }: Stage, node: VirtualNode): Promise<void>
 
 /** A subscriber that is reported as caught up must have received the last write. */
 async function expectDelivered(
-  { stage, copy }: Followed,
+  { stage, subscriber }: Subscription,
   by: VirtualNode,
   value: string,
 ): Promise<void> {
   try {
-    await copy.follow([by]);
+    await subscriber.follow([by]);
   } catch (error) {
     if (hasCode(error, "read-unavailable")) return;
     throw error;
   }
-  stage.expect(copy.values.get(stage.key) === value, `The subscriber received ${value}.`);
+  stage.expect(subscriber.values.get(stage.key) === value, `The subscriber received ${value}.`);
 }
 
 /** Schedules in which a subscriber could permanently miss the last change of a key. */
 export const SUBSCRIBERS: readonly Schedule[] = [
   {
     name: "a subscriber misses no change if its cursor refers to a replaced data directory",
-    catches: ["position-in-another-directory"],
-    play: async () => {
-      const { stage, copy } = await followed();
+    catches: ["feed-position-of-lost-disk-accepted"],
+    run: async () => {
+      const { stage, subscriber } = await openWithSubscriber();
       const { a, b, c, cluster, key } = stage;
       const others = Array.from({ length: 5 }, (_, at) => `other-${at}`);
       for (const other of others) await cluster.run(stage.put(a, other, "1", { w: 3 }));
       await stage.advance(10_000);
-      await copy.follow([a]);
+      await subscriber.follow([a]);
       await replaceDisk(stage, a);
       const toC = stage.hold({ kind: ["write", "repair"], leg: "request", to: c.id });
       await cluster.run(stage.put(a, key, "2"));
       for (const other of [...others, ...others]) await cluster.run(stage.put(a, other, "2"));
       cluster.cut([b], [a, c]);
-      await expectDelivered({ stage, copy }, c, "2");
+      await expectDelivered({ stage, subscriber }, c, "2");
       toC.release();
       cluster.heal([b], [a, c]);
       return stage.end();
@@ -89,29 +89,29 @@ export const SUBSCRIBERS: readonly Schedule[] = [
   {
     name: "a subscriber misses no change that the reachable replicas received by resync",
     catches: ["copies-not-logged"],
-    play: async () => {
-      const { stage, copy } = await followed();
+    run: async () => {
+      const { stage, subscriber } = await openWithSubscriber();
       const { a, b, c, cluster, key } = stage;
       const toC = stage.hold({ kind: ["write", "repair"], leg: "request", to: c.id });
       await cluster.run(stage.put(a, key, "2"));
       toC.release();
       for (const node of [b, c]) await replaceDisk(stage, node);
       cluster.cut([a], [b, c]);
-      await expectDelivered({ stage, copy }, c, "2");
+      await expectDelivered({ stage, subscriber }, c, "2");
       cluster.heal([a], [b, c]);
       return stage.end();
     },
   },
   {
     name: "a subscriber is not reported as caught up if too few members responded",
-    catches: ["changes-of-too-few-members"],
-    play: async () => {
-      const { stage, copy } = await followed();
+    catches: ["feed-quorum-too-small"],
+    run: async () => {
+      const { stage, subscriber } = await openWithSubscriber();
       const { a, b, c, cluster, key } = stage;
       const toC = stage.hold({ kind: ["write", "repair"], leg: "request", to: c.id });
       await cluster.run(stage.put(a, key, "2"));
       const fromC = stage.hold({ kind: "log", leg: "request", from: c.id, to: [a.id, b.id] });
-      await expectDelivered({ stage, copy }, c, "2");
+      await expectDelivered({ stage, subscriber }, c, "2");
       fromC.release();
       toC.release();
       return stage.end();
@@ -119,15 +119,15 @@ export const SUBSCRIBERS: readonly Schedule[] = [
   },
   {
     name: "a delivered change survives the loss of the only replica that had received it",
-    catches: ["changes-unsettled"],
-    play: async () => {
+    catches: ["feed-delivers-unreplicated-write"],
+    run: async () => {
       // Anti-entropy must not replicate the delete before the feed does.
-      const { stage, copy } = await followed(3_600_000);
+      const { stage, subscriber } = await openWithSubscriber(3_600_000);
       const { a, b, c, cluster, key } = stage;
       stage.hold({ kind: ["write", "repair"], leg: "request", from: a.id, to: [b.id, c.id] });
       await cluster.run(stage.delete(a, key));
-      await copy.follow([b]);
-      stage.expect(!copy.values.has(key), "The subscriber received the delete.");
+      await subscriber.follow([b]);
+      stage.expect(!subscriber.values.has(key), "The subscriber received the delete.");
       await replaceDisk(stage, a);
       const read = await cluster.run(stage.get(b, key));
       stage.expect(
@@ -139,15 +139,15 @@ export const SUBSCRIBERS: readonly Schedule[] = [
   },
   {
     name: "a subscriber still receives a delete after every data directory has been replaced",
-    catches: ["deletes-forgotten-early"],
-    play: async () => {
-      const { stage, copy } = await followed();
+    catches: ["tombstone-collected-before-delivery"],
+    run: async () => {
+      const { stage, subscriber } = await openWithSubscriber();
       const { b, cluster, key } = stage;
       await cluster.run(stage.delete(b, key));
       await stage.advance(10_000);
       for (const node of cluster.nodes) await replaceDisk(stage, node);
-      await copy.follow([b]);
-      stage.expect(!copy.values.has(key), "The subscriber received the delete.");
+      await subscriber.follow([b]);
+      stage.expect(!subscriber.values.has(key), "The subscriber received the delete.");
       return stage.end();
     },
   },

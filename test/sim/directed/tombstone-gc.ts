@@ -31,7 +31,7 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
   {
     name: "a write succeeds and is readable although its coordinator's clock is behind the GC watermark",
     catches: ["fence-not-queried"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({ options: FAST_GC });
       const { cluster, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "value"));
@@ -48,8 +48,8 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
   },
   {
     name: "a data directory from before a delete does not resurrect the key after tombstone GC",
-    catches: ["copied-directory-keeps-the-forgotten"],
-    play: async () => {
+    catches: ["resync-keeps-deleted-keys"],
+    run: async () => {
       const stage = await Stage.open({ options: FAST_GC });
       const { cluster, a, b, key } = stage;
       await cluster.run(stage.put(b, key, "value", { w: 3 }));
@@ -69,7 +69,7 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
   {
     name: "a rolled-back node does not resurrect a collected key even if its peers have themselves resynced",
     catches: ["copied-directory-without-watermark"],
-    play: async () => {
+    run: async () => {
       const stage = await Stage.open({ options: FAST_GC });
       const { cluster, a, b, c, key } = stage;
       await cluster.run(stage.put(b, key, "value", { w: 3 }));
@@ -95,19 +95,19 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
   {
     name: "an unsynced delete is on disk before the cluster's GC watermark passes it",
     catches: ["watermark-before-fsync"],
-    play: () => losePowerAfterWatermark("cluster"),
+    run: () => losePowerAfterWatermark("cluster"),
   },
   {
     name: "an unsynced delete is on a member's disk as soon as its own watermark has passed it",
     catches: ["watermark-before-fsync"],
-    play: () => losePowerAfterWatermark("local"),
+    run: () => losePowerAfterWatermark("local"),
   },
 ];
 
 /** A member loses power as soon as this GC watermark has passed a delete without fsync. */
 async function losePowerAfterWatermark(
   watermark: "cluster" | "local",
-): ReturnType<Schedule["play"]> {
+): ReturnType<Schedule["run"]> {
   const stage = await Stage.open({ options: FAST_GC });
   const { cluster, a, b, c, key } = stage;
   await cluster.run(stage.put(b, key, "value", { w: 3 }));

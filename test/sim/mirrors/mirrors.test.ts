@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { sim } from "../campaigns/sim-process.ts";
+import { runSimulator } from "../campaigns/sim-process.ts";
 import { mirrorScenario } from "./scenario.ts";
 import type { MirrorScenario } from "./scenario.ts";
 import { simulateMirror } from "./simulate.ts";
@@ -14,7 +14,7 @@ const KEPT = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
 
 describe("two simulated sites with a mirror", () => {
   test(`${SEEDS} seeds violate no guarantee`, async () => {
-    const { status, output } = await sim([
+    const { status, output } = await runSimulator([
       "--workload",
       "mirrors",
       "--from",

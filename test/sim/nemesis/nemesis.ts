@@ -5,7 +5,7 @@ import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { directoryIdOn, hasLaterPosition } from "../world/directory-entries.ts";
 import { flap, swizzleClog } from "./link-faults.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
-import { isGuarded, pickOf } from "../scenario/scenario.ts";
+import { hasClockGuard, pickOf } from "../scenario/scenario.ts";
 import type { FaultKind } from "../scenario/fault-kinds.ts";
 import type { World } from "../world/world.ts";
 
@@ -21,7 +21,7 @@ const GUARDED_SKEW_MS = 199;
 const DRIFT_MAX = 0.2;
 const DRIFT_TURN_MS = 50;
 /** The first bytes of the storage keys of records and of separately stored values. */
-const KINDS_OF_RECORDS = [0x72, VALUE_RANGE.after[0]];
+const RECORD_KEY_PREFIXES = [0x72, VALUE_RANGE.after[0]];
 /** The most free space that a full disk may have left. */
 const DISK_FREE_BYTES_MAX = 2_000;
 /** The capacity of a disk that is no longer full. */
@@ -115,7 +115,7 @@ export class Nemesis {
   }
 
   #usualOffsetMs(rng: SeededRng): number {
-    if (!isGuarded(this.#world.scenario)) return this.#offsetMs(rng);
+    if (!hasClockGuard(this.#world.scenario)) return this.#offsetMs(rng);
     return rng.fraction() < 0.5 ? -GUARDED_SKEW_MS : GUARDED_SKEW_MS;
   }
 }
@@ -133,7 +133,10 @@ export interface FaultContext {
 
 const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
   cut({ world, rng, later }) {
-    const pairs = crossing(world, rng).flatMap(([a, b]) => [[a, b] as const, [b, a] as const]);
+    const pairs = pairsAcrossSplit(world, rng).flatMap(([a, b]) => [
+      [a, b] as const,
+      [b, a] as const,
+    ]);
     for (const [a, b] of pairs) world.network.cut(a, b);
     later(() => {
       for (const [a, b] of pairs) world.network.heal(a, b);
@@ -141,7 +144,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
   },
   silence({ world, rng, later }) {
     const both = rng.fraction() < 0.5;
-    const pairs = crossing(world, rng).flatMap(([a, b]) =>
+    const pairs = pairsAcrossSplit(world, rng).flatMap(([a, b]) =>
       both ? [[a, b] as const, [b, a] as const] : [[a, b] as const],
     );
     for (const [a, b] of pairs) world.network.setDeliveryPolicy(a, b, () => []);
@@ -177,7 +180,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
   },
   jump({ world, machine, offsetMs, usualOffsetMs, later }) {
     machine.wallOffsetMs = offsetMs();
-    if (!isGuarded(world.scenario)) return;
+    if (!hasClockGuard(world.scenario)) return;
     later(() => {
       machine.wallOffsetMs = usualOffsetMs();
     });
@@ -202,7 +205,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
     turn();
     later(() => {
       over = true;
-      if (isGuarded(world.scenario)) machine.wallOffsetMs = usualOffsetMs();
+      if (hasClockGuard(world.scenario)) machine.wallOffsetMs = usualOffsetMs();
     });
   },
   "slow-disk"({ world, rng, machine, later }) {
@@ -233,7 +236,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
     // A disk may lose data only if every write must also be on another disk.
     const { w, weakShare } = world.scenario;
     if (rotting === undefined || world.disksSwapped || w < 2 || weakShare > 0) return;
-    const records = rotting.disk.entries().filter(([key]) => KINDS_OF_RECORDS.includes(key[0]));
+    const records = rotting.disk.entries().filter(([key]) => RECORD_KEY_PREFIXES.includes(key[0]));
     const [key, value] = records[rng.below(Math.max(1, records.length))] ?? [];
     if (key === undefined || value === undefined) return;
     const corrupted = Uint8Array.from(value);
@@ -265,7 +268,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
     if (!strike.machine.isCoordinator) rollBackLater(strike, strike.machine.disk.copy());
   },
   reset({ world, rng }) {
-    for (const [a, b] of crossing(world, rng)) {
+    for (const [a, b] of pairsAcrossSplit(world, rng)) {
       world.network.cut(a, b);
       world.network.heal(a, b);
     }
@@ -310,7 +313,7 @@ function rollBackLater(strike: FaultContext, older: MemoryDisk): void {
   const { world, machine, later } = strike;
   later(() => {
     if (!world.has("rollback") || world.diskRolledBack) return;
-    if (!mayLoseADisk(world) || !isFoundOut(world, machine, older)) {
+    if (!mayLoseADisk(world) || !isRollbackDetectable(world, machine, older)) {
       return rollBackLater(strike, older);
     }
     machine.kill();
@@ -322,7 +325,11 @@ function rollBackLater(strike: FaultContext, older: MemoryDisk): void {
 }
 
 /** Peers notice a rollback only if each of them has recorded a later position than the older copy holds. */
-function isFoundOut({ machines }: World, machine: SupervisedMachine, older: MemoryDisk): boolean {
+function isRollbackDetectable(
+  { machines }: World,
+  machine: SupervisedMachine,
+  older: MemoryDisk,
+): boolean {
   const peers = machines.filter((other) => other !== machine && !other.isCoordinator);
   return peers.every(({ disk }) => hasLaterPosition(disk, machine.id, older));
 }
@@ -346,7 +353,7 @@ function losePower(world: World, rng: SeededRng, machine: SupervisedMachine): vo
 }
 
 /** All pairs of machines on opposite sides of a random two-way split. */
-function crossing(world: World, rng: SeededRng): readonly (readonly [NodeId, NodeId])[] {
+function pairsAcrossSplit(world: World, rng: SeededRng): readonly (readonly [NodeId, NodeId])[] {
   const sides = world.machines.map(() => rng.fraction() < 0.5);
   // A split needs two sides: if all machines are on one, move the first.
   if (sides.every((side) => side === sides[0])) sides[0] = !sides[0];

@@ -7,14 +7,14 @@ import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { changesSizes, hasUsualExpiry, losesDisks, pickOf } from "../scenario/scenario.ts";
+import { changesQuorums, mayHaveDefaultTtl, losesDisks, pickOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
 /** Longest time between the end of a change and the next one. */
 const CHANGE_EVERY_MS = 1_500;
 /** Longest time between two attempts at a change whose outcome is unknown. */
-const AGAIN_MS = 500;
+const RETRY_MS = 500;
 /** The response timeout, needed because the node may have crashed. */
 const RESPONSE_MS_MAX = 10_500;
 /** An attempt with an unknown outcome may still take effect for this long. */
@@ -28,7 +28,7 @@ const TTL_SECONDS_MAX = 3;
 /** Few client values fit within the first of these limits. */
 const VALUE_BYTES = [10, 4_096, VALUE_BYTES_MAX, VALUE_BYTES_MAX] as const;
 /** Rejections that reveal nothing about an earlier attempt at the same change. */
-const PASSING = new Set<string>(["members-missing", "overloaded", "starting-or-draining"]);
+const TRANSIENT_ERRORS = new Set<string>(["members-missing", "overloaded", "starting-or-draining"]);
 const LAST_MS_MAX = 120_000;
 
 type Properties = Partial<BucketProperties>;
@@ -115,12 +115,15 @@ export class BucketOwner {
     for (;;) {
       const result = await this.#attempt(change, machines);
       const { outcome, code = "" } = result;
-      if (outcome === "ok" || (outcome === "not-applied" && !(isInDoubt && PASSING.has(code)))) {
+      if (
+        outcome === "ok" ||
+        (outcome === "not-applied" && !(isInDoubt && TRANSIENT_ERRORS.has(code)))
+      ) {
         return result;
       }
       isInDoubt = true;
       this.#world.sometimes.note("a change of a bucket was repeated");
-      await this.#world.pause(AGAIN_MS * this.#rng.fraction());
+      await this.#world.pause(RETRY_MS * this.#rng.fraction());
     }
   }
 
@@ -162,13 +165,13 @@ export class BucketOwner {
   #drawProperties(): Properties {
     const { scenario } = this.#world;
     const choices: [Properties, ...Properties[]] = [{ valueBytesMax: this.#any(VALUE_BYTES) }];
-    if (hasUsualExpiry(scenario)) {
+    if (mayHaveDefaultTtl(scenario)) {
       choices.push({ ttlSeconds: this.#any([undefined, 1 + this.#rng.below(TTL_SECONDS_MAX)]) });
     }
     if (scenario.changesReadRepair === true) {
       choices.push({ readRepair: this.#any(["blocking", "background"]) });
     }
-    if (changesSizes(scenario)) choices.push({ r: this.#drawR() }, { w: this.#drawW() });
+    if (changesQuorums(scenario)) choices.push({ r: this.#drawR() }, { w: this.#drawW() });
     return this.#any(choices);
   }
 

@@ -11,7 +11,7 @@ import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
 /** Share of the changes that cancel a transfer in progress. */
-const TAKEN_BACK_SHARE = 0.2;
+const CANCEL_SHARE = 0.2;
 /**
  * Share of the plans that are added to a transfer in progress, which restarts it. If all were, no
  * transfer would finish.
@@ -27,19 +27,19 @@ const LEAVE_SHARE = 0.2;
 const ZONES = [null, ...["east", "west"].map(parseZone)] as const;
 const WEIGHT_MAX = 3;
 /** With fewer replicas, one lost disk could lose acknowledged writes. */
-const REPLICAS_LEAST = 2;
+const REPLICAS_MIN = 2;
 
 /**
  * The operator's next request: add or remove one node or, if changes are decided by majority, a
  * full plan.
  */
-export function drawMove(world: World, rng: SeededRng): ConfigChange | undefined {
+export function generateMembershipChange(world: World, rng: SeededRng): ConfigChange | undefined {
   const { layout, voters } = world.now.clusterConfig;
-  const isBack = layout.transfer !== undefined && rng.fraction() < TAKEN_BACK_SHARE;
-  if (voters === undefined) return isBack ? planCancelled(world) : drawStep(world, rng);
+  const isBack = layout.transfer !== undefined && rng.fraction() < CANCEL_SHARE;
+  if (voters === undefined) return isBack ? planCancelled(world) : generateStep(world, rng);
   if (isBack) return { kind: "take-back" };
   const isFree = layout.transfer === undefined || rng.fraction() < ADDED_SHARE;
-  return isFree ? drawPlan(world, rng) : undefined;
+  return isFree ? generatePlan(world, rng) : undefined;
 }
 
 /** @param dead members that are gone for good. All other machines join in their place. */
@@ -47,7 +47,7 @@ export function withoutDead({ machines, now }: World, dead: readonly NodeId[]): 
   return { ...NO_PLAN, dead, join: joinCandidates(now.members, machines).flatMap(memberOf) };
 }
 
-function drawStep(world: World, rng: SeededRng): ConfigChange | undefined {
+function generateStep(world: World, rng: SeededRng): ConfigChange | undefined {
   const { machines, now, scenario } = world;
   const joining = any(rng, joinCandidates(now.members, machines));
   const leaving = now.members.length > scenario.n ? any(rng, now.members) : undefined;
@@ -68,14 +68,14 @@ function planCancelled({ now }: World): ConfigChange | undefined {
 }
 
 /** A plan that combines joins, removals, changes of location or weight, and possibly a new N. */
-function drawPlan(world: World, rng: SeededRng): PlanChange | undefined {
+function generatePlan(world: World, rng: SeededRng): PlanChange | undefined {
   const { machines, now, scenario } = world;
   const wants = (): boolean => rng.fraction() < PART_SHARE;
   const leaves = (): boolean => rng.fraction() < LEAVE_SHARE;
   const join = joinCandidates(now.members, machines).filter(wants).flatMap(memberOf);
   const n = now.clusterConfig.buckets.get(DEFAULT_BUCKET)?.n ?? scenario.n;
   const most = now.members.length + join.length;
-  const wanted = (scenario.changesN === true && wants() ? drawN(rng, n, most) : undefined) ?? n;
+  const wanted = (scenario.changesN === true && wants() ? generateN(rng, n, most) : undefined) ?? n;
   const others = [...now.clusterConfig.buckets].filter(([name]) => name !== DEFAULT_BUCKET);
   const least = Math.max(wanted, ...others.map(([, bucket]) => bucket.n));
   const leave = now.members
@@ -83,18 +83,18 @@ function drawPlan(world: World, rng: SeededRng): PlanChange | undefined {
     .slice(0, Math.max(0, most - least))
     .map(({ id }) => id);
   const staying = now.members.filter(({ id }) => !leave.includes(id));
-  const adjust = staying.filter(wants).map(({ id }) => drawAdjustment(rng, id));
+  const adjust = staying.filter(wants).map(({ id }) => generateAdjustment(rng, id));
   const sizes = new Map(wanted === n ? [] : [[DEFAULT_BUCKET, { n: wanted }]]);
   const isNothing = [join, leave, adjust].every((it) => it.length === 0) && sizes.size === 0;
   return isNothing ? undefined : { ...NO_PLAN, join, leave, adjust, sizes };
 }
 
 /** undefined if this many members allow no other N. */
-function drawN(rng: SeededRng, present: number, most: number): number | undefined {
+function generateN(rng: SeededRng, present: number, most: number): number | undefined {
   const all = Array.from({ length: most }, (_, i) => i + 1);
   return any(
     rng,
-    all.filter((n) => n >= REPLICAS_LEAST && n !== present),
+    all.filter((n) => n >= REPLICAS_MIN && n !== present),
   );
 }
 
@@ -103,7 +103,7 @@ function memberOf(machine: SupervisedMachine): readonly Member[] {
   return addition.kind === "add-member" ? [addition.member] : [];
 }
 
-function drawAdjustment(rng: SeededRng, id: NodeId): Adjustment {
+function generateAdjustment(rng: SeededRng, id: NodeId): Adjustment {
   return rng.fraction() < 0.5
     ? { id, zone: any(rng, ZONES) ?? null }
     : { id, weight: 1 + rng.below(WEIGHT_MAX) };

@@ -1,8 +1,8 @@
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { World } from "../world/world.ts";
 
-const STAYS_MS_MAX = 4_000;
-const IS_AWAY_MS_MAX = 1_000;
+const UPTIME_MS_MAX = 4_000;
+const DOWNTIME_MS_MAX = 1_000;
 
 /** Stops coordinator-only nodes and starts replacements, like an autoscaler. */
 export class Scaler {
@@ -22,13 +22,13 @@ export class Scaler {
 
   #next(): void {
     const { coordinators, sometimes, time } = this.#world;
-    time.after(STAYS_MS_MAX * this.#rng.fraction(), () => {
+    time.after(UPTIME_MS_MAX * this.#rng.fraction(), () => {
       if (this.#over) return;
       const machine = coordinators[this.#rng.below(coordinators.length)];
       if (machine?.isReady === true) {
         sometimes.note("a coordinator was stopped");
         void machine.stop().then(() => {
-          time.after(IS_AWAY_MS_MAX * this.#rng.fraction(), () => machine.start());
+          time.after(DOWNTIME_MS_MAX * this.#rng.fraction(), () => machine.start());
         });
       }
       this.#next();

@@ -6,7 +6,7 @@ import { hasCode, KvError } from "../../../src/core/errors.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import type { Change, ChangesResult, ReadResult } from "../../../src/ports/operations.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { retryIfOverloaded } from "../recovery/few-places.ts";
+import { retryIfOverloaded } from "../recovery/retry-if-overloaded.ts";
 import { HEAL_MS_MAX } from "../recovery/heal.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
@@ -20,9 +20,9 @@ const WAIT_MS_MAX = 300;
 const RESPONSE_MS_MAX = 3_000;
 /** By then the replicas have reported every expired value. */
 const EXPIRED_MS_MAX = 10_000;
-const LOOK_EVERY_MS = 1_000;
+const POLL_MS = 1_000;
 const PAGES_MAX = 2_000;
-const ON = {
+const ENABLE_FEED = {
   kind: "put",
   name: DEFAULT_BUCKET,
   properties: { changes: "on" },
@@ -103,7 +103,7 @@ class Subscriber {
     for (const change of changes) {
       this.#world.sometimes.note("a subscriber received a change");
       const key = utf8Text(change.key) ?? "";
-      const held = heldBy(change);
+      const held = versionsIn(change);
       this.#checkOrder(key, change);
       if (held === undefined) this.copy.delete(key);
       else this.copy.set(key, held);
@@ -140,7 +140,7 @@ export class Subscribers {
     );
     if (pauses.length === 0) return;
     const work = async (): Promise<void> => {
-      this.#isOn = await requestChange(ON, {
+      this.#isOn = await requestChange(ENABLE_FEED, {
         world,
         requestedChanges: this.requestedChanges,
         isOver: () => this.#over,
@@ -163,7 +163,7 @@ export class Subscribers {
       liveness.examine();
       let hasEnded = await this.#hearOut(subscriber);
       while (hasEnded && time.now() < until && (await this.#differing(subscriber)).length > 0) {
-        await time.advance(LOOK_EVERY_MS);
+        await time.advance(POLL_MS);
         hasEnded = await this.#hearOut(subscriber);
       }
       if (hasEnded) await this.#compare(subscriber);
@@ -247,7 +247,7 @@ export class Subscribers {
   async #differing({ copy }: Subscriber): Promise<readonly Difference[]> {
     const differing: Difference[] = [];
     for (const key of keysOf(this.#world.scenario)) {
-      const held = heldBy(await this.#read(key));
+      const held = versionsIn(await this.#read(key));
       const delivered = copy.get(key);
       if (held !== delivered) differing.push({ key, held, delivered });
     }
@@ -256,7 +256,7 @@ export class Subscribers {
 }
 
 /** Identifies the versions that a read returns; undefined if there is no value. */
-function heldBy({
+function versionsIn({
   version,
   expired,
   siblings,

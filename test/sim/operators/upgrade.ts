@@ -27,7 +27,7 @@ export class Upgrade {
     const { machines, programs } = this.#world;
     if (!programs.isFinal) return;
     this.#world.sometimes.note("an upgrade was final");
-    for (const machine of machines) if (machine.isFormer) machine.kill();
+    for (const machine of machines) if (machine.isPreviousRelease) machine.kill();
   }
 
   #next(upgrade: UpgradeScenario): void {
@@ -37,7 +37,7 @@ export class Upgrade {
       const machine = machines[this.#rng.below(machines.length)];
       const requestsFinalisation = this.#rng.fraction() < upgrade.finaliseShare;
       if (machine?.isReady === true) {
-        const isUpgraded = !machine.isFormer;
+        const isUpgraded = !machine.isPreviousRelease;
         if (isUpgraded && (requestsFinalisation || this.#world.programs.isCompleting)) {
           this.#finalise(machine);
         } else {

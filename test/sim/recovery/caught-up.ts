@@ -9,18 +9,18 @@ import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
  * How long a healthy cluster may take for one more key to converge. With the smallest legal queues,
  * each anti-entropy pass repairs only a few keys.
  */
-const ONE_MORE_MS_MAX = 60_000;
-const LOOK_EVERY_MS = 500;
+const CONVERGE_KEY_MS_MAX = 60_000;
+const POLL_MS = 500;
 
 /** No client has read since the faults ended, so anti-entropy alone must bring replicas what they missed. */
 export async function checkCaughtUp(world: World, keys: readonly string[]): Promise<void> {
   const { liveness, time } = world;
-  let until = time.now() + ONE_MORE_MS_MAX;
+  let until = time.now() + CONVERGE_KEY_MS_MAX;
   let differing = keys.filter((key) => differs(world, key));
   while (differing.length > 0 && time.now() < until) {
-    await time.advance(LOOK_EVERY_MS);
+    await time.advance(POLL_MS);
     const left = differing.filter((key) => differs(world, key));
-    if (left.length < differing.length) until = time.now() + ONE_MORE_MS_MAX;
+    if (left.length < differing.length) until = time.now() + CONVERGE_KEY_MS_MAX;
     differing = left;
   }
   liveness.examine(keys.length);
@@ -29,7 +29,7 @@ export async function checkCaughtUp(world: World, keys: readonly string[]): Prom
       key,
       [],
       () =>
-        `Its replicas still differ, and no key has converged in the last ${ONE_MORE_MS_MAX / 1_000} s, although no ` +
+        `Its replicas still differ, and no key has converged in the last ${CONVERGE_KEY_MS_MAX / 1_000} s, although no ` +
         `fault is active and anti-entropy runs continuously.`,
     );
   }
@@ -42,11 +42,11 @@ export async function checkCaughtUp(world: World, keys: readonly string[]): Prom
  */
 export async function untilConverged(world: World, keys: readonly string[]): Promise<void> {
   const count = (): number => keys.filter((key) => differs(world, key)).length;
-  let until = world.time.now() + ONE_MORE_MS_MAX;
+  let until = world.time.now() + CONVERGE_KEY_MS_MAX;
   for (let least = count(); least > 0 && world.time.now() < until;) {
-    await world.time.advance(LOOK_EVERY_MS);
+    await world.time.advance(POLL_MS);
     const left = count();
-    if (left < least) until = world.time.now() + ONE_MORE_MS_MAX;
+    if (left < least) until = world.time.now() + CONVERGE_KEY_MS_MAX;
     least = Math.min(least, left);
   }
 }

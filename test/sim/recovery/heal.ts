@@ -5,7 +5,7 @@ import { recordKey } from "../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { DISK_BYTES } from "../nemesis/nemesis.ts";
-import { isGuarded, isStrong, keysOf } from "../scenario/scenario.ts";
+import { hasClockGuard, isStrong, keysOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
 
 /** Limit in virtual time: a cluster that takes longer is considered unable to recover. */
@@ -16,10 +16,10 @@ const REPAIR_MS_MAX = 1_300_000;
  * Longer than any request can take. Configuration vote requests take up to 20 s, and a lost one
  * counts against its peer until then.
  */
-const REST_MS_MAX = 21_000;
+const QUIESCE_MS_MAX = 21_000;
 /** Longer than the peer silence timeout, and than it takes to detect that the peer is back. */
-const REST_MS_MIN = 3_000;
-const LOOK_EVERY_MS = 100;
+const QUIESCE_MS_MIN = 3_000;
+const POLL_MS = 100;
 /** Longer than a newly started node may wait for a majority to confirm its configuration. */
 const READ_MS_MAX = 3_000;
 /** The pause before retrying a get that a small queue rejected. */
@@ -42,7 +42,7 @@ export async function heal(world: World): Promise<void> {
     a.resume();
     a.disk.fail("batch", { times: 0 });
     a.disk.capacityBytes = DISK_BYTES;
-    if (isGuarded(world.scenario)) a.wallOffsetMs = 0;
+    if (hasClockGuard(world.scenario)) a.wallOffsetMs = 0;
     a.start();
     for (const b of world.machines) {
       if (a === b) continue;
@@ -52,7 +52,7 @@ export async function heal(world: World): Promise<void> {
       world.network.heal(a.id, b.id);
     }
   }
-  await rest(world);
+  await quiesce(world);
   await world.time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
 }
 
@@ -60,13 +60,13 @@ export async function heal(world: World): Promise<void> {
  * Advances time until every earlier request has ended, including those that lost a message. Members
  * agree on the GC watermark only in such a quiet period, so runs with tombstone GC get a long one.
  */
-async function rest({ machines, scenario, time }: World): Promise<void> {
+async function quiesce({ machines, scenario, time }: World): Promise<void> {
   const inFlight = machines.map(({ transport }) => [transport, transport?.taken ?? 0] as const);
-  const until = time.now() + REST_MS_MAX;
+  const until = time.now() + QUIESCE_MS_MAX;
   const haveEnded = (): boolean =>
     inFlight.every(([transport, taken]) => transport?.haveEnded(taken) !== false);
-  while (!haveEnded() && time.now() < until) await time.advance(LOOK_EVERY_MS);
-  await time.advance(scenario.forgets === true ? REST_MS_MAX : REST_MS_MIN);
+  while (!haveEnded() && time.now() < until) await time.advance(POLL_MS);
+  await time.advance(scenario.forgets === true ? QUIESCE_MS_MAX : QUIESCE_MS_MIN);
 }
 
 /**

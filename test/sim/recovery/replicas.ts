@@ -19,7 +19,7 @@ import { isStrong, keysOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 import { untilConverged } from "./caught-up.ts";
-import { retryIfOverloaded } from "./few-places.ts";
+import { retryIfOverloaded } from "./retry-if-overloaded.ts";
 import { HEAL_MS_MAX } from "./heal.ts";
 
 /** The pause before each proposal that makes a register's replicas converge. */

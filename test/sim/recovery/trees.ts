@@ -3,8 +3,8 @@ import type { World } from "../world/world.ts";
 
 /** After all faults of a run, each member's stored Merkle trees match its records or are marked as stale. */
 export async function checkTrees({ bitRot, liveness, now }: World): Promise<void> {
-  for (const { disk, id, isFormer } of now.members) {
-    if (isFormer) continue;
+  for (const { disk, id, isPreviousRelease } of now.members) {
+    if (isPreviousRelease) continue;
     // Bit rot changes records without a commit, and a run ends before the scrub checks the trees.
     const corrupted = bitRot.filter(({ member }) => member === id).map(({ key }) => key);
     for (const tree of await inconsistentTrees(disk, corrupted)) {

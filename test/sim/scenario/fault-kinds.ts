@@ -1,6 +1,6 @@
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 
-/** What can go wrong in a run. Each kind is on or off for a whole run, see {@link drawFaults}. */
+/** What can go wrong in a run. Each kind is on or off for a whole run, see {@link generateFaults}. */
 const FAULT_KINDS = [
   /** Individual messages are silently dropped. */
   "loss",
@@ -74,12 +74,12 @@ export type FaultKind =
 export const CLOCK_FAULTS: readonly FaultKind[] = ["skew", "jump", "drift", "jump-all"];
 
 /** How likely each kind is in one scenario. */
-export function drawFaultShare(rng: SeededRng): number {
+export function generateFaultShare(rng: SeededRng): number {
   return 0.15 + 0.5 * rng.fraction();
 }
 
 /** The faults of one scenario. Each kind is drawn with the probability `share`. */
-export function drawFaults(rng: SeededRng, share: number): readonly FaultKind[] {
+export function generateFaults(rng: SeededRng, share: number): readonly FaultKind[] {
   const nodeFaults = rng.fork("node faults");
   const linkFaults = rng.fork("link faults");
   return [

@@ -29,7 +29,7 @@ export type Knobs = Partial<Record<keyof typeof SMALL | "restAfterMs", number>>;
 
 const NAMES = Object.keys(SMALL) as readonly (keyof typeof SMALL)[];
 
-export function drawKnobs(rng: SeededRng): Knobs | undefined {
+export function generateKnobs(rng: SeededRng): Knobs | undefined {
   if (rng.fraction() >= RUNS_SHARE) return undefined;
   const small = NAMES.filter(() => rng.fraction() < KNOB_SHARE);
   if (small.length === 0) return undefined;

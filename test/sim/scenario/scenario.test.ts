@@ -2,11 +2,11 @@
 // that use a lower R or W than the bucket's.
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { drawScenario } from "./scenario.ts";
+import { generateScenario } from "./scenario.ts";
 
 test("no scenario that changes N lets clients override R or W", () => {
   const scenarios = Array.from({ length: 5_000 }, (_, i) => String(i))
-    .map((seed) => drawScenario(seed, new SeededRng(seed).fork("scenario")))
+    .map((seed) => generateScenario(seed, new SeededRng(seed).fork("scenario")))
     .filter(({ changesN }) => changesN === true);
   // The sample must include scenarios with session tokens, which otherwise use weak quorums.
   expect(scenarios.some(({ sessionTokens }) => sessionTokens === true)).toBe(true);

@@ -5,13 +5,13 @@ import { withBatches } from "./batch-scenario.ts";
 import type { BatchScenario } from "./batch-scenario.ts";
 import { withCoordination } from "./coordination-scenario.ts";
 import type { CoordinationScenario } from "./coordination-scenario.ts";
-import { drawFaults, drawFaultShare } from "./fault-kinds.ts";
+import { generateFaults, generateFaultShare } from "./fault-kinds.ts";
 import type { FaultKind } from "./fault-kinds.ts";
-import { drawKnobs } from "./knobs.ts";
+import { generateKnobs } from "./knobs.ts";
 import type { Knobs } from "./knobs.ts";
-import { drawUpgrade } from "./upgrade-scenario.ts";
+import { generateUpgrade } from "./upgrade-scenario.ts";
 import type { UpgradeScenario } from "./upgrade-scenario.ts";
-import { drawWorkload, isWantedOnly, withWorkload } from "./workload-kind.ts";
+import { generateWorkload, isWantedOnly, withWorkload } from "./workload-kind.ts";
 import type { WantedWorkload, WorkloadKind } from "./workload-kind.ts";
 
 const DAY_MS = 86_400_000;
@@ -112,7 +112,7 @@ export interface Scenario {
   readonly loneFaults?: boolean | undefined;
   /** The machines switch between two releases. If undefined, all run the current one. */
   readonly upgrade?: UpgradeScenario | undefined;
-  /** Options of the nodes that have small values, see {@link drawKnobs}; undefined: none. */
+  /** Options of the nodes that have small values, see {@link generateKnobs}; undefined: none. */
   readonly knobs?: Knobs | undefined;
   /**
    * Anti-entropy runs continuously, and replicas must converge at the end before any client reads.
@@ -156,13 +156,13 @@ const STRONG_SHARE = 1 / 5;
 const ANTI_ENTROPY_SHARE = 1 / 6;
 
 /** Only these runs log changes, so the others cover operation without the change log. */
-const FOLLOWS_SHARE = 1 / 5;
+const CHANGE_FEED_SHARE = 1 / 5;
 
 /** Not in upgrade runs: the previous release has no coordinator-only nodes. */
 const COORDINATORS_SHARE = 1 / 8;
 
 /** Values are small in the simulator, and would otherwise never be stored separately. */
-const VALUES_APART_SHARE = 1 / 2;
+const VALUE_SEPARATION_SHARE = 1 / 2;
 
 /**
  * Share of the runs whose workload the seed chooses. In total, a third of those change members or
@@ -188,7 +188,7 @@ const SESSION_TOKENS_SHARE = 1 / 2;
 const DISK_LOSSES: readonly FaultKind[] = ["bit-rot", "swap", "wipe", "rollback"];
 
 /** Whether the clock guard is on, so that nodes must report unsafe clocks. */
-export function isGuarded({ clockOffsetMaxMs }: Scenario): boolean {
+export function hasClockGuard({ clockOffsetMaxMs }: Scenario): boolean {
   return clockOffsetMaxMs < DAY_MS;
 }
 
@@ -213,40 +213,48 @@ export function losesDisks({ faults }: Scenario): boolean {
  * Whether R and W of the bucket in use change independently of N. When they change with N, the
  * guarantees stay the same.
  */
-export function changesSizes(scenario: Scenario): boolean {
+export function changesQuorums(scenario: Scenario): boolean {
   return scenario.changesBuckets === true && scenario.changesN !== true && !isStrong(scenario);
 }
 
 /** Whether versions written without a TTL may expire, because the bucket may have a default TTL. */
-export function hasUsualExpiry({ changesBuckets, ttlShare }: Scenario): boolean {
+export function mayHaveDefaultTtl({ changesBuckets, ttlShare }: Scenario): boolean {
   return changesBuckets === true && ttlShare > 0;
 }
 
 /** What a campaign fixes for every run; each seed generates the rest. */
-export interface Wanted {
+export interface ScenarioConstraints {
   readonly mode?: Mode | undefined;
   readonly workload?: WantedWorkload | undefined;
   /** Includes upgrade runs, which need the git history to build the previous release. */
   readonly upgrades?: boolean | undefined;
 }
 
-export function drawScenario(seed: string, rng: SeededRng, wanted: Wanted = {}): Scenario {
-  if (wanted.workload === "rests") return withRests(drawPlayed(seed, rng, { mode: wanted.mode }));
+export function generateScenario(
+  seed: string,
+  rng: SeededRng,
+  wanted: ScenarioConstraints = {},
+): Scenario {
+  if (wanted.workload === "rests")
+    return withIdlePeriods(generateWithWorkload(seed, rng, { mode: wanted.mode }));
   if (wanted.workload === "increment" || wanted.workload === "lock") {
-    const strong = drawPlayed(seed, rng, { mode: "strong" });
+    const strong = generateWithWorkload(seed, rng, { mode: "strong" });
     return withCoordination(strong, wanted.workload, rng.fork("coordination"));
   }
   if (wanted.workload === "ranges") {
-    return { ...drawPlayed(seed, rng, { ...wanted, workload: "members" }), readsRanges: true };
+    return {
+      ...generateWithWorkload(seed, rng, { ...wanted, workload: "members" }),
+      readsRanges: true,
+    };
   }
   const mayBatch = wanted.workload === undefined;
   if (
     wanted.workload === "batches" ||
     (mayBatch && rng.fork("is batches").fraction() < BATCHES_SHARE)
   ) {
-    return drawBatches(seed, rng, wanted);
+    return generateBatches(seed, rng, wanted);
   }
-  const scenario = drawPlayed(seed, rng, wanted);
+  const scenario = generateWithWorkload(seed, rng, wanted);
   const isUpgrade =
     wanted.workload === "upgrade" ||
     (wanted.upgrades === true &&
@@ -258,10 +266,14 @@ export function drawScenario(seed: string, rng: SeededRng, wanted: Wanted = {}):
 }
 
 /** Batches while members change. Subscribers and tombstone GC are left out, because they make a run much longer. */
-function drawBatches(seed: string, rng: SeededRng, { mode, upgrades }: Wanted): Scenario {
+function generateBatches(
+  seed: string,
+  rng: SeededRng,
+  { mode, upgrades }: ScenarioConstraints,
+): Scenario {
   const has = (what: keyof typeof BATCHES_WITH): boolean =>
     rng.fork(`batches with ${what}`).fraction() < BATCHES_WITH[what];
-  let scenario = withMembers(drawOnBucket(seed, rng, mode), rng.fork("n changes"));
+  let scenario = withMembers(generateForMode(seed, rng, mode), rng.fork("n changes"));
   if (has("buckets")) scenario = withBuckets(scenario, rng.fork("read repair"));
   if (has("sessions") && scenario.siblings === undefined && scenario.strong === undefined) {
     scenario = withSessionTokens(withWorkload(scenario, "sessions"));
@@ -271,20 +283,21 @@ function drawBatches(seed: string, rng: SeededRng, { mode, upgrades }: Wanted): 
   return withBatches(scenario, rng.fork("batches"));
 }
 
-function drawOnBucket(seed: string, rng: SeededRng, mode: Mode | undefined): Scenario {
-  const strong = drawStrong(rng.fork("strong"), mode);
-  if (strong === undefined) return drawRegister(seed, rng, mode);
-  return onStrongBucket(drawRegister(seed, rng, "strong"), strong);
+function generateForMode(seed: string, rng: SeededRng, mode: Mode | undefined): Scenario {
+  const strong = generateStrong(rng.fork("strong"), mode);
+  if (strong === undefined) return generateRegister(seed, rng, mode);
+  return onStrongBucket(generateRegister(seed, rng, "strong"), strong);
 }
 
 /** The workload uses a separate random stream, so nothing else in the scenario depends on it. */
-function drawPlayed(seed: string, rng: SeededRng, wanted: Wanted): Scenario {
-  const scenario = drawOnBucket(seed, rng, wanted.mode);
+function generateWithWorkload(seed: string, rng: SeededRng, wanted: ScenarioConstraints): Scenario {
+  const scenario = generateForMode(seed, rng, wanted.mode);
   const { strong } = scenario;
-  if (wanted.workload === "lone-faults") return withLoneFaults(scenario);
-  const follows = wanted.workload === "followers" || rng.fork("follows").fraction() < FOLLOWS_SHARE;
-  const busy = drawBusy(rng, { scenario, strong, wanted });
-  const drawn = follows ? withFollowers(busy) : busy;
+  if (wanted.workload === "lone-faults") return withSingleNodeFaults(scenario);
+  const follows =
+    wanted.workload === "followers" || rng.fork("follows").fraction() < CHANGE_FEED_SHARE;
+  const busy = generateBusy(rng, { scenario, strong, wanted });
+  const drawn = follows ? withSubscribers(busy) : busy;
   const stateless = rng.fork("coordinators");
   const hasCoordinators =
     wanted.workload === "coordinators" ||
@@ -293,7 +306,7 @@ function drawPlayed(seed: string, rng: SeededRng, wanted: Wanted): Scenario {
 }
 
 /** Clients pause long enough for nodes to enter idle mode. */
-function withRests(scenario: Scenario): Scenario {
+function withIdlePeriods(scenario: Scenario): Scenario {
   return {
     ...scenario,
     clients: Math.min(scenario.clients, 2),
@@ -306,7 +319,7 @@ function withRests(scenario: Scenario): Scenario {
 }
 
 /** Makes the run short enough for many such runs. */
-function withFollowers(scenario: Scenario): Scenario {
+function withSubscribers(scenario: Scenario): Scenario {
   const { knobs } = scenario;
   return {
     ...scenario,
@@ -318,7 +331,7 @@ function withFollowers(scenario: Scenario): Scenario {
   };
 }
 
-function drawBusy(
+function generateBusy(
   rng: SeededRng,
   {
     scenario,
@@ -327,10 +340,10 @@ function drawBusy(
   }: {
     readonly scenario: Scenario;
     readonly strong: StrongScenario | undefined;
-    readonly wanted: Wanted;
+    readonly wanted: ScenarioConstraints;
   },
 ): Scenario {
-  const drawn = drawWorkload(rng.fork("workload"), scenario);
+  const drawn = generateWorkload(rng.fork("workload"), scenario);
   const isAboutMembers =
     wanted.workload === "members" || rng.fork("members").fraction() < membersShare(wanted.workload);
   const isAboutBuckets = rng.fork("buckets change").fraction() < bucketsShare(wanted.workload);
@@ -343,7 +356,7 @@ function drawBusy(
   const isLww = played.siblings === undefined && strong === undefined;
   const withTokens =
     isLww && hasTokens && played.workload === "sessions" ? withSessionTokens(played) : played;
-  const forgets = rng.fork("forgetting").fraction() < forgettingShare(wanted.workload);
+  const forgets = rng.fork("forgetting").fraction() < tombstoneGcShare(wanted.workload);
   if (!forgets || played.workload === "set") return withTokens;
   if (isLww) return withTombstoneGc(withTokens);
   return played.workload === "register" ? withExpiry(withTombstoneGc(withTokens)) : withTokens;
@@ -357,7 +370,7 @@ function coordinatorsShare(workload: WantedWorkload | undefined): number {
   return workload === "followers" ? 0.55 : COORDINATORS_SHARE;
 }
 
-function forgettingShare(workload: WantedWorkload | undefined): number {
+function tombstoneGcShare(workload: WantedWorkload | undefined): number {
   if (workload === "forgetting") return 1;
   return workload === "followers" || workload === "coordinators" ? 1 / 2 : TOMBSTONE_GC_SHARE;
 }
@@ -421,12 +434,12 @@ function withUpgrade(scenario: Scenario, rng: SeededRng): Scenario {
     thinkMsMax: 100,
     valuesApart: true,
     coordinators: undefined,
-    upgrade: drawUpgrade(rng),
+    upgrade: generateUpgrade(rng),
   };
 }
 
 /** Every request uses a majority quorum and has enough time, so it must succeed. */
-function withLoneFaults(scenario: Scenario): Scenario {
+function withSingleNodeFaults(scenario: Scenario): Scenario {
   const quorum = majority(scenario.n);
   return {
     ...scenario,
@@ -463,7 +476,7 @@ function withExpiry(scenario: Scenario): Scenario {
 }
 
 /** Uses a separate random stream, so that seeds without a strong bucket keep their scenarios. */
-function drawStrong(rng: SeededRng, mode: Mode | undefined): StrongScenario | undefined {
+function generateStrong(rng: SeededRng, mode: Mode | undefined): StrongScenario | undefined {
   const isDrawn = rng.fraction() < STRONG_SHARE;
   if (mode === undefined ? !isDrawn : mode !== "strong") return undefined;
   const pick = <T>(choices: readonly [T, ...T[]]): T => pickOf(rng, choices);
@@ -509,7 +522,7 @@ function withSessionTokens(scenario: Scenario): Scenario {
  * Swarm testing (Groce et al., ISSTA 2012): each seed picks its own subset of faults, because
  * enabling all of them masks bugs, and its own sizes, mostly small ones.
  */
-function drawRegister(seed: string, rng: SeededRng, mode: Mode | undefined): Scenario {
+function generateRegister(seed: string, rng: SeededRng, mode: Mode | undefined): Scenario {
   const pick = <T>(choices: readonly [T, ...T[]]): T => pickOf(rng, choices);
   const nodes = pick([3, 3, 3, 4, 5]);
   const n = Math.min(nodes, pick([3, 3, 3, 3, 5]));
@@ -528,7 +541,7 @@ function drawRegister(seed: string, rng: SeededRng, mode: Mode | undefined): Sce
           [Math.ceil((n + 1) / 2), Math.ceil((n + 1) / 2)],
         ],
   );
-  const faultShare = drawFaultShare(rng);
+  const faultShare = generateFaultShare(rng);
   return {
     seed,
     nodes,
@@ -539,7 +552,7 @@ function drawRegister(seed: string, rng: SeededRng, mode: Mode | undefined): Sce
     clients: pick([3, 5, 8, 12]),
     operations: pick([400, 800, 1_000, 1_500]),
     thinkMsMax: pick([0, 5, 20, 100]),
-    faults: drawFaults(rng, faultShare),
+    faults: generateFaults(rng, faultShare),
     faultEveryMs: pick([150, 400, 1_000]),
     pairShare: pickOf(rng.fork("pairs"), [0, 0, 0.2, 0.5]),
     weakShare: pick([0, 0, 0.1, 0.5]),
@@ -553,15 +566,15 @@ function drawRegister(seed: string, rng: SeededRng, mode: Mode | undefined): Sce
     ttlShare: pick([0, 0.2, 0.5]),
     clockOffsetMaxMs: pick([DAY_MS, DAY_MS, 500]),
     heartbeatEveryMs: pick([200, 1_000]),
-    knobs: drawKnobs(rng.fork("knobs")),
+    knobs: generateKnobs(rng.fork("knobs")),
     ...(rng.fork("anti-entropy").fraction() < ANTI_ENTROPY_SHARE && { antiEntropy: true }),
-    ...(rng.fork("values apart").fraction() < VALUES_APART_SHARE && { valuesApart: true }),
-    siblings: drawSiblings(rng.fork("siblings"), mode),
+    ...(rng.fork("values apart").fraction() < VALUE_SEPARATION_SHARE && { valuesApart: true }),
+    siblings: generateSiblings(rng.fork("siblings"), mode),
   };
 }
 
 /** Uses a separate random stream, so that the rest of the scenario does not depend on the mode. */
-function drawSiblings(rng: SeededRng, mode: Mode | undefined): SiblingsScenario | undefined {
+function generateSiblings(rng: SeededRng, mode: Mode | undefined): SiblingsScenario | undefined {
   const drawn = rng.fraction() < SIBLINGS_SHARE ? "siblings" : "lww";
   if ((mode ?? drawn) !== "siblings") return undefined;
   const pick = <T>(choices: readonly [T, ...T[]]): T => pickOf(rng, choices);

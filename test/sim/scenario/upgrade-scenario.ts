@@ -22,7 +22,7 @@ export interface UpgradeScenario {
   readonly finaliseShare: number;
 }
 
-export function drawUpgrade(rng: SeededRng): UpgradeScenario {
+export function generateUpgrade(rng: SeededRng): UpgradeScenario {
   const pick = <T>(choices: readonly [T, ...T[]]): T =>
     choices[rng.below(choices.length)] ?? choices[0];
   return {

@@ -66,7 +66,7 @@ const SETS_BY_KEY = 8;
 const CHURNED_KEYS_MAX = 3;
 const SESSION_KEYS_MIN = 3;
 
-export function drawWorkload(rng: SeededRng, scenario: Scenario): WorkloadKind {
+export function generateWorkload(rng: SeededRng, scenario: Scenario): WorkloadKind {
   if (rng.fraction() < REGISTER_SHARE) return "register";
   // A counter needs contexts or conditions: without them, one of two writes that did not see each other is lost.
   const kinds = WORKLOAD_KINDS.filter((it) => it !== "register");

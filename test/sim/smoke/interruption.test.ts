@@ -17,7 +17,7 @@ interface Interruption {
   readonly mutant?: string;
 }
 
-async function interrupted(
+async function runAndInterrupt(
   args: readonly string[],
   { signal, after, mutant }: Interruption,
 ): Promise<{ status: number | null; output: string }> {
@@ -35,11 +35,11 @@ async function interrupted(
   return { status: child.exitCode, output };
 }
 
-const REGISTERS = ["--mode", "lww", "--workload", "register"];
+const REGISTER_WORKLOAD = ["--mode", "lww", "--workload", "register"];
 
 test("a failing seed is printed as it fails, and SIGINT prints the results so far", async () => {
-  const { status, output } = await interrupted(
-    ["--from", "1000001", "--seeds", "1000", ...REGISTERS],
+  const { status, output } = await runAndInterrupt(
+    ["--from", "1000001", "--seeds", "1000", ...REGISTER_WORKLOAD],
     { signal: "SIGINT", after: "FAILED: seed", mutant: "query-quorum-of-one" },
   );
   expect(output).toMatch(/npm run sim -- --seed \d+ --mode lww --workload register --trace/);
@@ -49,8 +49,8 @@ test("a failing seed is printed as it fails, and SIGINT prints the results so fa
 
 test("SIGTERM stops a campaign's worker, whose completed seeds are in the results", async () => {
   const out = temporaryFolder();
-  const { status, output } = await interrupted(
-    ["--campaign", "nightly", "--from", "1", "--jobs", "1", "--out", out, ...REGISTERS],
+  const { status, output } = await runAndInterrupt(
+    ["--campaign", "nightly", "--from", "1", "--jobs", "1", "--out", out, ...REGISTER_WORKLOAD],
     { signal: "SIGTERM", after: "progress: 1 of 500 seeds from 1: 0 failed" },
   );
   const done = Number(/^INTERRUPTED: (\d+) of 50000 seeds/m.exec(output)?.[1]);

@@ -1,19 +1,26 @@
 // A few simulations for each bucket mode. A mutant is a build with a deliberate bug, which the checkers must detect.
 import { describe, expect, test } from "vitest";
-import { hunt, playable } from "../campaigns/mutants.ts";
-import { sim } from "../campaigns/sim-process.ts";
+import { runMutant, runnableMutants } from "../campaigns/mutants.ts";
+import { runSimulator } from "../campaigns/sim-process.ts";
 
 /** Seeds per mode. The full suites in test/sim run hundreds. */
 const SEEDS = 10;
 const COORDINATION_SEEDS = 5;
 /** One mutant per mode, each caught within seconds. ../mutants.test.ts runs all mutants. */
-const QUICK_MUTANTS = ["replica-keeps-the-older", "context-ignored", "condition-checked-before"];
+const QUICK_MUTANTS = ["merge-keeps-older-version", "context-ignored", "condition-not-atomic"];
 
 describe("simulated clusters on virtual time", () => {
   test.concurrent.for(["lww", "siblings", "strong"])(
     `${SEEDS} seeds violate no guarantee (%s)`,
     async (mode, { expect }) => {
-      const { status, output } = await sim(["--from", "1", "--seeds", `${SEEDS}`, "--mode", mode]);
+      const { status, output } = await runSimulator([
+        "--from",
+        "1",
+        "--seeds",
+        `${SEEDS}`,
+        "--mode",
+        mode,
+      ]);
       expect(status, output).toBe(0);
     },
   );
@@ -24,7 +31,7 @@ describe("simulated clusters on virtual time", () => {
       // These seeds include a run that reuses a key after tombstone GC.
       const from = workload === "increment" ? "5" : "3";
       const seeds = ["--from", from, "--seeds", `${COORDINATION_SEEDS}`];
-      const { status, output } = await sim([...seeds, "--workload", workload]);
+      const { status, output } = await runSimulator([...seeds, "--workload", workload]);
       expect(status, output).toBe(0);
       expect(output).toContain("a key was used again after its tombstone was collected");
     },
@@ -32,10 +39,10 @@ describe("simulated clusters on virtual time", () => {
 });
 
 describe("the simulator", () => {
-  const quick = playable().filter(([name]) => QUICK_MUTANTS.includes(name));
+  const quick = runnableMutants().filter(([name]) => QUICK_MUTANTS.includes(name));
 
   test.concurrent.for(quick)("detects the mutant %s", async ([name, mutant], { expect }) => {
-    const { caught, output } = await hunt(name, mutant);
+    const { caught, output } = await runMutant(name, mutant);
     expect(caught, output).toBe(true);
   });
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { sim } from "../campaigns/sim-process.ts";
+import { runSimulator } from "../campaigns/sim-process.ts";
 
 test("three simulated clusters under random faults violate no guarantee", async () => {
-  const { status, output } = await sim(["--from", "1", "--seeds", "3"]);
+  const { status, output } = await runSimulator(["--from", "1", "--seeds", "3"]);
   expect(status, output).toBe(0);
   expect(output).toContain("3 of 3 seeds");
 });
@@ -11,8 +11,8 @@ test("three simulated clusters under random faults violate no guarantee", async 
 test.for([
   ["increment", "a retried increment returned its result again"],
   ["lock", "a lock was acquired after waiting"],
-] as const)("a simulated %s workload violates no guarantee", async ([workload, state]) => {
-  const { status, output } = await sim(["--workload", workload, "--seed", "2"]);
+] as const)("a simulated %s workload violates no guarantee", async ([workload, coveredEvent]) => {
+  const { status, output } = await runSimulator(["--workload", workload, "--seed", "2"]);
   expect(status, output).toBe(0);
-  expect(output).toContain(state);
+  expect(output).toContain(coveredEvent);
 });

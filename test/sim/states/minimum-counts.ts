@@ -129,7 +129,7 @@ export const MINIMUMS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
 ]);
 
 /** Campaigns with fewer seeds vary too much and are not checked. */
-const SEEDS_LEAST = 200;
+const SEEDS_MIN = 200;
 
 /**
  * The states below their minimum, with their counts.
@@ -141,7 +141,7 @@ export function belowMinimums(
   seeds: number,
   required?: readonly string[],
 ): readonly { state: string; count: number; minimum: number }[] {
-  if (seeds < SEEDS_LEAST) return [];
+  if (seeds < SEEDS_MIN) return [];
   const minimums =
     required?.map((state) => ({ state, minimum: 1 })) ??
     [...MINIMUMS_PER_1000_SEEDS].map(([state, per1000]) => ({

@@ -1,5 +1,5 @@
 import type { Sometimes } from "../../../src/checker/sometimes.ts";
-import type { Wanted } from "../scenario/scenario.ts";
+import type { ScenarioConstraints } from "../scenario/scenario.ts";
 
 /** States without which a clean campaign would prove little. */
 const REQUIRED_STATES: readonly string[] = [
@@ -122,7 +122,11 @@ const REQUIRED_OF_RANGES: readonly string[] = [
 ];
 
 /** The states that such a campaign must reach. */
-export function requiredStates({ mode, workload, upgrades }: Wanted): readonly string[] {
+export function requiredStates({
+  mode,
+  workload,
+  upgrades,
+}: ScenarioConstraints): readonly string[] {
   if (workload === "batches") {
     return [
       ...REQUIRED_OF_BATCHES,

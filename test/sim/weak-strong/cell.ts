@@ -42,7 +42,7 @@ export interface CellResult {
 }
 
 /** Runs one side of a row, and checks every request as if it had been strict. */
-export async function playCell(row: Row, side: Side): Promise<CellResult> {
+export async function simulateCell(row: Row, side: Side): Promise<CellResult> {
   const failuresByChecker = new Map<string, number>();
   for (let seed = 1; seed <= row.seeds; seed++) {
     const scenario: Scenario = {
@@ -53,9 +53,9 @@ export async function playCell(row: Row, side: Side): Promise<CellResult> {
       faults: row.faults,
     };
     const { history, findings } = await simulate(scenario);
-    const asPromised = findings.filter(({ checker }) => checker === "liveness");
-    const asStrict = checkAll(asIfStrict(history), checkersOf(row, scenario));
-    for (const { checker, verdict } of [...asPromised, ...asStrict]) {
+    const livenessFindings = findings.filter(({ checker }) => checker === "liveness");
+    const strictFindings = checkAll(asIfStrict(history), checkersOf(row, scenario));
+    for (const { checker, verdict } of [...livenessFindings, ...strictFindings]) {
       if (verdict !== "true")
         failuresByChecker.set(checker, (failuresByChecker.get(checker) ?? 0) + 1);
     }

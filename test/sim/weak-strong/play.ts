@@ -1,7 +1,7 @@
-import { sim } from "../campaigns/sim-process.ts";
-import { playCell } from "./cell.ts";
+import { runSimulator } from "../campaigns/sim-process.ts";
+import { simulateCell } from "./cell.ts";
 import type { CellResult } from "./cell.ts";
-import { ROWS } from "./rows.ts";
+import { TRADE_OFFS } from "./rows.ts";
 import type { Row, Side } from "./rows.ts";
 
 export type SideName = "weak" | "strong";
@@ -12,37 +12,40 @@ export function parseSide(text: string): SideName {
 }
 
 export function rowNamed(name: string): Row {
-  const row = ROWS.find((it) => it.name === name);
+  const row = TRADE_OFFS.find((it) => it.name === name);
   if (row !== undefined) return row;
-  throw new Error(`--row must be one of ${ROWS.map((it) => it.name).join(", ")}, not '${name}'`);
+  throw new Error(
+    `--row must be one of ${TRADE_OFFS.map((it) => it.name).join(", ")}, not '${name}'`,
+  );
 }
 
-export interface Played {
+export interface SideResult {
   /** A weak side showed its anomaly, or a strong one showed none. */
-  readonly asItShould: boolean;
+  readonly isAsExpected: boolean;
   /** A human-readable summary line. */
   readonly summary: string;
 }
 
 /** Runs one cell of the table. A side that needs a mutant runs in a child process. */
-export async function playSide(row: Row, name: SideName): Promise<Played> {
+export async function runSide(row: Row, name: SideName): Promise<SideResult> {
   const side = sideOf(row, name);
-  if (side.mutant === undefined) return playAsBuilt(row, name);
-  const how = ["--row", row.name, "--side", name, "--as-built"];
-  const { status, output } = await sim(how, side.mutant);
-  return { asItShould: status === 0, summary: output.trimEnd() };
+  if (side.mutant === undefined) return runSideInProcess(row, name);
+  const flags = ["--row", row.name, "--side", name, "--as-built"];
+  const { status, output } = await runSimulator(flags, side.mutant);
+  return { isAsExpected: status === 0, summary: output.trimEnd() };
 }
 
 /** Runs one cell on this process's own build. */
-export async function playAsBuilt(row: Row, name: SideName): Promise<Played> {
+export async function runSideInProcess(row: Row, name: SideName): Promise<SideResult> {
   const side = sideOf(row, name);
-  const result = await playCell(row, side);
-  const asItShould = name === "weak" ? isShown(row, result) : result.failuresByChecker.size === 0;
+  const result = await simulateCell(row, side);
+  const isAsExpected =
+    name === "weak" ? showsAnomaly(row, result) : result.failuresByChecker.size === 0;
   const failures = [...result.failuresByChecker].map(([checker, seeds]) => `${checker} ${seeds}`);
   const summary =
-    `${asItShould ? "as expected" : "UNEXPECTED "} ${row.name} ${name}: violations in ${result.seeds} seeds: ` +
+    `${isAsExpected ? "as expected" : "UNEXPECTED "} ${row.name} ${name}: violations in ${result.seeds} seeds: ` +
     `${failures.join(", ") || "none"}  (${side.what})`;
-  return { asItShould, summary };
+  return { isAsExpected, summary };
 }
 
 function sideOf(row: Row, name: SideName): Side {
@@ -51,6 +54,6 @@ function sideOf(row: Row, name: SideName): Side {
   return side;
 }
 
-function isShown({ anomalies }: Row, { failuresByChecker }: CellResult): boolean {
+function showsAnomaly({ anomalies }: Row, { failuresByChecker }: CellResult): boolean {
   return anomalies.some((checker) => failuresByChecker.has(checker));
 }

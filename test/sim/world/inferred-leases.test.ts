@@ -15,7 +15,7 @@ import { InferredLeases } from "./inferred-leases.ts";
 const KEY = addressOf("k");
 
 /** A lease of 2 s that n1 stored at time 0, and a read of it that ends at 10 s. */
-function stored(kind: LeaseKind) {
+function storeLease(kind: LeaseKind) {
   const dot = { timestamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
   const identity = { ...dot, writeId: parseWriteId("w1") };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
@@ -23,14 +23,14 @@ function stored(kind: LeaseKind) {
   const held = encodeRecord(KEY, version, EMPTY_BYTES);
   const { bytes } = encodeStrong(KEY, { promised: ballotOf(dot), accepted: ballotOf(dot), held });
   const leases = new InferredLeases();
-  leases.noteStored({ id: "n1", isFormer: true, now: 0, wallMs: 0 }, KEY, bytes);
+  leases.noteStored({ id: "n1", isPreviousRelease: true, now: 0, wallMs: 0 }, KEY, bytes);
   return { leases, bytes, read: { version: identityOf(version), timestamp: 1, end: 10_000 } };
 }
 
 test.each(["plain", "requested"] as const)(
   "a lease of kind '%s' is not allowed to outlive its TTL",
   (kind) => {
-    const { leases, read } = stored(kind);
+    const { leases, read } = storeLease(kind);
     expect(leases.limitsOf(read)).toBeUndefined();
   },
 );
@@ -39,40 +39,40 @@ test.each([
   // The expected end is the last start of a timer, plus the TTL of 2,000 ms, plus 500 ms for message delays.
   [
     "restarts when a 0.6.0 replica stores it after its expiry",
-    { id: "n2", isFormer: true, now: 3_000 },
+    { id: "n2", isPreviousRelease: true, now: 3_000 },
     5_500,
   ],
   [
     "restarts when an upgraded replica stores it before its expiry",
-    { id: "n2", isFormer: false, now: 1_000 },
+    { id: "n2", isPreviousRelease: false, now: 1_000 },
     3_500,
   ],
   [
     "does not restart when an upgraded replica stores it after its expiry",
-    { id: "n2", isFormer: false, now: 3_000 },
+    { id: "n2", isPreviousRelease: false, now: 3_000 },
     2_500,
   ],
   [
     "does not restart when the same replica stores it again",
-    { id: "n1", isFormer: true, now: 3_000 },
+    { id: "n1", isPreviousRelease: true, now: 3_000 },
     2_500,
   ],
   [
     "ignores a copy that is stored after the read",
-    { id: "n2", isFormer: true, now: 11_000 },
+    { id: "n2", isPreviousRelease: true, now: 11_000 },
     2_500,
   ],
 ])("the timer of an inferred lease %s", (_, replica, timersEndAt) => {
-  const { leases, bytes, read } = stored("inferred");
+  const { leases, bytes, read } = storeLease("inferred");
   leases.noteStored({ ...replica, wallMs: replica.now }, KEY, bytes);
   expect(leases.limitsOf(read)).toEqual({ marginMs: 1_000, timersEndAt });
 });
 
 test("a restart resets the lease timer only on a 0.6.0 node", () => {
-  const { leases, bytes, read } = stored("inferred");
+  const { leases, bytes, read } = storeLease("inferred");
   const replica = { id: "n1", now: 1_000, wallMs: 1_000 };
-  leases.noteStarted({ ...replica, isFormer: false }, [[KEY, bytes]]);
+  leases.noteStarted({ ...replica, isPreviousRelease: false }, [[KEY, bytes]]);
   expect(leases.limitsOf(read)?.timersEndAt).toBe(2_500);
-  leases.noteStarted({ ...replica, isFormer: true }, [[KEY, bytes]]);
+  leases.noteStarted({ ...replica, isPreviousRelease: true }, [[KEY, bytes]]);
   expect(leases.limitsOf(read)?.timersEndAt).toBe(3_500);
 });

@@ -16,7 +16,7 @@ const REPORT_DELAY_MS = 500;
 /** A replica at one instant. */
 export interface ReplicaState {
   readonly id: string;
-  readonly isFormer: boolean;
+  readonly isPreviousRelease: boolean;
   readonly now: number;
   readonly wallMs: number;
 }
@@ -39,7 +39,7 @@ export class InferredLeases {
 
   /** Only 0.6.0 starts its stored leases again. */
   noteStarted(replica: ReplicaState, entries: Iterable<readonly [Uint8Array, Uint8Array]>): void {
-    if (!replica.isFormer) return;
+    if (!replica.isPreviousRelease) return;
     for (const [key, bytes] of entries) this.#noteTimer(replica, leasedVersionOf(key, bytes));
   }
 
@@ -52,12 +52,12 @@ export class InferredLeases {
     return ends && { marginMs: MARGIN_MS, timersEndAt: Math.max(...ends) };
   }
 
-  #noteTimer({ isFormer, now, wallMs }: ReplicaState, version: Version | undefined): void {
+  #noteTimer({ isPreviousRelease, now, wallMs }: ReplicaState, version: Version | undefined): void {
     if (version?.lease === undefined || kindOfLease(version.lease) !== "inferred") return;
     const { timestamp, lease, expiresAt = 0 } = version;
     const id = `${timestamp} ${identityOf(version)}`;
     const timers = this.#timers.get(id) ?? [];
-    if (isFormer || wallMs < expiresAt) timers.push({ startedAt: now, ms: lease.ms });
+    if (isPreviousRelease || wallMs < expiresAt) timers.push({ startedAt: now, ms: lease.ms });
     this.#timers.set(id, timers);
   }
 }

@@ -10,7 +10,7 @@ import type { World } from "./world.ts";
 /** Share of the starts on a finalised disk that run the previous release by mistake. */
 const MISTAKES_SHARE = 0.1;
 
-export const PRESENT: Program = Node;
+export const CURRENT_RELEASE: Program = Node;
 
 /**
  * Chooses the release that a machine runs. In an upgrade run each start chooses again, so nodes
@@ -44,23 +44,23 @@ export class Programs {
   next({ disk, isCoordinator, lives }: SupervisedMachine): Program {
     if (isCoordinator) return COORDINATOR;
     const { upgrade } = this.#world.scenario;
-    if (upgrade === undefined || this.#former === undefined) return PRESENT;
+    if (upgrade === undefined || this.#former === undefined) return CURRENT_RELEASE;
     const drawn = this.#rng.fraction();
     const isPresent = this.isFinal
       ? !isFinalOn(disk) || drawn >= MISTAKES_SHARE
       : this.isCompleting || (lives > 0 && drawn < upgrade.presentShare);
-    return isPresent ? PRESENT : this.#former;
+    return isPresent ? CURRENT_RELEASE : this.#former;
   }
 
   /** The previous release must reject a disk that it may not be able to read. */
-  opened({ disk, id, isFormer }: SupervisedMachine): void {
-    if (!isFormer || !isFinalOn(disk)) return;
+  opened({ disk, id, isPreviousRelease }: SupervisedMachine): void {
+    if (!isPreviousRelease || !isFinalOn(disk)) return;
     this.#world.bugs.push(new Error(`the former release runs on the final directory of ${id}`));
   }
 
   /** Until finalisation, the previous release must open whatever the current one has stored. */
-  refused({ disk, id, isFormer }: SupervisedMachine, error: unknown): void {
-    if (!isFormer || isFinalOn(disk) || !hasCode(error, "directory-refused")) return;
+  refused({ disk, id, isPreviousRelease }: SupervisedMachine, error: unknown): void {
+    if (!isPreviousRelease || isFinalOn(disk) || !hasCode(error, "directory-refused")) return;
     // The disk belongs to another node, or to a node that is no longer a member.
     if (/belongs to node|has left/.test(messageOf(error))) return;
     const bug = `the former release cannot go on with the directory of ${id}`;

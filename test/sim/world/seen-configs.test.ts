@@ -9,16 +9,20 @@ import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import { SeenConfigs } from "./seen-configs.ts";
 
 const IDS = ["n1", "n2", "n3"].map(parseNodeId);
-const SEQUENCED = { ...firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")), version: 2 };
-const FINALISING = { ...SEQUENCED, voters: new Map(IDS.map((id) => [id, id])), votedSince: 2 };
-const VOTED = { ...FINALISING, version: 3 };
+const BEFORE_VOTING = { ...firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")), version: 2 };
+const WITH_FIRST_VOTERS = {
+  ...BEFORE_VOTING,
+  voters: new Map(IDS.map((id) => [id, id])),
+  votedSince: 2,
+};
+const CHOSEN_BY_MAJORITY = { ...WITH_FIRST_VOTERS, version: 3 };
 
 /** Whether the history includes a configuration that `appliedBy` nodes applied, `disksLost` of which then lost their disks. */
-function isConfigChecked(
+function isInHistory(
   clusterConfig: ClusterConfig,
-  { held, lost }: { held: number; lost: number },
+  { appliedBy, disksLost }: { appliedBy: number; disksLost: number },
 ) {
-  const machines = IDS.slice(0, held).map((id) => ({
+  const machines = IDS.slice(0, appliedBy).map((id) => ({
     id,
     disk: new MemoryDisk(),
     clusterConfig,
@@ -26,24 +30,24 @@ function isConfigChecked(
   }));
   const configs = new SeenConfigs();
   configs.observe(machines, 0);
-  for (const machine of machines.slice(0, lost)) machine.disk = new MemoryDisk();
+  for (const machine of machines.slice(0, disksLost)) machine.disk = new MemoryDisk();
   return configs.history([], []).seen.length > 0;
 }
 
 describe.for([
-  ["from before majority voting", SEQUENCED],
-  ["that names the first voters", FINALISING],
+  ["from before majority voting", BEFORE_VOTING],
+  ["that names the first voters", WITH_FIRST_VOTERS],
 ] as const)("a cluster configuration %s", ([, clusterConfig]) => {
   test("is left out of the history if it was lost before all members had it", () => {
-    expect(isConfigChecked(clusterConfig, { held: 1, lost: 1 })).toBe(false);
+    expect(isInHistory(clusterConfig, { appliedBy: 1, disksLost: 1 })).toBe(false);
   });
 
   test("stays in the history if a disk still has it, or if all members had it", () => {
-    expect(isConfigChecked(clusterConfig, { held: 2, lost: 1 })).toBe(true);
-    expect(isConfigChecked(clusterConfig, { held: 3, lost: 3 })).toBe(true);
+    expect(isInHistory(clusterConfig, { appliedBy: 2, disksLost: 1 })).toBe(true);
+    expect(isInHistory(clusterConfig, { appliedBy: 3, disksLost: 3 })).toBe(true);
   });
 });
 
 test("a configuration chosen by a majority stays in the history even if every disk that had it is lost", () => {
-  expect(isConfigChecked(VOTED, { held: 1, lost: 1 })).toBe(true);
+  expect(isInHistory(CHOSEN_BY_MAJORITY, { appliedBy: 1, disksLost: 1 })).toBe(true);
 });

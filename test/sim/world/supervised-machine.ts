@@ -8,7 +8,7 @@ import { Machine } from "../../../src/simulation/machine.ts";
 import type { MachineOptions, Program } from "../../../src/simulation/machine.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import type { ReplicaState } from "./inferred-leases.ts";
-import { PRESENT } from "./programs.ts";
+import { CURRENT_RELEASE } from "./programs.ts";
 import type { World } from "./world.ts";
 
 const BOOT_MS = 20;
@@ -39,8 +39,8 @@ export class SupervisedMachine extends Machine {
   }
 
   /** Whether the current or last process runs the previous release. */
-  get isFormer(): boolean {
-    return this.#program !== PRESENT && !this.isCoordinator;
+  get isPreviousRelease(): boolean {
+    return this.#program !== CURRENT_RELEASE && !this.isCoordinator;
   }
 
   /** Whether this is a coordinator-only node, which stores no data and is never a member. */
@@ -165,7 +165,7 @@ export class SupervisedMachine extends Machine {
     const program = this.#world.programs.next(this);
     if (program !== this.#program && this.lives > 0 && !this.isCoordinator) {
       const moved =
-        program === PRESENT ? "was upgraded" : "was rolled back to the previous release";
+        program === CURRENT_RELEASE ? "was upgraded" : "was rolled back to the previous release";
       this.#world.sometimes.note(`a node ${moved}`);
     }
     this.#program = program;
@@ -212,8 +212,8 @@ export class SupervisedMachine extends Machine {
   }
 
   get #state(): ReplicaState {
-    const { id, isFormer, clock } = this;
-    return { id, isFormer, now: this.#world.time.now(), wallMs: clock.wallMs() };
+    const { id, isPreviousRelease, clock } = this;
+    return { id, isPreviousRelease, now: this.#world.time.now(), wallMs: clock.wallMs() };
   }
 
   #fell(incident: string): void {

@@ -26,10 +26,10 @@ export function splitBatch(request: SeenRequest): readonly SeenRequest[] {
  * Handles a batch by applying the behaviour to each operation. If one gets no response, neither
  * does the batch.
  */
-export function withBatchSupport(behave: Behaviour): Behaviour {
+export function withBatchSupport(handler: Behaviour): Behaviour {
   return async (request) => {
-    if (request.path !== "/v1/batch") return behave(request);
-    const replies = await Promise.all(splitBatch(request).map(async (one) => behave(one)));
+    if (request.path !== "/v1/batch") return handler(request);
+    const replies = await Promise.all(splitBatch(request).map(async (one) => handler(one)));
     const results: object[] = [];
     for (const reply of replies) {
       if (typeof reply === "string") return reply;
@@ -61,12 +61,12 @@ function requestOf(operation: Operation): SeenRequest {
 
 function resultOf({ status, headers = {}, body = "" }: Reply): object {
   const quorum = { needed: 2, acked: 3, epoch: 1 };
-  const facts = { status, etag: headers["etag"], context: headers["kv-context"], quorum };
-  if (status === 204) return { ...facts, writeId: "w" };
-  if (status === 300) return { ...facts, siblings: JSON.parse(String(body)) as unknown };
-  if (status !== 200) return { ...facts, error: JSON.parse(String(body)) as unknown };
+  const common = { status, etag: headers["etag"], context: headers["kv-context"], quorum };
+  if (status === 204) return { ...common, writeId: "w" };
+  if (status === 300) return { ...common, siblings: JSON.parse(String(body)) as unknown };
+  if (status !== 200) return { ...common, error: JSON.parse(String(body)) as unknown };
   return {
-    ...facts,
+    ...common,
     value64: Buffer.from(body).toString("base64"),
     contentType: headers["content-type"],
     contentEncoding: headers["content-encoding"],

@@ -23,8 +23,8 @@ export interface Reply {
 }
 
 /** `reset` closes the connection after the request has arrived; `hang` never responds. */
-export type Behaviour = (request: SeenRequest) => Answered | Promise<Answered>;
-type Answered = Reply | "reset" | "hang";
+export type Behaviour = (request: SeenRequest) => FakeAction | Promise<FakeAction>;
+type FakeAction = Reply | "reset" | "hang";
 
 const QUORUM = { "kv-quorum": "needed=2, acked=3, epoch=1" };
 /** The response to a successful write. */
@@ -63,12 +63,12 @@ export function storesValues(): Behaviour {
   const stored = new Map<string, Reply>();
   return ({ method, path, headers, body }) => {
     if (method === "PUT") {
-      const kept = Object.fromEntries(
+      const contentHeaders = Object.fromEntries(
         (["content-type", "content-encoding"] as const).flatMap((name) =>
           headers[name] === undefined ? [] : [[name, headers[name]]],
         ),
       );
-      stored.set(path, found(body, kept));
+      stored.set(path, found(body, contentHeaders));
       return WRITTEN;
     }
     if (method === "DELETE") {
@@ -100,10 +100,10 @@ export class FakeNode implements AsyncDisposable {
     server.on("connection", () => {
       node.connections += 1;
     });
-    let turn = 0;
+    let requestCount = 0;
     server.on("request", (request, response) => {
-      const behave = behaviours[Math.min(turn++, behaviours.length - 1)] ?? behaviours[0];
-      void node.#serve(request, response, behave);
+      const handler = behaviours[Math.min(requestCount++, behaviours.length - 1)] ?? behaviours[0];
+      void node.#serve(request, response, handler);
     });
     return node;
   }
@@ -119,13 +119,13 @@ export class FakeNode implements AsyncDisposable {
     await new Promise((resolve) => this.#server.close(resolve));
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse, behave: Behaviour) {
+  async #serve(request: IncomingMessage, response: ServerResponse, handler: Behaviour) {
     const body = Buffer.concat(await request.toArray());
     const { pathname, searchParams, search } = new URL(request.url ?? "/", this.url);
     const { method = "", headers } = request;
     const seen = { method, path: pathname, query: searchParams, search, headers, body };
     this.requests.push(seen);
-    const reply = await behave(seen);
+    const reply = await handler(seen);
     if (reply === "reset") request.socket.destroy();
     else if (reply !== "hang") response.writeHead(reply.status, reply.headers).end(reply.body);
   }

@@ -5,15 +5,15 @@ import type { Behaviour, FakeNode, SeenRequest } from "./fake-node.ts";
 /**
  * Responds to /readyz, which commands use to find a live node, and to each operation of a batch.
  */
-export function withReadiness(behave: Behaviour): Behaviour {
-  const answer = withBatchSupport(behave);
-  return (request) => (request.path === "/readyz" ? { status: 200 } : answer(request));
+export function withReadiness(handler: Behaviour): Behaviour {
+  const respond = withBatchSupport(handler);
+  return (request) => (request.path === "/readyz" ? { status: 200 } : respond(request));
 }
 
 /** An import first reads each key to look for existing siblings. This fake has none. */
-export function importTarget(behave: Behaviour): Behaviour {
+export function importTarget(handler: Behaviour): Behaviour {
   return withReadiness((request) =>
-    request.method === "GET" ? problem("key-not-found") : behave(request),
+    request.method === "GET" ? problem("key-not-found") : handler(request),
   );
 }
 

@@ -31,14 +31,14 @@ export function storesSiblings({
   return (request) => {
     const { method, path, headers } = request;
     const items = stored.get(path) ?? [];
-    const all = ["seen", ...items.map(({ version }) => version)].join(" ");
-    if (method === "GET") return responseOf(items, all);
+    const fullContext = ["seen", ...items.map(({ version }) => version)].join(" ");
+    if (method === "GET") return responseOf(items, fullContext);
     const sent = headers["kv-context"];
     if (sent === undefined && blindWrites === "refuse") return problem("context-required");
-    const seen = String(sent ?? (blindWrites === "overwrite" ? all : "")).split(" ");
-    const beside = items.filter(({ version }) => !seen.includes(version));
-    if (beside.length >= siblingsMax) return problem("too-many-siblings");
-    stored.set(path, [itemOf(request), ...beside]);
+    const seen = String(sent ?? (blindWrites === "overwrite" ? fullContext : "")).split(" ");
+    const concurrent = items.filter(({ version }) => !seen.includes(version));
+    if (concurrent.length >= siblingsMax) return problem("too-many-siblings");
+    stored.set(path, [itemOf(request), ...concurrent]);
     return WRITTEN;
   };
 }

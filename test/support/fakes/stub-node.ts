@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 
 /** A request as it reached the stub, the target byte for byte. */
-export interface Delivery {
+export interface ReceivedRequest {
   readonly node: string;
   readonly method: string;
   readonly target: string;
@@ -34,7 +34,9 @@ export interface StubNode {
 }
 
 /** An HTTP server that stands in for a node and passes each complete request to `behave`. */
-export async function startStubNode(behave: (delivery: Delivery) => Behaviour): Promise<StubNode> {
+export async function startStubNode(
+  behave: (delivery: ReceivedRequest) => Behaviour,
+): Promise<StubNode> {
   const connections = new Set<Socket>();
   let address = "";
   const server = createServer({ keepAliveTimeout: 75_000 }, (request, response) => {
@@ -60,7 +62,7 @@ export async function startStubNode(behave: (delivery: Delivery) => Behaviour): 
   };
 }
 
-async function receive(request: IncomingMessage, node: string): Promise<Delivery> {
+async function receive(request: IncomingMessage, node: string): Promise<ReceivedRequest> {
   const { socket } = request;
   return {
     node,

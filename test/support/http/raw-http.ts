@@ -25,11 +25,11 @@ export async function send(options: RawRequest): Promise<RawResponse> {
   const { port, method = "GET", target, headers = {}, body, agent = false, signal } = options;
   const host = "127.0.0.1";
   const outgoing = request({ host, port, method, path: target, headers, agent, signal });
-  const answered = new Promise<IncomingMessage>((resolve, reject) => {
+  const responded = new Promise<IncomingMessage>((resolve, reject) => {
     outgoing.once("response", resolve).on("error", reject);
   });
   outgoing.end(body);
-  const incoming = await answered;
+  const incoming = await responded;
   return {
     status: incoming.statusCode ?? 0,
     headers: incoming.headers,
@@ -51,8 +51,8 @@ export async function sendBytes({
 }
 
 /** Parses one raw response. */
-export function parseRaw(answer: string): RawResponse {
-  const [head = "", body = ""] = answer.split("\r\n\r\n", 2);
+export function parseRaw(response: string): RawResponse {
+  const [head = "", body = ""] = response.split("\r\n\r\n", 2);
   const [statusLine = "", ...lines] = head.split("\r\n");
   return {
     status: Number(statusLine.split(" ")[1]),

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { OWNER_VARIABLE } from "../processes/cluster-node.ts";
 import { freePorts } from "../processes/free-ports.ts";
 import { folderPrefix } from "../processes/leftovers.ts";
-import { RealKv } from "../processes/real-kv.ts";
+import { Subprocess } from "../processes/real-kv.ts";
 
 const LOOPBACK = "127.0.0.1";
 const POLL_MS = 250;
@@ -188,7 +188,7 @@ export class ControlPlane implements AsyncDisposable {
 
   async #runClient(command: string, args: readonly string[], stdin: string): Promise<string> {
     const env = this.clientEnv;
-    const { exitCode, stdout, stderr } = await new RealKv(args, { command, env, stdin }).ended;
+    const { exitCode, stdout, stderr } = await new Subprocess(args, { command, env, stdin }).ended;
     if (exitCode !== 0) throw new Error(`${command} ${args.join(" ")}: ${stderr.trim()}`);
     return stdout.toString();
   }

@@ -4,9 +4,9 @@ import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, request } from "undici";
-import { FORMER_VERSION, formerRelease } from "../former/release.ts";
+import { PREVIOUS_VERSION, previousRelease } from "../previous-release/release.ts";
 import { OWNER_VARIABLE } from "../processes/cluster-node.ts";
-import { KV, RealKv } from "../processes/real-kv.ts";
+import { KV_PATH, Subprocess } from "../processes/real-kv.ts";
 import type { ProcessResult } from "../processes/real-kv.ts";
 import { PROJECT } from "../project.ts";
 import type { Namespace } from "./namespace.ts";
@@ -90,7 +90,7 @@ interface Started {
   readonly pod: Pod;
   readonly address: string;
   readonly env: Labels;
-  readonly process: RealKv;
+  readonly process: Subprocess;
   reported?: string;
 }
 
@@ -123,7 +123,7 @@ export class ProcessKubelet {
 
   /** As `kubectl exec POD -- kv …`. */
   exec(pod: string, ...args: readonly string[]): Promise<ProcessResult> {
-    return new RealKv(args, { command: "kv", env: this.#newest(pod).env }).ended;
+    return new Subprocess(args, { command: "kv", env: this.#newest(pod).env }).ended;
   }
 
   /** Runs an operator's shell commands in the project's root, with this namespace as the current one. */
@@ -132,7 +132,7 @@ export class ProcessKubelet {
     await plane.kubectl(["config", "set-context", "--current", `--namespace=${name}`]);
     const PATH = join(this.#folder, "bin") + delimiter + (process.env["PATH"] ?? "");
     const env = { ...plane.clientEnv, PATH };
-    return new RealKv(["-ec", script], { command: "sh", cwd: PROJECT, env }).ended;
+    return new Subprocess(["-ec", script], { command: "sh", cwd: PROJECT, env }).ended;
   }
 
   /** As `kubectl logs POD`. */
@@ -222,7 +222,7 @@ export class ProcessKubelet {
       this.#resources.some(({ kind, metadata }) => kind === "Secret" && metadata.name === name);
     if (!references.every(({ name }) => exists(name))) return undefined;
     await this.#projectServiceAccount(pod);
-    const kv = container.image.endsWith(`:${FORMER_VERSION}`) ? formerRelease().kv : KV;
+    const kv = container.image.endsWith(`:${PREVIOUS_VERSION}`) ? previousRelease().kv : KV_PATH;
     const { host, port } = this.#namespace.plane.apiServer;
     const address = `${this.#network}.${this.#started.size + 1}`;
     const mounts = new Map(
@@ -248,7 +248,7 @@ export class ProcessKubelet {
       ...(container.command ?? [kv]),
       ...container.args.map(localise),
     ];
-    const started = { pod, address, env, process: new RealKv(args, { command, env }) };
+    const started = { pod, address, env, process: new Subprocess(args, { command, env }) };
     this.#started.set(pod.metadata.uid, started);
     const envFile = join(this.#folder, "bin", `${pod.metadata.name}.env`);
     const exports = Object.entries(env).map(([name, value]) => `export ${name}='${value}'\n`);

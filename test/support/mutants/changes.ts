@@ -2,7 +2,7 @@ import type { Mutant } from "./mutant.ts";
 
 /** Mutants of the change feed. */
 export const CHANGES: Readonly<Record<string, Mutant>> = {
-  "position-in-another-directory": {
+  "feed-position-of-lost-disk-accepted": {
     breaks: "a change feed position from a lost data directory is accepted by its replacement",
     file: "src/node/replica/log-reader",
     find: "position?.directory === directory.state.directoryId",
@@ -17,7 +17,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
       },
     ],
   },
-  "changes-of-too-few-members": {
+  "feed-quorum-too-small": {
     breaks: "subscribers receive changes from one member too few",
     file: "src/core/changes/coverage",
     find: "return Math.max(r, n - w + 1) + extra;",
@@ -30,7 +30,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     find: "if (isCopy && isLww && merged.timestamp <= alike && mirror?.inbound === undefined)",
     replace: "if (isCopy)",
   },
-  "deletes-forgotten-early": {
+  "tombstone-collected-before-delivery": {
     breaks: "a tombstone is garbage-collected before subscribers can have received it",
     file: "src/node/tombstone-gc/sweeper",
     find: "if (properties?.changesSince === undefined)",
@@ -45,7 +45,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     find: 'kind: "expiry", expired, ',
     replace: 'kind: "expiry", expired: [], ',
   },
-  "changes-unsettled": {
+  "feed-delivers-unreplicated-write": {
     breaks:
       "subscribers receive a version that only one replica stores, which may never take effect",
     file: "src/core/changes/replica-versions",

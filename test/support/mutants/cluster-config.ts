@@ -1,39 +1,39 @@
 import type { Mutant } from "./mutant.ts";
 
 /** Mutants of the consensus on the cluster configuration, and of the configuration lease. */
-export const DOCUMENTS: Readonly<Record<string, Mutant>> = {
-  "document-decided-by-one": {
+export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
+  "config-decided-by-one-vote": {
     breaks: "a single vote decides the next cluster configuration",
     file: "src/node/cluster-config/majority-changes",
     find: "if (votes.granted >= votes.needed)",
     replace: "if (votes.granted >= 1)",
   },
-  "accepted-document-ignored": {
+  "accepted-config-ignored": {
     breaks: "a proposer replaces a configuration that may already be decided with its own",
     file: "src/node/cluster-config/majority-changes",
     find: "(vote.granted ? (vote.accepted ?? []) : [])",
     replace: "[]",
   },
-  "vote-forgotten-at-restart": {
+  "vote-lost-at-restart": {
     breaks: "a restarted member forgets which configuration it had accepted",
     file: "src/node/cluster-config/ballots",
     find: "return new Ballots(modules, entry);",
     replace: "return new Ballots(modules, undefined);",
   },
-  "vote-of-another-directory": {
+  "wiped-member-votes": {
     breaks: "a member votes although it has lost the data directory that its vote is bound to",
     file: "src/node/cluster-config/majority-changes",
     find: "vote.granted && isVoter(clusterConfig, id, vote)",
     replace: "vote.granted",
   },
-  "acts-without-the-right": {
+  "config-lease-ignored": {
     breaks: "a partitioned node keeps using a configuration that a majority may have replaced",
     checkers: ["regular"],
     file: "src/node/membership/config-lease",
     find: "return clock.now() < this.#until.at && clock.wallMs() < this.#until.wallMs;",
     replace: "return true;",
   },
-  "change-counts-at-once": {
+  "config-change-skips-lease-wait": {
     breaks:
       "a change takes effect while members that missed it still use the previous configuration",
     checkers: ["regular"],
@@ -41,14 +41,14 @@ export const DOCUMENTS: Readonly<Record<string, Mutant>> = {
     find: "while (this.#versionInEffect < clusterConfig.version)",
     replace: "while (false)",
   },
-  "n-falls-without-a-copy": {
+  "n-lowered-without-transfer": {
     breaks: "when N is lowered, the remaining replicas are assumed to store everything",
     checkers: ["regular"],
     file: "src/core/layout/layout",
     find: "return isFalling ? coming :",
     replace: "return",
   },
-  "dead-members-copied-from": {
+  "transfer-waits-for-dead-member": {
     breaks: "a transfer waits for data from members that are permanently dead",
     file: "src/core/layout/layout",
     find: ".filter((node) => !this.isDead(node))",

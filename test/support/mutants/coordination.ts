@@ -1,12 +1,12 @@
 import type { Mutant } from "./mutant.ts";
 
-const OF_COUNTERS = { mode: "strong", workload: "increment" } as const;
-const OF_LOCKS = { mode: "strong", workload: "lock" } as const;
+const COUNTER_WORKLOAD = { mode: "strong", workload: "increment" } as const;
+const LOCK_WORKLOAD = { mode: "strong", workload: "lock" } as const;
 
 /** Mutants of atomic counters and locks. */
 export const COORDINATION: Readonly<Record<string, Mutant>> = {
   "increment-applied-twice": {
-    ...OF_COUNTERS,
+    ...COUNTER_WORKLOAD,
     breaks: "a retried increment is applied again",
     seeds: 10,
     checkers: ["counter-order", "counter-retries"],
@@ -15,7 +15,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     replace: "const found = undefined;",
   },
   "evicted-increment-applied-twice": {
-    ...OF_COUNTERS,
+    ...COUNTER_WORKLOAD,
     breaks: "a retried increment is applied again once it has left the write-id window",
     seeds: 20,
     checkers: ["counter-order", "counter-retries"],
@@ -24,7 +24,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     replace: "if (false)",
   },
   "token-reused-after-delete": {
-    ...OF_LOCKS,
+    ...LOCK_WORKLOAD,
     breaks: "the first token after a release or an expiry comes from the proposer's clock alone",
     seeds: 30,
     first: 3,
@@ -34,7 +34,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     replace: "return held?.version.content === undefined ? own : timestampAfter({ own, newest });",
   },
   "renewal-resurrects": {
-    ...OF_LOCKS,
+    ...LOCK_WORKLOAD,
     breaks: "a renewal that finds the lock released or expired writes it again",
     seeds: 10,
     checkers: ["lease-renewal"],
@@ -52,7 +52,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     ],
   },
   "register-collected-too-early": {
-    ...OF_COUNTERS,
+    ...COUNTER_WORKLOAD,
     breaks:
       "a replica collects a register's tombstone at once, without waiting for the GC watermark",
     seeds: 50,
@@ -70,7 +70,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     ],
   },
   "lease-ends-early": {
-    ...OF_LOCKS,
+    ...LOCK_WORKLOAD,
     breaks: "a wall clock that is ahead ends a lock's lease",
     seeds: 10,
     checkers: ["mutual-exclusion"],
@@ -94,8 +94,8 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
       },
     ],
   },
-  "lease-outlives-its-length": {
-    ...OF_LOCKS,
+  "lease-outlives-its-ttl": {
+    ...LOCK_WORKLOAD,
     breaks: "a lease that began while the clocks were ahead lasts until they reach its expiry",
     seeds: 20,
     checkers: ["lease-length"],

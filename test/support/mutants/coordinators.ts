@@ -2,7 +2,7 @@ import type { Mutant } from "./mutant.ts";
 
 /** Mutants of coordinator-only nodes and their leases. */
 export const COORDINATORS: Readonly<Record<string, Mutant>> = {
-  "coordinator-revives-the-forgotten": {
+  "coordinator-resurrects-deleted-key": {
     breaks: "a coordinator resurrects a value that it had read before the delete",
     checkers: ["no-resurrection", "regular"],
     file: "src/node/peers/peer-server",
@@ -16,7 +16,7 @@ export const COORDINATORS: Readonly<Record<string, Mutant>> = {
     replace: "return Infinity;",
     checkers: ["regular"],
   },
-  "coordinator-believes-the-unheard": {
+  "coordinator-trusts-unverified-disk": {
     breaks: "a coordinator treats records that a rolled-back disk is missing as absent",
     file: "src/node/peers/peer-server",
     find: "QUERIES.has(request.kind) && !isVouchedFor()",

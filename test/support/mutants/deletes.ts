@@ -1,7 +1,7 @@
 import type { Mutant } from "./mutant.ts";
 
 /** Which checker detects a lost tombstone depends on what replaced the key. */
-const OF_DELETES = [
+const TOMBSTONE_CHECKERS = [
   "no-resurrection",
   "regular",
   "monotonic-reads",
@@ -19,19 +19,19 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     find: "modules.timestamps.latest(found.clock)",
     replace: "modules.timestamps.reading()",
   },
-  "clock-of-first-replica-forgotten": {
+  "expiry-ignores-first-replica-clock": {
     breaks:
       "a read that fetches records decides expiry without the clock of the first replica that responded",
     file: "src/core/quorum/read-quorum",
     find: "if (earlier.#clock > this.#clock)",
     replace: "if (false)",
   },
-  "deletes-forgotten-by-age": {
+  "tombstones-collected-by-age": {
     breaks: "a replica drops a tombstone by age alone, whatever the other replicas store",
     seeds: 100,
     first: 20,
     workload: "forgetting",
-    checkers: OF_DELETES,
+    checkers: TOMBSTONE_CHECKERS,
     file: "src/node/tombstone-gc/sweeper",
     find: "const clusterWatermark = clusterWatermarkNow();",
     replace:
@@ -43,9 +43,9 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     find: "fence: () => tombstoneGc.highestFence",
     replace: "fence: () => 0",
   },
-  "copied-directory-keeps-the-forgotten": {
+  "resync-keeps-deleted-keys": {
     breaks: "a rolled-back data directory resurrects deleted keys",
-    checkers: OF_DELETES,
+    checkers: TOMBSTONE_CHECKERS,
     file: "src/node/resync/missed-keys",
     find: "if (highestFence() === NO_TIMESTAMP)",
     replace: "if (true)",

@@ -17,7 +17,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     find: 'const OUTCOME_UNKNOWN = { kind: "unknown", reason: "storage-error" };',
     replace: 'const OUTCOME_UNKNOWN = { kind: "refused", reason: "stopping" };',
   },
-  "lease-forgotten": {
+  "clock-lease-lost-at-restart": {
     breaks:
       "a restarted node assigns timestamps from its wall clock alone, and may repeat earlier ones",
     file: "src/node/store/directory",
@@ -40,25 +40,25 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     find: "await storage.reopen();",
     replace: "",
   },
-  "resynchronising-node-answers": {
+  "reads-served-during-resync": {
     breaks: "a wiped node serves reads and timestamp queries before its resync",
     file: "src/node/resync/resync",
     find: "return this.#resyncState.isInSync(partition) && this.hasListened;",
     replace: "return true;",
   },
-  "rolled-back-directory-believed": {
+  "disk-rollback-undetected": {
     breaks: "the directory history that peers keep of a node is ignored",
     file: "src/node/resync/resync-state",
     find: "if (!isRetired && contradicts(remembered, own, this.#state.entry.predecessors))",
     replace: "if (false)",
   },
-  "peer-memory-forgotten": {
+  "peer-disk-state-lost-at-restart": {
     breaks: "a restarted node forgets what its peers had announced to it",
     file: "src/node/resync/peer-directories",
     find: "if (isDirectoryState(state))",
     replace: "if (false)",
   },
-  "peers-counted-before-their-word": {
+  "peer-counted-before-heartbeat": {
     breaks:
       "a node counts itself in a quorum with peers that have not yet reported its directory history",
     checkers: ["regular"],
@@ -81,14 +81,14 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     find: "retryMs: RETRY_MS }, this.#waitMs)",
     replace: "retryMs: RETRY_MS }, 0)",
   },
-  "repair-from-one": {
+  "repair-from-one-replica": {
     breaks: "a corrupt record is replaced by that of a single other replica, even if it is older",
     checkers: ["durability", "regular", "monotonic-reads", "write-order"],
     file: "src/node/repair/repair-read",
     find: "const needed = othersThatHoldAll({ n, w }) + extra;",
     replace: "const needed = 1;",
   },
-  "quarantine-counts": {
+  "quarantined-record-served": {
     breaks: "later writes to a corrupt record are read as if nothing had been lost",
     checkers: ["regular", "monotonic-reads"],
     file: "src/node/store/stored-records",

@@ -15,7 +15,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     find: "if (!areCompatible(epoch, layout.epoch) || (isLate && !ANY_EPOCH.has(message.request.kind))) {",
     replace: "if (false) {",
   },
-  "quorums-stay-small": {
+  "rebalance-quorums-not-enlarged": {
     breaks: "quorums are not enlarged while a partition moves, so they need not overlap",
     seeds: 50,
     first: 8,
@@ -25,7 +25,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     find: "const extra = list.length - n;",
     replace: "const extra = 0;",
   },
-  "moved-without-a-copy": {
+  "rebalance-skips-transfer": {
     breaks: "a node takes over partitions without copying them",
     seeds: 50,
     first: 8,
@@ -56,7 +56,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     find: "LEASE_EXPIRY_MS + options.requestTimeoutMaxMs",
     replace: "LEASE_EXPIRY_MS",
   },
-  "removed-member-still-heard": {
+  "removed-member-still-writes": {
     breaks: "a member that has left gets a write acknowledged during the next transfer",
     checkers: ["regular"],
     file: "src/node/membership/peer-connections",
@@ -85,7 +85,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
       },
     ],
   },
-  "records-of-the-next-release": {
+  "new-format-before-finalisation": {
     breaks:
       "records are stored in a format that the previous release cannot read, before finalisation",
     seeds: 50,

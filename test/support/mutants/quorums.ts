@@ -19,7 +19,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     find: "return Math.max(r, n + 1 - Math.min(r, w));",
     replace: "return 1;",
   },
-  "spare-counts-one-node-twice": {
+  "hedge-counts-one-node-twice": {
     breaks: "a hedged request goes to the unresponsive replica again, which then counts twice",
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/rounds/round",
@@ -27,7 +27,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace:
       "this.#modules.replicas.of((request.reason === 'hedged' ? this.#selector.requests.find(({ tookMs, failure }) => tookMs === undefined && failure === undefined) : request).node)",
   },
-  "suspicion-changes-quorum": {
+  "suspect-peers-shrink-quorum": {
     breaks:
       "a read does not count unreachable or suspect replicas towards the responses that it needs",
     seeds: 50,
@@ -46,7 +46,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     find: "const identity = bytes.subarray(FLAGS_OFFSET, IDENTITY_END);",
     replace: "return ''; const identity = bytes;",
   },
-  "digest-takes-tombstones-for-absence": {
+  "digest-ignores-tombstones": {
     breaks: "the digest of a tombstone is that of no record, so reads of the two agree",
     seeds: 1000,
     first: 14,
@@ -56,7 +56,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     replace:
       "if (record.version.content === undefined) return ''; const identity = bytes.subarray(FLAGS_OFFSET, IDENTITY_END);",
   },
-  "replica-keeps-the-older": {
+  "merge-keeps-older-version": {
     breaks: "merge prefers the older version",
     seeds: 20,
     checkers: ["regular", "monotonic-reads", "durability", "write-order"],
@@ -89,21 +89,21 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     find: "const needed = writeBackQuorumSize({ n: preferenceList.length - extra, r, w }) + extra;",
     replace: "const needed = 1;",
   },
-  "write-back-of-usual-size": {
+  "repair-quorum-not-enlarged": {
     breaks: "read repair uses the normal quorum size while a partition moves",
     checkers: ["monotonic-reads"],
     file: "src/coordinator/rounds/write-back",
     find: "const needed = writeBackQuorumSize({ n: preferenceList.length - extra, r, w }) + extra;",
     replace: "const needed = writeBackQuorumSize({ n: preferenceList.length - extra, r, w });",
   },
-  "writes-of-usual-size": {
+  "write-quorum-not-enlarged": {
     breaks: "a write uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/replicate",
     find: "new WriteQuorum({ replicas, needed: w })",
     replace: "new WriteQuorum({ replicas, needed: plan.w })",
   },
-  "reads-of-usual-size": {
+  "read-quorum-not-enlarged": {
     breaks: "a read uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/quorum-read",
@@ -154,7 +154,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     find: 'const acked = await replicate(further, order, { record, timestamp, purpose: "repair" }, modules);',
     replace: "const acked = plan.w;",
   },
-  "other-content-acknowledged": {
+  "reused-write-id-accepted": {
     breaks:
       "a write id that was used for other content is acknowledged as if it were the same write",
     file: "src/coordinator/rounds/known-write",

@@ -30,7 +30,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     find: 'const context = plan.context ?? (blindWrites === "overwrite" ? seen : NOTHING_SEEN);',
     replace: "const context = seen;",
   },
-  "blind-write-sees-own-disk-alone": {
+  "blind-write-uses-local-context": {
     breaks:
       "a blind overwrite supersedes what its sequencer stores, not what the timestamp query phase found",
     file: "src/coordinator/siblings/siblings-sequencer",
@@ -38,13 +38,13 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     replace:
       'const context = plan.context ?? (blindWrites === "overwrite" ? (before?.context ?? NOTHING_SEEN) : NOTHING_SEEN);',
   },
-  "one-id-one-version": {
+  "siblings-merged-by-write-id": {
     breaks: "two versions with one write id are returned as one, even if their values differ",
     file: "src/core/version/view",
     find: "a.writeId === b.writeId && contentHashOf(a) === contentHashOf(b)",
     replace: "a.writeId === b.writeId",
   },
-  "context-of-any-key": {
+  "context-of-other-key-accepted": {
     breaks: "a context of one key is accepted for another key",
     seeds: 200,
     first: 11,
@@ -66,7 +66,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     replace:
       "const all = ([actor, timestamp]) => (before?.entries ?? []).every((it) => it.actor !== actor || newestOf(it) <= timestamp); const seen = [...context].filter(all).map(",
   },
-  "deletes-take-nothing": {
+  "delete-keeps-seen-siblings": {
     breaks: "a delete that leaves a sibling does not remove those that its writer had seen",
     seeds: 50,
     mode: "siblings",
@@ -91,14 +91,14 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     find: "isAlone && knowsOlder ?",
     replace: "only !== undefined ?",
   },
-  "new-version-alone": {
+  "version-replicated-without-siblings": {
     breaks: "a new version is replicated without the record that it belongs to",
     checkers: ["lost-siblings"],
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "const record = successor(plan.key, before, {",
     replace: "const record = successor(plan.key, undefined, {",
   },
-  "fold-discards": {
+  "deduplication-drops-siblings": {
     breaks:
       "the older of two dots of one write is superseded, with all earlier versions of its actor",
     checkers: ["lost-siblings"],
@@ -107,7 +107,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     replace:
       "const all = [...merged.values()]; const newest = new Map(); for (const { version: v } of all.flatMap((it) => it.siblings)) newest.set(v.writeId, Math.max(newest.get(v.writeId) ?? 0, v.timestamp)); return all.map((it) => { const older = it.siblings.filter((s) => newest.get(s.version.writeId) > s.timestamp); const discarded = Math.max(it.discarded, ...older.map((s) => s.timestamp)); return { ...it, discarded, siblings: it.siblings.filter((s) => s.timestamp > discarded) }; });",
   },
-  "dots-counted-by-the-record": {
+  "dots-reused-after-data-loss": {
     breaks:
       "a node numbers versions from the record that it stores, and never changes its actor id",
     checkers: ["lost-siblings", "one-dot"],
@@ -128,7 +128,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       },
     ],
   },
-  "new-name-past-the-queue": {
+  "actor-renewal-skips-commit-queue": {
     breaks:
       "a node whose new actor id did not fit on its disk acknowledges writes that a restart loses",
     checkers: ["lost-siblings"],
@@ -146,7 +146,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     find: "entry.siblings.findIndex((sibling) => !isDead(sibling));",
     replace: "entry.siblings.findLastIndex(isDead) + 1;",
   },
-  "refused-by-own-disk-is-nothing": {
+  "actor-kept-after-local-write-error": {
     breaks: "a node keeps its actor id although its disk lacks versions that it has replicated",
     checkers: ["lost-siblings"],
     file: "src/coordinator/siblings/siblings-sequencer",

@@ -27,7 +27,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     find: '"client",\n            durability: "sync"',
     replace: '"client", durability: record === undefined ? "async" : "sync"',
   },
-  "unmet-without-a-round": {
+  "read-skips-accept-phase": {
     breaks: "a read or a failed write may report a version that only a minority accepted",
     seeds: 50,
     mode: "strong",
@@ -37,7 +37,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     replace:
       "const next = (applied ?? found).held; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#order, needed: 1 }), record: encodeStrong(key, { promised: ballot, accepted: ballot, held: next, window: prepared.window }) };",
   },
-  "condition-checked-before": {
+  "condition-not-atomic": {
     breaks: "a condition is checked by a separate read before the write, not atomically",
     seeds: 20,
     first: 2,
@@ -48,7 +48,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     replace:
       'const { ifMatch, ifNoneMatch } = requested.condition ?? {}; let decided = await forward({ ...requested, intent: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...requested, condition: undefined }, order, modules);',
   },
-  "lost-directory-votes": {
+  "wiped-replica-votes": {
     breaks: "a replica votes although it may have lost its promises and accepted values",
     mode: "strong",
     checkers: ["linearizable-register"],
@@ -56,7 +56,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     find: "const { commits, fence, isInSync } = this.#modules;",
     replace: "const { commits, fence } = this.#modules; const isInSync = () => true;",
   },
-  "known-proposal-ignored": {
+  "strong-retry-applied-twice": {
     breaks: "a retry applies a write that has already taken effect",
     seeds: 20,
     first: 2,

@@ -4,7 +4,7 @@ import { COORDINATION } from "./coordination.ts";
 import { COORDINATORS } from "./coordinators.ts";
 import { DELETES } from "./deletes.ts";
 import { DISKS } from "./disks.ts";
-import { DOCUMENTS } from "./cluster-config.ts";
+import { CLUSTER_CONFIG } from "./cluster-config.ts";
 import { MEMBERS } from "./members.ts";
 import { MIRRORS } from "./mirrors.ts";
 import type { Mutant } from "./mutant.ts";
@@ -23,7 +23,7 @@ export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
     ...STRONG,
     ...DELETES,
     ...MEMBERS,
-    ...DOCUMENTS,
+    ...CLUSTER_CONFIG,
     ...CHANGES,
     ...COORDINATORS,
     ...COORDINATION,

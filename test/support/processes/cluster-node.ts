@@ -64,7 +64,7 @@ export class ClusterNode {
   /** Whether the process may exit at any time, because its database is corrupt. */
   mayExit = false;
   /** Called when the node's process exits, with whether the exit was expected. */
-  onExit: (ending: ExitStatus, how: { readonly expected: boolean }) => void = () => undefined;
+  onExit: (status: ExitStatus, how: { readonly expected: boolean }) => void = () => undefined;
 
   constructor(options: ClusterNodeOptions) {
     this.id = options.id;
@@ -107,7 +107,7 @@ export class ClusterNode {
       detached: true,
       stdio: ["ignore", log, log, "ipc"],
       env: {
-        ...withoutOptions(process.env),
+        ...withoutKvVariables(process.env),
         [OWNER_VARIABLE]: String(process.pid),
         ...this.#options.env,
         ...env,
@@ -161,8 +161,10 @@ export class ClusterNode {
     this.resume();
     this.signal("SIGTERM");
     const timer = new AbortController();
-    const late = sleep(STOP_TIMEOUT_MS, undefined, { signal: timer.signal }).catch(() => undefined);
-    await Promise.race([this.#ended, late]);
+    const timeout = sleep(STOP_TIMEOUT_MS, undefined, { signal: timer.signal }).catch(
+      () => undefined,
+    );
+    await Promise.race([this.#ended, timeout]);
     timer.abort();
     await this.kill();
     return this.#ended;
@@ -182,7 +184,7 @@ export class ClusterNode {
   /** Polls /readyz. */
   async waitReady(timeoutMs = READY_TIMEOUT_MS): Promise<void> {
     const deadline = performance.now() + timeoutMs;
-    while (!(await answersReady(this.url))) {
+    while (!(await isReady(this.url))) {
       if (!this.running)
         throw new Error(`${this.id} ended before it was ready\n${this.#logTail()}`);
       if (performance.now() > deadline) {
@@ -216,13 +218,13 @@ function signalGroup(group: number, signal: NodeJS.Signals): void {
 async function groupEnded(group: number | undefined): Promise<void> {
   if (group === undefined) return;
   const deadline = performance.now() + STOP_TIMEOUT_MS;
-  while (isGroupThere(group)) {
+  while (groupExists(group)) {
     if (performance.now() > deadline) signalGroup(group, "SIGKILL");
     await sleep(POLL_MS);
   }
 }
 
-function isGroupThere(group: number): boolean {
+function groupExists(group: number): boolean {
   try {
     return process.kill(-group, 0);
   } catch {
@@ -230,7 +232,7 @@ function isGroupThere(group: number): boolean {
   }
 }
 
-async function answersReady(url: string): Promise<boolean> {
+async function isReady(url: string): Promise<boolean> {
   try {
     const response = await fetch(`${url}/readyz`, {
       headers: { connection: "close" },
@@ -244,6 +246,6 @@ async function answersReady(url: string): Promise<boolean> {
 }
 
 /** A KV_ variable of the developer's shell must not change what is tested. */
-function withoutOptions(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+function withoutKvVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith("KV_")));
 }

@@ -7,7 +7,7 @@ import { kv } from "./shell.ts";
  *
  * @returns the command's output
  */
-export async function healthyStatus(env: Readonly<Record<string, string>>): Promise<string> {
+export async function waitUntilHealthy(env: Readonly<Record<string, string>>): Promise<string> {
   return waitFor("a healthy cluster", async () => {
     const { exitCode, stdout } = await kv(["status"], { env });
     return exitCode === 0 ? stdout.toString() : undefined;

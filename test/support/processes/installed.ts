@@ -7,15 +7,15 @@ import { promisify } from "node:util";
 const run = promisify(execFile);
 
 /** A user's project that has installed Quorate with `npm install`. */
-export class OtherProject implements AsyncDisposable {
+export class ConsumerProject implements AsyncDisposable {
   readonly folder: string;
 
   private constructor(folder: string) {
     this.folder = folder;
   }
 
-  static async with(...specs: readonly string[]): Promise<OtherProject> {
-    const project = new OtherProject(await mkdtemp(join(tmpdir(), "quorate-installed-")));
+  static async with(...specs: readonly string[]): Promise<ConsumerProject> {
+    const project = new ConsumerProject(await mkdtemp(join(tmpdir(), "quorate-installed-")));
     try {
       await project.write("package.json", '{ "name": "other", "private": true }');
       // `npm ci` has left everything else in npm's cache.

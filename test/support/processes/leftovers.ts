@@ -24,7 +24,7 @@ export function networkName(owner: number): string {
 /** Vitest's global setup. Kills the processes and removes the resources left by dead runs. */
 export function setup(): void {
   if (!existsSync("/proc/self/mounts")) return;
-  endNodesOf(isDead);
+  killNodesOf(isDead);
   for (const name of readdirSync(tmpdir())) {
     if (isDead(Number(FOLDER.exec(name)?.[1]))) removeFolder(join(tmpdir(), name));
   }
@@ -41,16 +41,16 @@ export function setup(): void {
 export function exitOnSignals(): void {
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.once(signal, () => {
-      endNodesOf((owner) => owner === process.pid);
+      killNodesOf((owner) => owner === process.pid);
       process.exit(SIGNAL_EXIT_CODE + constants.signals[signal]);
     });
   }
 }
 
-function endNodesOf(isOne: (owner: number) => boolean): void {
+function killNodesOf(matches: (owner: number) => boolean): void {
   if (!existsSync("/proc/self/environ")) return;
   for (const pid of readdirSync("/proc").map(Number)) {
-    if (isOne(ownerOf(pid))) attempt(() => process.kill(pid, "SIGKILL"));
+    if (matches(ownerOf(pid))) attempt(() => process.kill(pid, "SIGKILL"));
   }
 }
 

@@ -49,8 +49,8 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Prome
   );
   const kill = (): void => void child.kill("SIGKILL");
   process.once("exit", kill);
-  let words = "";
-  child.stderr.setEncoding("utf8").on("data", (text: string) => (words += text));
+  let errorOutput = "";
+  child.stderr.setEncoding("utf8").on("data", (text: string) => (errorOutput += text));
   const ended = once(child, "close");
   const stop = async (): Promise<void> => {
     kill();
@@ -61,7 +61,7 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Prome
   const url = `http://127.0.0.1:${port}`;
   try {
     await waitFor("Prometheus to be ready", async () => {
-      if (child.exitCode !== null) throw new Error(`Prometheus ended: ${words}`);
+      if (child.exitCode !== null) throw new Error(`Prometheus ended: ${errorOutput}`);
       const response = await fetch(`${url}/-/ready`).catch(() => undefined);
       await response?.arrayBuffer();
       return response?.ok === true ? true : undefined;
@@ -73,12 +73,12 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Prome
   return {
     async query(expr) {
       const response = await fetch(`${url}/api/v1/query?query=${encodeURIComponent(expr)}`);
-      const answer = (await response.json()) as {
+      const body = (await response.json()) as {
         readonly error?: string;
         readonly data?: { readonly result: readonly Sample[] };
       };
-      if (answer.data === undefined) throw new Error(`${expr}: ${answer.error}`);
-      return answer.data.result;
+      if (body.data === undefined) throw new Error(`${expr}: ${body.error}`);
+      return body.data.result;
     },
     [Symbol.asyncDispose]: stop,
   };

@@ -6,7 +6,7 @@ import { PassThrough } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { PROJECT } from "../project.ts";
 
-export const KV = join(PROJECT, "kv");
+export const KV_PATH = join(PROJECT, "kv");
 const WAIT_TIMEOUT_MS = 60_000;
 const POLL_MS = 25;
 
@@ -31,14 +31,14 @@ process.on("exit", () => {
 });
 
 /** Runs `kv`, or `options.command`, in a child process, whose output can be read while it runs. */
-export class RealKv {
+export class Subprocess {
   readonly child: ChildProcessWithoutNullStreams;
   readonly ended: Promise<ProcessResult>;
   #stdout: Buffer[] = [];
   #stderr = "";
 
   constructor(argv: readonly string[], options: StartOptions = {}) {
-    const { stdin = "", env = {}, cwd, command = KV } = options;
+    const { stdin = "", env = {}, cwd, command = KV_PATH } = options;
     const clean = Object.entries(process.env).filter(([name]) => !name.startsWith("KV_"));
     // Also ignore the profiles of the user who runs the tests.
     this.child = spawn(command, argv, {
@@ -84,7 +84,7 @@ export class RealKv {
 
 /** Runs `kv`, or `options.command`, in a child process until it exits. */
 export function kv(argv: readonly string[], options: StartOptions = {}): Promise<ProcessResult> {
-  return new RealKv(argv, options).ended;
+  return new Subprocess(argv, options).ended;
 }
 
 /** Polls until `poll` returns anything but undefined, and returns that. @throws after a timeout */

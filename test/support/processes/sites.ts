@@ -105,10 +105,13 @@ export interface Sites extends AsyncDisposable {
   addMirror(bucket: string, ...flags: readonly string[]): Promise<void>;
 }
 
-export async function startSites(ofA: SiteOptions = {}, ofB: SiteOptions = ofA): Promise<Sites> {
+export async function startSites(
+  optionsA: SiteOptions = {},
+  optionsB: SiteOptions = optionsA,
+): Promise<Sites> {
   // In sequence, because a cluster's ports are reserved only once its nodes listen.
-  const a = await Site.start(ofA);
-  const b = await Site.start(ofB).catch(async (error: unknown) => {
+  const a = await Site.start(optionsA);
+  const b = await Site.start(optionsB).catch(async (error: unknown) => {
     await a[Symbol.asyncDispose]();
     throw error;
   });

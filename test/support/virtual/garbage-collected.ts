@@ -28,7 +28,7 @@ export class CollectedVersions {
     const own = parseRecordKey(key);
     const stored = own && decodeMetadataRecord(own, bytes);
     if (own !== undefined && stored?.kind === "metadata" && stored.record.mode === "strong")
-      return this.#keep(own, endOf(own, stored.record));
+      return this.#keep(own, tombstoneOf(own, stored.record));
     // A separately stored value is dropped together with its metadata record, which has less
     // information.
     const address = parseRecordKey(key[0] === VALUE_RANGE.after[0] ? key.subarray(1) : key);
@@ -76,7 +76,7 @@ export class CollectedVersions {
 }
 
 /** The register's tombstone, or the one that a proposal would write once its value has expired. */
-function endOf(address: RecordKey, { held }: StrongRecord): Version | undefined {
+function tombstoneOf(address: RecordKey, { held }: StrongRecord): Version | undefined {
   if (held?.version.content === undefined) return held?.version;
   return held.version.expiresAt === undefined ? undefined : expiryOf(address, held).version;
 }
@@ -88,7 +88,7 @@ function isSame(
 ): boolean {
   if (record === undefined) return true;
   if (record.kind === "record" && record.mode === "strong")
-    return record.held === undefined || endOf(address, record)?.timestamp === last.timestamp;
+    return record.held === undefined || tombstoneOf(address, record)?.timestamp === last.timestamp;
   if (record.kind !== "record" || record.mode !== "lww") return false;
   return record.timestamp === last.timestamp && identityOf(record.version) === identityOf(last);
 }

@@ -36,7 +36,7 @@ export function drain(): Promise<void> {
  * Defaults that tests can override. Clock skew stops no node, because the guarantees hold under any
  * skew, and anti-entropy is off, so replicas diverge until a client reads.
  */
-const QUIET = { clockOffsetMaxMs: 86_400_000, antiEntropyKeysPerSecond: 0 };
+const TEST_DEFAULTS = { clockOffsetMaxMs: 86_400_000, antiEntropyKeysPerSecond: 0 };
 
 /** The default message latency. */
 export const LATENCY_MS = 1;
@@ -160,7 +160,7 @@ export class VirtualCluster {
       rng: rng.fork(id),
       time,
     };
-    return new VirtualNode({ ...QUIET, ...this.#options, id }, modules);
+    return new VirtualNode({ ...TEST_DEFAULTS, ...this.#options, id }, modules);
   }
 
   /** Starts a coordinator-only machine, which is not added to `nodes`. */
@@ -238,15 +238,15 @@ export class VirtualCluster {
   }
 
   /** Resets the connections between the two groups, both ways. */
-  cut(ones: readonly VirtualNode[], others: readonly VirtualNode[]): void {
-    for (const [a, b] of pairs(ones, others)) {
+  cut(group: readonly VirtualNode[], others: readonly VirtualNode[]): void {
+    for (const [a, b] of pairs(group, others)) {
       this.network.cut(a.id, b.id);
       this.network.cut(b.id, a.id);
     }
   }
 
-  heal(ones: readonly VirtualNode[], others: readonly VirtualNode[]): void {
-    for (const [a, b] of pairs(ones, others)) {
+  heal(group: readonly VirtualNode[], others: readonly VirtualNode[]): void {
+    for (const [a, b] of pairs(group, others)) {
       this.network.heal(a.id, b.id);
       this.network.heal(b.id, a.id);
     }
@@ -338,8 +338,8 @@ function textOf(value: Uint8Array | undefined): string | undefined {
 }
 
 function pairs(
-  ones: readonly VirtualNode[],
+  group: readonly VirtualNode[],
   others: readonly VirtualNode[],
 ): readonly (readonly [VirtualNode, VirtualNode])[] {
-  return ones.flatMap((a) => others.filter((b) => a !== b).map((b) => [a, b] as const));
+  return group.flatMap((a) => others.filter((b) => a !== b).map((b) => [a, b] as const));
 }

@@ -82,12 +82,12 @@ export class VirtualNode extends Machine {
 
   async start(options: Partial<Config> = {}): Promise<void> {
     this.disk.onRemoved = (key, bytes) => this.#collectedVersions.note(key, bytes);
-    await this.run((usual, { transport, ...equipment }) =>
+    await this.run((defaults, { transport, ...ports }) =>
       this.program.open(
-        { ...usual, ...options },
+        { ...defaults, ...options },
         {
-          ...equipment,
-          ...(this.#mirrorLink && { mirrorLink: this.#mirrorLink(equipment.clock) }),
+          ...ports,
+          ...(this.#mirrorLink && { mirrorLink: this.#mirrorLink(ports.clock) }),
           clusterConfig: this.initialConfig,
           transport: this.#withFakedHandshake(transport),
           onStorageError: (error) => this.storageErrors.push(error),

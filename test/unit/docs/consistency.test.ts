@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { ROWS } from "../../sim/weak-strong/rows.ts";
+import { TRADE_OFFS } from "../../sim/weak-strong/rows.ts";
 
 test("docs/reference/consistency.md lists every trade-off that the simulator demonstrates", () => {
   const page = readFileSync("docs/reference/consistency.md", "utf8");
   const listed = [...page.matchAll(/^\| `([a-z-]+)` +\|/gm)].map(([, name]) => name);
-  expect(listed).toEqual(ROWS.map(({ name }) => name));
+  expect(listed).toEqual(TRADE_OFFS.map(({ name }) => name));
 });

@@ -7,7 +7,7 @@ import { isSnapshotCursor } from "../../../../src/core/changes/change-cursor.ts"
 import { changeKey } from "../../../../src/core/changes/log-key.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { FeedSubscriber } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 async function enableChanges(cluster: VirtualCluster): Promise<void> {

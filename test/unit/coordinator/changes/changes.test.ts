@@ -8,7 +8,7 @@ import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseWriteId } from "../../../../src/core/ids.ts";
 import { withoutValue } from "../../../../src/core/version/record-metadata.ts";
 import type { ChangesResult } from "../../../../src/ports/operations.ts";
-import { FeedSubscriber } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 

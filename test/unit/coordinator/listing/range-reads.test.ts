@@ -8,7 +8,7 @@ import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { changedBuckets } from "../../../../src/core/layout/bucket-change.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { FeedSubscriber } from "../../../support/virtual/copy.ts";
+import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { ListOptions } from "../../../support/virtual/virtual-node.ts";

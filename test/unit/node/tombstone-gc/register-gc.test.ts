@@ -9,8 +9,8 @@ import { unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
 import { Node } from "../../../../src/node/node.ts";
 import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { formerNode } from "../../../support/former/former-node.ts";
-import { needsFormer, RELEASE_0_5_0 } from "../../../support/former/release.ts";
+import { previousReleaseNode } from "../../../support/previous-release/node.ts";
+import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
@@ -177,9 +177,11 @@ test("reading an expired value replaces it with a tombstone whose ballot has the
   expect(msOfTimestamp(timestampOfBallot(accepted))).toBeGreaterThanOrEqual(readAtMs);
 });
 
-describe.skipIf(!needsFormer())("after an upgrade from release 0.5.0", () => {
+describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0", () => {
   test("before finalisation, a value that an old node wrote below the watermark stays live", async () => {
-    const cluster = await openCluster({ programs: { 2: await formerNode(RELEASE_0_5_0) } });
+    const cluster = await openCluster({
+      programs: { 2: await previousReleaseNode(RELEASE_0_5_0) },
+    });
     const [n1, old] = [cluster.node(1), cluster.node(2)];
     const key = cluster.keyOf(...cluster.nodes);
     await cluster.run(n1.put(key, "old"));
@@ -199,7 +201,7 @@ describe.skipIf(!needsFormer())("after an upgrade from release 0.5.0", () => {
   });
 
   test("registers are collected only after finalisation, once the watermark has advanced again", async () => {
-    const oldRelease = await formerNode(RELEASE_0_5_0);
+    const oldRelease = await previousReleaseNode(RELEASE_0_5_0);
     const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
     const cluster = await openCluster({ programs, options: { finaliseAfterMs: 0 } });
     const node = cluster.node(1);

@@ -6,8 +6,8 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
-import { formerNode } from "../../../support/former/former-node.ts";
-import { needsFormer, RELEASE_0_5_0 } from "../../../support/former/release.ts";
+import { previousReleaseNode } from "../../../support/previous-release/node.ts";
+import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -85,9 +85,9 @@ test("a replacement cluster with the same names and secret refuses all tokens of
   });
 });
 
-describe.skipIf(!needsFormer())("client tokens in an upgrade from release 0.5.0", () => {
+describe.skipIf(!needsPreviousReleases())("client tokens in an upgrade from release 0.5.0", () => {
   async function openOnOldRelease(): Promise<{ cluster: VirtualCluster; former: Program }> {
-    const oldRelease = await formerNode(RELEASE_0_5_0);
+    const oldRelease = await previousReleaseNode(RELEASE_0_5_0);
     const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
     return {
       cluster: await open({ options: { finaliseAfterMs: 0 }, programs }),

@@ -4,15 +4,15 @@
 
 import { describe, expect, test } from "vitest";
 import { Node } from "../../../../src/node/node.ts";
-import { formerNode } from "../../../support/former/former-node.ts";
-import { needsFormer } from "../../../support/former/release.ts";
+import { previousReleaseNode } from "../../../support/previous-release/node.ts";
+import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const CREATE_WITH_TTL = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: 30 };
 const ACQUIRE_LOCK = { ...CREATE_WITH_TTL, wait: { hasLeft: () => false } };
 
 async function openOnOldRelease(): Promise<VirtualCluster> {
-  const oldRelease = await formerNode();
+  const oldRelease = await previousReleaseNode();
   const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
   const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, programs });
   await cluster.untilFinalised();
@@ -29,7 +29,7 @@ async function upgrade(cluster: VirtualCluster, numbers: readonly number[]): Pro
   }
 }
 
-describe.skipIf(!needsFormer())("in a rolling upgrade from 0.6.0", () => {
+describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () => {
   test("an expired token stays expired, and a lock stays held for its TTL", async () => {
     const cluster = await openOnOldRelease();
     const node = cluster.node(1);

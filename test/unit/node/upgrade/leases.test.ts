@@ -4,16 +4,16 @@
 import { describe, expect, test } from "vitest";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
-import { formerNode } from "../../../support/former/former-node.ts";
-import { needsFormer, RELEASE_0_5_0 } from "../../../support/former/release.ts";
+import { previousReleaseNode } from "../../../support/previous-release/node.ts";
+import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
 import { valueOf, VirtualCluster, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const TOUCH = { update: { kind: "touch" }, ttlSeconds: 30 } as const;
 
-describe.skipIf(!needsFormer())("while n1 runs release 0.5.0", () => {
+describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
   async function openMixedCluster(): Promise<VirtualCluster> {
-    const oldRelease = await formerNode(RELEASE_0_5_0);
+    const oldRelease = await previousReleaseNode(RELEASE_0_5_0);
     const cluster = await VirtualCluster.open({
       bucket: { mode: "strong" },
       options: { finaliseAfterMs: 0 },

@@ -6,78 +6,85 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { Node } from "../../../../src/node/node.ts";
-import { formerNode } from "../../../support/former/former-node.ts";
-import { needsFormer } from "../../../support/former/release.ts";
+import { previousReleaseNode } from "../../../support/previous-release/node.ts";
+import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
 
-describe.skipIf(!needsFormer())("a member that is rolled back to the previous release", () => {
-  /** All three nodes were upgraded from the previous release; the upgrade is not finalised. */
-  async function openUpgradedCluster(): Promise<VirtualCluster> {
-    const oldRelease = await formerNode();
-    const cluster = await VirtualCluster.open({
-      options: { finaliseAfterMs: 0 },
-      programs: { 1: oldRelease, 2: oldRelease, 3: oldRelease },
-    });
-    await cluster.untilFinalised();
-    for (const node of cluster.nodes) {
-      await cluster.run(node.stop());
-      node.program = Node;
-      await cluster.run(node.start());
-      await cluster.untilConnected();
+describe.skipIf(!needsPreviousReleases())(
+  "a member that is rolled back to the previous release",
+  () => {
+    /** All three nodes were upgraded from the previous release; the upgrade is not finalised. */
+    async function openUpgradedCluster(): Promise<VirtualCluster> {
+      const oldRelease = await previousReleaseNode();
+      const cluster = await VirtualCluster.open({
+        options: { finaliseAfterMs: 0 },
+        programs: { 1: oldRelease, 2: oldRelease, 3: oldRelease },
+      });
+      await cluster.untilFinalised();
+      for (const node of cluster.nodes) {
+        await cluster.run(node.stop());
+        node.program = Node;
+        await cluster.run(node.start());
+        await cluster.untilConnected();
+      }
+      return cluster;
     }
-    return cluster;
-  }
 
-  /** @returns whether it started */
-  async function restart(cluster: VirtualCluster, node: VirtualNode, program: typeof node.program) {
-    node.program = program;
-    const started = node.start().then(
-      () => true,
-      (error: unknown) => {
-        expect(error).toMatchObject({ code: "directory-refused" });
-        return false;
+    /** @returns whether it started */
+    async function restart(
+      cluster: VirtualCluster,
+      node: VirtualNode,
+      program: typeof node.program,
+    ) {
+      node.program = program;
+      const started = node.start().then(
+        () => true,
+        (error: unknown) => {
+          expect(error).toMatchObject({ code: "directory-refused" });
+          return false;
+        },
+      );
+      return cluster.run(started);
+    }
+
+    test.each([1, 2, 3])(
+      "during finalisation either starts or is refused, and the upgrade can still complete (n%i)",
+      async (number) => {
+        const oldRelease = await previousReleaseNode();
+        const name = parseBucketName("carts");
+        const startOutcomes = new Set<boolean>();
+        for (let batches = 0; batches < 6; batches++) {
+          const cluster = await openUpgradedCluster();
+          const identity = cluster.node(1).clusterConfig.finality?.identity;
+          const victim = cluster.node(number);
+          const coordinator = cluster.node(number === 3 ? 2 : 3);
+          const before = victim.disk.calls.batch;
+          let isDone = false;
+          const end = (): void => {
+            isDone = true;
+          };
+          coordinator.change(FINALISE).then(end, end);
+          await cluster.time.runUntil(() => isDone || victim.disk.calls.batch >= before + batches);
+          victim.kill();
+          const isStarted = await restart(cluster, victim, oldRelease);
+          startOutcomes.add(isStarted);
+          if (isStarted) await cluster.time.advance(5_000);
+          victim.kill();
+          expect(await restart(cluster, victim, Node)).toBe(true);
+          await cluster.untilConnected();
+          await cluster.untilInSync();
+          await cluster.run(coordinator.change(FINALISE));
+          await cluster.run(victim.change({ kind: "put", name, properties: {}, expect: "any" }));
+          await cluster.run(victim.put("k", "v", { w: 3 }));
+          const [first, ...others] = cluster.nodes.map(({ clusterConfig }) => clusterConfig);
+          expect(first?.finality).toEqual({ release: FORMAT_RELEASE, identity });
+          for (const other of others) expect(other).toEqual(first);
+        }
+        expect(startOutcomes).toEqual(new Set([true, false]));
       },
     );
-    return cluster.run(started);
-  }
-
-  test.each([1, 2, 3])(
-    "during finalisation either starts or is refused, and the upgrade can still complete (n%i)",
-    async (number) => {
-      const oldRelease = await formerNode();
-      const name = parseBucketName("carts");
-      const startOutcomes = new Set<boolean>();
-      for (let batches = 0; batches < 6; batches++) {
-        const cluster = await openUpgradedCluster();
-        const identity = cluster.node(1).clusterConfig.finality?.identity;
-        const victim = cluster.node(number);
-        const coordinator = cluster.node(number === 3 ? 2 : 3);
-        const before = victim.disk.calls.batch;
-        let isDone = false;
-        const end = (): void => {
-          isDone = true;
-        };
-        coordinator.change(FINALISE).then(end, end);
-        await cluster.time.runUntil(() => isDone || victim.disk.calls.batch >= before + batches);
-        victim.kill();
-        const isStarted = await restart(cluster, victim, oldRelease);
-        startOutcomes.add(isStarted);
-        if (isStarted) await cluster.time.advance(5_000);
-        victim.kill();
-        expect(await restart(cluster, victim, Node)).toBe(true);
-        await cluster.untilConnected();
-        await cluster.untilInSync();
-        await cluster.run(coordinator.change(FINALISE));
-        await cluster.run(victim.change({ kind: "put", name, properties: {}, expect: "any" }));
-        await cluster.run(victim.put("k", "v", { w: 3 }));
-        const [first, ...others] = cluster.nodes.map(({ clusterConfig }) => clusterConfig);
-        expect(first?.finality).toEqual({ release: FORMAT_RELEASE, identity });
-        for (const other of others) expect(other).toEqual(first);
-      }
-      expect(startOutcomes).toEqual(new Set([true, false]));
-    },
-  );
-});
+  },
+);

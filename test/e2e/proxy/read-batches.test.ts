@@ -1,0 +1,106 @@
+// nginx does not count a request as failed if it aborts it because the client disconnected. It therefore lets batches
+// with the read-only header run on, so that it still detects a hung node. The nodes here are stubs.
+import { describe, expect, onTestFinished, test } from "vitest";
+import { KvClient } from "../../../src/client/client.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { StubResponse } from "../../support/fakes/stub-node.ts";
+import { NGINX } from "../../support/proxy/proxy-programs.ts";
+import { startProxyWithStubs } from "../../support/proxy/proxy-with-stubs.ts";
+import { send } from "../../support/http/raw-http.ts";
+import { needs } from "../../support/needs.ts";
+
+const READ_ONLY_HEADER = "quorate-read-only";
+const BATCH = { method: "POST", target: "/v1/batch?timeout=2400", body: "{}" };
+const BATCH_RESPONSE: StubResponse = { status: 207, body: "results" };
+/** nginx's max_fails: the failures after which it marks a node as down. */
+const MAX_FAILS = 3;
+/** No timer of nginx expires during a test, and one worker sees all events in order. */
+const NO_TIMEOUTS = {
+  readTimeoutMs: 3_600_000,
+  edits: [
+    ["worker_processes auto;", 1, "worker_processes 1;"],
+    ["fail_timeout=5s;", 3, "fail_timeout=1h;"],
+  ],
+} as const;
+
+describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
+  test("the client marks batches of coalesced reads as read-only, but not batches of writes", async () => {
+    const { proxy, forwarded } = await startProxyWithStubs(
+      NGINX,
+      () => ({ status: 403 }),
+      NO_TIMEOUTS,
+    );
+    for (const op of ["get", "put"]) {
+      const client = new KvClient({ endpoints: [proxy.url], timeoutMs: 60_000 });
+      onTestFinished(() => client.close());
+      const keys = ["a", "b", "c", "d"];
+      await Promise.allSettled(
+        keys.map((key) => (op === "get" ? client.get(key) : client.put(key, "v"))),
+      );
+    }
+    const batches = forwarded.filter(({ target }) => target.startsWith("/v1/batch"));
+    expect(batches.map(({ headers }) => headers[READ_ONLY_HEADER])).toEqual(["1", undefined]);
+  });
+
+  test("a node is marked as down even if its batches fail only after their clients have disconnected", async () => {
+    const pendingResets: (() => void)[] = [];
+    const { proxy, port, nodes, forwarded } = await startProxyWithStubs(
+      NGINX,
+      (received) =>
+        received.node === nodes[0].address
+          ? new Promise((resolve) => pendingResets.push(() => resolve("reset")))
+          : BATCH_RESPONSE,
+      NO_TIMEOUTS,
+    );
+    /** Sends a batch, and disconnects as soon as a node has it. */
+    const sendAndDisconnect = async (): Promise<void> => {
+      const before = forwarded.length;
+      const abort = new AbortController();
+      const sent = send({
+        ...BATCH,
+        port,
+        headers: { [READ_ONLY_HEADER]: "1" },
+        signal: abort.signal,
+      });
+      await eventually(() => expect(forwarded.length).toBeGreaterThan(before));
+      abort.abort();
+      await Promise.allSettled([sent]);
+    };
+    while (pendingResets.length < MAX_FAILS) await sendAndDisconnect();
+    await send({ port, method: "GET", target: "/healthz" }); // nginx has now seen the clients leave
+
+    const sentCount = forwarded.length;
+    for (const fail of pendingResets) fail();
+    await proxy.accessLog(sentCount); // nginx has now seen the failures
+    for (let nth = 0; nth < 30; nth += 1) await sendAndDisconnect();
+    expect(pendingResets).toHaveLength(MAX_FAILS);
+  });
+
+  test("a batch marked read-only is still retried with the same write id, in case it writes", async () => {
+    const { port, forwarded } = await startProxyWithStubs(
+      NGINX,
+      (_, nth) => (nth === 1 ? "reset" : BATCH_RESPONSE),
+      NO_TIMEOUTS,
+    );
+    expect(await send({ ...BATCH, port, headers: { [READ_ONLY_HEADER]: "1" } })).toMatchObject(
+      BATCH_RESPONSE,
+    );
+    expect(forwarded.map(({ headers }) => [headers["kv-write-id"], headers["kv-attempt"]])).toEqual(
+      [
+        [expect.stringMatching(/^[0-9a-f]{32}$/), "1"],
+        [forwarded[0]?.headers["kv-write-id"], "2"],
+      ],
+    );
+  });
+
+  test("a batch without the read-only header is aborted when its client disconnects", async () => {
+    const { port, forwarded } = await startProxyWithStubs(NGINX, () => "hang", NO_TIMEOUTS);
+    const abort = new AbortController();
+    const sent = send({ ...BATCH, port, signal: abort.signal });
+    await eventually(() => expect(forwarded).toHaveLength(1));
+    abort.abort();
+    await expect(sent).rejects.toThrow(/abort/i);
+    await eventually(() => expect(forwarded[0]?.isClosed()).toBe(true));
+    expect(forwarded).toHaveLength(1);
+  });
+});

@@ -1,0 +1,65 @@
+import { readFile } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
+import { expect, onTestFinished, test } from "vitest";
+import { startProxy } from "../../support/proxy/proxy.ts";
+import { NGINX } from "../../support/proxy/proxy-programs.ts";
+import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
+import { writePemBundle, NODE_NAMES } from "../../support/proxy/proxy-tls.ts";
+import { needs } from "../../support/needs.ts";
+import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
+import { startCluster } from "../../support/processes/cluster.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+/** Longer than two connect timeouts without TLS, and shorter than one read timeout. */
+const STALL_MS = 1_800;
+
+describeEachProxy("TLS to clients and to the nodes", (program) => {
+  test.skipIf(!needs("openssl"))(
+    "the proxy waits for the TLS handshake of a briefly paused node, and verifies the node's name",
+    async () => {
+      const testCa = CertificateAuthority.create(temporaryFolder(), "authority");
+      const proxyFiles = { ca: testCa.ca, ...testCa.issue("DNS:proxy,IP:127.0.0.1") };
+      const originalDispatcher = getGlobalDispatcher();
+      const [ca, cert, key] = await Promise.all(
+        [proxyFiles.ca, proxyFiles.cert, proxyFiles.key].map((file) => readFile(file, "utf8")),
+      );
+      setGlobalDispatcher(new Agent({ connect: { ca, cert, key } }));
+      onTestFinished(() => setGlobalDispatcher(originalDispatcher));
+      const nodeFiles = testCa.issue(NODE_NAMES);
+      await using cluster = await startCluster({
+        nodes: 1,
+        nodeEnv: () => ({
+          KV_TLS_CA: testCa.ca,
+          KV_TLS_CERT: nodeFiles.cert,
+          KV_TLS_KEY: nodeFiles.key,
+          KV_TLS_CLIENTS: "verified",
+        }),
+      });
+      const node = cluster.node("n1");
+      const { host } = new URL(node.url);
+      // Every attempt goes to the same node, as it does when the others are down or equally busy.
+      const certificate = program === NGINX ? proxyFiles : { cert: writePemBundle(proxyFiles) };
+      const start = async (name: string): Promise<string> => {
+        const upstreamTls = { ca: testCa.ca, name, certificate };
+        const proxy = await startProxy(program, { upstreams: [host], certificate, upstreamTls });
+        onTestFinished(() => proxy.stop());
+        return `${proxy.url}/v1/kv/default`;
+      };
+      const bucketUrl = await start("quorate");
+
+      node.pause();
+      const [written, notFound] = await Promise.all([
+        fetch(`${bucketUrl}/written`, { method: "PUT", body: "value" }),
+        fetch(`${bucketUrl}/missed`),
+        sleep(STALL_MS).then(() => node.resume()),
+      ]);
+
+      expect([written.status, notFound.status]).toEqual([204, 404]);
+      const read = await fetch(`${bucketUrl}/written`);
+      expect([read.status, await read.text()]).toEqual([200, "value"]);
+      const unverified = await fetch(`${await start("another-name")}/written`);
+      expect(unverified.status).toBe(502);
+    },
+  );
+});

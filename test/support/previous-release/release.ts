@@ -1,0 +1,132 @@
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { buildSync } from "esbuild";
+import type { BuildOptions } from "esbuild";
+import { needsCommit } from "../needs.ts";
+import { PROJECT } from "../project.ts";
+
+/** The commit of the previous release, whose nodes run in one cluster with those of the current one. */
+export const PREVIOUS_COMMIT = "6ab6a233";
+export const PREVIOUS_VERSION = "0.6.0";
+/** The commit of release 0.5.0, for tests of the features that are gated on 0.6.0. */
+export const RELEASE_0_5_0 = "78f7fd13";
+
+/** Not in `dist`, which `npm run build` empties. From here the builds can resolve this project's packages. */
+const CACHE = join(PROJECT, "node_modules/.cache/former-releases");
+const SOURCES = ["kv", "package.json", "src"];
+/** Matches that release's `tsc` and `scripts/bundle-kv.mjs`, except that the script omits parts of undici. */
+const BUNDLE: BuildOptions = {
+  bundle: true,
+  splitting: true,
+  platform: "node",
+  format: "esm",
+  target: "es2023",
+  external: ["level", "classic-level"],
+  banner: {
+    js: 'import { createRequire as requireFrom } from "node:module";\nconst require = requireFrom(import.meta.url);',
+  },
+  logLevel: "warning",
+};
+/**
+ * The exports that the simulator needs: the node, the error classes that distinguish operational faults from bugs,
+ * and the functions that create, parse and serialise cluster configurations.
+ */
+const NODE_MODULE = `
+export { KvError } from "./src/core/errors.ts";
+export { firstClusterConfig } from "./src/core/layout/cluster-config.ts";
+export { clusterConfigJson } from "./src/core/layout/config-json.ts";
+export { readClusterConfig } from "./src/core/messages/cluster-config.ts";
+export { Node } from "./src/node/node.ts";
+export { StorageError } from "./src/ports/storage.ts";`;
+const NODE_MODULE_0_5_0 = `
+export { KvError } from "./src/core/errors.ts";
+export { firstClusterDocument as firstClusterConfig } from "./src/core/layout/cluster-document.ts";
+export { documentJson as clusterConfigJson } from "./src/core/layout/document-json.ts";
+export { readDocument as readClusterConfig } from "./src/core/messages/document.ts";
+export { Node } from "./src/node/node.ts";
+export { StorageError } from "./src/ports/storage.ts";`;
+/** Part of the directory name, so that a change to the build settings invalidates the cache. */
+const SETTINGS_HASH = createHash("sha256")
+  .update(JSON.stringify([SOURCES, BUNDLE, NODE_MODULE, NODE_MODULE_0_5_0]))
+  .digest("hex")
+  .slice(0, 8);
+
+/** The program of that commit, built and ready to run. */
+export interface ReleaseBuild {
+  /** The command `kv`. */
+  readonly kv: string;
+  /** What `node` runs as `kv`. */
+  readonly main: string;
+  /** The module that exports its class `Node`. */
+  readonly node: string;
+}
+
+/** Checks that the git history contains the previous release, as `needs` checks for a program. */
+export function needsPreviousReleases(): boolean {
+  return needsCommit(PREVIOUS_COMMIT) && needsCommit(RELEASE_0_5_0);
+}
+
+/** Builds the previous release, or an earlier one, unless the build is cached. */
+export function previousRelease(commit = PREVIOUS_COMMIT): ReleaseBuild {
+  const folder = join(CACHE, `${commit}-${SETTINGS_HASH}`);
+  const module = commit === PREVIOUS_COMMIT ? NODE_MODULE : NODE_MODULE_0_5_0;
+  if (!existsSync(folder)) buildCommit(commit, folder, module);
+  return {
+    kv: join(folder, "kv"),
+    main: join(folder, "dist/kv/main.js"),
+    node: join(folder, "dist/node/node.js"),
+  };
+}
+
+/** Builds only `kv`, of any commit. @returns what `node` runs as `kv` */
+export function kvOfCommit(commit: string): string {
+  const folder = join(CACHE, `${commit}-kv-${SETTINGS_HASH}`);
+  if (!existsSync(folder)) buildCommit(commit, folder, "");
+  return join(folder, "dist/kv/main.js");
+}
+
+/** Builds `kv` and the client of any commit. The client loads undici from `node_modules`, as the published one does. */
+export function kvAndClientOfCommit(commit: string): {
+  readonly main: string;
+  readonly client: string;
+} {
+  const folder = join(CACHE, `${commit}-client-${SETTINGS_HASH}`);
+  const module = 'export * from "./src/client/client.ts";';
+  if (!existsSync(folder)) buildCommit(commit, folder, module, { packages: "external" });
+  return { main: join(folder, "dist/kv/main.js"), client: join(folder, "dist/node/node.js") };
+}
+
+function buildCommit(
+  commit: string,
+  folder: string,
+  nodeModule: string,
+  moduleOptions: BuildOptions = {},
+): void {
+  mkdirSync(CACHE, { recursive: true });
+  const staging = mkdtempSync(join(CACHE, "draft-"));
+  try {
+    const archive = execFileSync("git", ["archive", commit, ...SOURCES], {
+      cwd: PROJECT,
+      maxBuffer: Infinity,
+    });
+    execFileSync("tar", ["-x", "-C", staging], { input: archive });
+    const common = { ...BUNDLE, absWorkingDir: staging };
+    buildSync({ ...common, entryPoints: ["src/cli/main.ts"], outdir: "dist/kv" });
+    const stdin = { contents: nodeModule, resolveDir: staging };
+    buildSync({
+      ...common,
+      ...moduleOptions,
+      splitting: false,
+      stdin,
+      outfile: "dist/node/node.js",
+    });
+    rmSync(join(staging, "src"), { recursive: true });
+    renameSync(staging, folder);
+  } catch (error) {
+    rmSync(staging, { recursive: true });
+    // If the directory exists, another process created it first.
+    if (!existsSync(folder)) throw error;
+  }
+}
