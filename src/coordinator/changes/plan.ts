@@ -48,6 +48,8 @@ export interface ChangesPage {
   readonly start?: ChangeCursor | undefined;
   /** The page includes every change made before it was started. */
   readonly isCurrent: boolean;
+  /** Set in a mirror's page that would be current if the logs of these members were available. */
+  readonly missingMembers?: readonly NodeId[] | undefined;
 }
 
 /** The result of an attempt to continue from a cursor. */

@@ -3,6 +3,7 @@ import { partitionsMissed } from "../../core/changes/coverage.ts";
 import { without } from "../../core/changes/share.ts";
 import type { LogShare } from "../../core/changes/share.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
+import { hasCode } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { LOG_NAMES_MAX } from "../../core/messages/changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
@@ -11,6 +12,7 @@ import { keyOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { countsIn, positionsAfter, requestLogs } from "../changes/read-logs.ts";
+import { snapshotStart } from "../changes/snapshot.ts";
 import { readRecords } from "./read-records.ts";
 import type { LogResponse } from "../../core/messages/changes.ts";
 
@@ -21,11 +23,13 @@ const STRAGGLER_MS = 1_000;
  * Like `readLogs`, but with full records, which it appends to `records`. It takes only key names from the logs, and many
  * at a time, so that a key is sent once although the replicas have logged it at different positions.
  *
+ * @param complete the quorums of logs that contain every acknowledged write. Those of `plan` may be smaller.
  * @throws KvError as a read does
  */
 export async function readLogRecords(
   cursor: ChangeCursor,
   plan: ChangesPlan,
+  complete: ChangesPlan["replicasOf"],
   records: KeyedRecord[],
   modules: ChangesModules,
 ): Promise<PageAttempt> {
@@ -40,13 +44,36 @@ export async function readLogRecords(
   const silent = queried.filter((node) => !responses.has(node));
   const counts = countsIn(responses);
   if (partitionsMissed(replicasOf, counts).length > 0) return { page: undefined, queried, silent };
+  const missed = partitionsMissed(complete, counts);
+  // A member that is in sync but cannot resume from the cursor rejoins it through a snapshot.
+  if (missed.length > 0 && silent.length === 0 && (await areInSync(plan, complete, modules)))
+    return { page: undefined, queried, silent };
 
   const done = await readEntries(responses, plan, records, modules);
   const ended = new Map([...counts].filter(([node]) => done.get(node)?.ended === true));
-  const isCurrent = partitionsMissed(replicasOf, ended).length === 0;
+  const isAtEnd = partitionsMissed(replicasOf, ended).length === 0;
+  const isCurrent = isAtEnd && partitionsMissed(complete, ended).length === 0;
+  const missing = missed.flatMap((partition) =>
+    complete(partition).list.filter((node) => counts.get(node)?.has(partition) !== true),
+  );
+  const missingMembers = isAtEnd && missing.length > 0 ? [...new Set(missing)] : undefined;
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
   const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, done) };
-  return { page: { changes: [], cursor: next, isCurrent }, queried, silent };
+  return { page: { changes: [], cursor: next, isCurrent, missingMembers }, queried, silent };
+}
+
+async function areInSync(
+  plan: ChangesPlan,
+  replicasOf: ChangesPlan["replicasOf"],
+  modules: ChangesModules,
+): Promise<boolean> {
+  try {
+    await snapshotStart({ plan: { ...plan, replicasOf }, hasCopy: true, isNow: true }, modules);
+    return true;
+  } catch (error) {
+    if (hasCode(error, "read-unavailable")) return false;
+    throw error;
+  }
 }
 
 /** @returns the part of each log whose records were appended. It ends before a key that its member could not read. */

@@ -12,7 +12,7 @@ import type { AdmissionModules } from "../admission/admission.ts";
 import { checkLease } from "../admission/lease-check.ts";
 import type { ChangeFeed } from "../changes/change-feed.ts";
 import { planOf } from "../changes/plan.ts";
-import type { ChangesPlan } from "../changes/plan.ts";
+import type { ChangesPage, ChangesPlan } from "../changes/plan.ts";
 import { snapshotPage, snapshotStart } from "../changes/snapshot.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { partitionSnapshotPage } from "./partition-snapshot.ts";
@@ -69,6 +69,7 @@ export class RecordFeed {
       const page = await this.#page(bucket, isDrain, next, records);
       next = page.next;
       if (page.isCurrent) return { records, next, end };
+      if (page.missingMembers) return { records, next, missingMembers: page.missingMembers };
     } while (
       clock.now() < until &&
       records.length < RESPONSE_RECORDS_MAX &&
@@ -113,26 +114,30 @@ export class RecordFeed {
     isDrain: boolean,
     since: string | undefined,
     records: KeyedRecord[],
-  ): Promise<{ readonly next: string; readonly isCurrent: boolean }> {
+  ): Promise<ChangesPage & { readonly next: string }> {
     return this.#run(bucket, async (usual) => {
-      // A drain reads every replica. An unacknowledged write on one of them would later appear at this site alone.
       const replicasOf: ChangesPlan["replicasOf"] = (partition) => {
         const replicas = usual.replicasOf(partition);
-        return isDrain ? { ...replicas, r: replicas.n } : replicas;
+        // A drain reads every replica. An unacknowledged write on one of them would later appear at this site alone.
+        if (isDrain) return { ...replicas, r: replicas.n };
+        // With an R or W of 1 or N, the bucket's own quorums would stop the mirror when one replica fails.
+        const majority = Math.floor(replicas.n / 2) + 1;
+        return { ...replicas, r: majority, w: majority };
       };
       const plan: ChangesPlan = {
         ...usual,
         replicasOf,
         readPage: ({ snapshot, ...cursor }) =>
           snapshot === undefined
-            ? readLogRecords(cursor, plan, records, this.#modules)
+            ? readLogRecords(cursor, plan, usual.replicasOf, records, this.#modules)
             : partitionSnapshotPage({ ...cursor, snapshot }, plan, records, this.#modules),
       };
       const from =
         usableCursor(plan, since) ??
         (await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules));
-      const { cursor, isCurrent } = await this.#modules.changeFeed.resume(from, plan);
-      return { next: `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}`, isCurrent };
+      const page = await this.#modules.changeFeed.resume(from, plan);
+      const { cursor } = page;
+      return { ...page, next: `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}` };
     });
   }
 

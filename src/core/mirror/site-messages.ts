@@ -40,6 +40,8 @@ export interface RecordPage {
   readonly end?:
     | { readonly wallMs: number; readonly watermark: HlcTimestamp; readonly isDrain: boolean }
     | undefined;
+  /** Set in place of `end` if only these members, whose logs are unavailable, may have further acknowledged writes. */
+  readonly missingMembers?: readonly string[] | undefined;
 }
 
 export type SiteResponse = SiteState & RecordPage;

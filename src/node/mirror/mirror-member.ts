@@ -31,6 +31,8 @@ export interface WorkerReport {
   /** The revision of the mirror to which the report refers. */
   readonly revision: number;
   readonly problem?: string | undefined;
+  /** Unlike a problem, it does not make another member take over. */
+  readonly warning?: string | undefined;
   readonly peer?: Mirror | undefined;
   readonly peerProblem?: string | undefined;
 }

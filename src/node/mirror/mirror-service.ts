@@ -109,7 +109,7 @@ export class MirrorService implements Mirrors {
       page = NO_RECORDS;
     }
     const properties = propertiesOf(clusterConfig(), bucket);
-    const problem = report?.problem;
+    const problem = report?.problem ?? report?.warning;
     return encodeSiteResponse({
       mirror,
       properties,
@@ -214,6 +214,11 @@ function statusOf(
     retainedBytesMax,
     clockOffsetMs: checkpoint.clockOffsetMs ?? null,
     worker: report?.node ?? null,
-    problem: obstacleOf(mirror, current?.peer) ?? current?.problem ?? peerProblem ?? null,
+    problem:
+      obstacleOf(mirror, current?.peer) ??
+      current?.problem ??
+      current?.warning ??
+      peerProblem ??
+      null,
   };
 }

@@ -46,6 +46,7 @@ export class MirrorWorker {
   readonly #startedAt: number;
   readonly #failures = new Map<Task, unknown>();
   #puller: Puller | undefined;
+  #warning: string | undefined;
   #peer: SiteState | undefined;
   /** The revision of this site's mirror at the start of the last poll that has ended. */
   #polledRevision: number | undefined;
@@ -148,7 +149,7 @@ export class MirrorWorker {
 
   async #pull(own: Mirror): Promise<number> {
     const previous = this.#puller;
-    this.#puller = undefined;
+    [this.#puller, this.#warning] = [undefined, previous?.warning];
     if (!isReceiving(own) || !this.#isWorker) return TICK_MS;
     if (this.#peer === undefined || !canReplicate(this.#peer.mirror, own)) return TICK_MS;
     // Replicas accept mirrored registers as repairs, which may use the reserve of a full disk.
@@ -199,6 +200,7 @@ export class MirrorWorker {
       node: self,
       revision,
       problem,
+      warning: this.#warning,
       peer: peer?.mirror,
       peerProblem: peer?.problem,
     };

@@ -34,6 +34,8 @@ interface Pulled extends SiteResponse {
 
 /** Copies the peer's changes within one revision of a mirror. After a failure, a new one resumes from the checkpoint. */
 export class Puller {
+  /** Why the copy is not known to be complete, although changes are arriving. */
+  warning: string | undefined;
   readonly #bucket: BucketName;
   readonly #mirror: Mirror;
   readonly #modules: PullerModules;
@@ -68,7 +70,8 @@ export class Puller {
     const own = local.mirror(this.#bucket);
     if (!this.isFor(own)) return 0;
     if (page.next === undefined || !canReplicate(page.mirror, own)) return POLL_MS;
-    if (page.end === undefined) {
+    const hasMore = page.end === undefined && page.missingMembers === undefined;
+    if (hasMore) {
       this.#prefetched = this.#request(page.next);
       // The next step reports the failure, if there is a next step.
       this.#prefetched.catch(() => {});
@@ -77,8 +80,11 @@ export class Puller {
     const checkpoint = this.#advance(page);
     this.#position = checkpoint;
     if (page.records.length > 0) this.#receivedAt = begun;
-    if (page.end === undefined) return page.records.length > 0 ? 0 : 1;
-    await this.#onCaughtUp(page, checkpoint);
+    if (hasMore) return page.records.length > 0 ? 0 : 1;
+    this.warning =
+      page.missingMembers &&
+      `replication continues, but writes that only the peer's ${page.missingMembers.join(", ")} stored are unavailable`;
+    if (page.end !== undefined) await this.#onCaughtUp(page, checkpoint);
     const intervalMs = begun - this.#receivedAt > IDLE_AFTER_MS ? IDLE_POLL_MS : POLL_MS;
     return begun + intervalMs - clock.now();
   }

@@ -48,9 +48,13 @@ export class Operator {
   async setUp(): Promise<void> {
     const world = this.#world;
     const { clients, nemesis } = this.#modules;
-    const { mode, twoWay, hasOldData } = world.scenario;
+    const { mode, twoWay, hasOldData, hasMinorityWrites } = world.scenario;
     if (world.bucket !== DEFAULT_BUCKET)
-      await this.#create("a", world.bucket, { mode, deletesKeptSeconds: DELETES_KEPT_SECONDS });
+      await this.#create("a", world.bucket, {
+        mode,
+        deletesKeptSeconds: DELETES_KEPT_SECONDS,
+        ...(hasMinorityWrites === true && { r: 3, w: 1 }),
+      });
     await Promise.all(Array.from({ length: FIRST_OPERATIONS }, () => clients.operate("a")));
     if (mode !== "siblings")
       for (const at of world.scenario.episodes.keys()) await this.#write("a", `old${at}`, "put");

@@ -1,13 +1,9 @@
-import { timestampOfMs } from "../../../src/core/hlc.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { MirrorDifference } from "../../../src/ports/mirrors.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { hasCrossed, leavesNoValue, peerOf, timestampOf } from "./ledger.ts";
 import type { Write } from "./ledger.ts";
 import type { MirrorWorld } from "./world.ts";
-
-/** A value up to this long after the last record that crossed the link may count as having crossed it. */
-const CROSSED_MARGIN = timestampOfMs(2_000);
 
 /** The file that `kv mirror reseed --save` writes. */
 export interface Saved {
@@ -49,7 +45,7 @@ interface Merge {
 
 /** Marks the writes that the merge of a two-way `lww` reseed is documented to drop or to give a new timestamp. */
 export function allowMergeLosses(world: MirrorWorld, { saved, crossed, detached }: Merge): void {
-  const ceiling = Math.max(0, ...crossed.map(timestampOf)) + CROSSED_MARGIN;
+  const ceiling = Math.max(0, ...crossed.map(timestampOf));
   for (const [key, writes] of world.ledger.byKey) {
     const shared = Math.max(0, ...crossed.filter((each) => each.key === key).map(timestampOf));
     const pending = writes.filter((each) => timestampOf(each) > shared);

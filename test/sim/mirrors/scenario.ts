@@ -37,6 +37,8 @@ export interface MirrorScenario {
   readonly collects: boolean;
   /** The mirror is added after the GC watermark has passed the first writes. */
   readonly hasOldData: boolean;
+  /** Site a's bucket has W = 1 and R = 3, so an acknowledged write may be on a single replica. */
+  readonly hasMinorityWrites?: boolean;
   readonly link: { readonly delayMs: number; readonly lost: number; readonly late: number };
   readonly faults: readonly Fault[];
   readonly episodes: readonly Episode[];
@@ -68,7 +70,7 @@ export function mirrorScenario(seed: string, wantedMode?: Mode): MirrorScenario 
   const possible: Episode[] = ["pause", "reseed"];
   if (!twoWay) possible.push("promote", "promote", "cancel", "force", "force");
   if (collects && mode !== "siblings") possible.push("long cut", "long cut", "detach", "detach");
-  return {
+  const scenario: MirrorScenario = {
     seed,
     mode,
     twoWay,
@@ -85,4 +87,8 @@ export function mirrorScenario(seed: string, wantedMode?: Mode): MirrorScenario 
     faults: FAULTS.filter(() => rng.below(2) === 0),
     episodes: Array.from({ length: pick(rng, [1, 1, 1, 2]) }, () => pick(rng, possible)),
   };
+  if (mode === "strong" || a.members < 3 || rng.below(3) > 0) return scenario;
+  // W = 1 does not survive the loss of a disk.
+  const faults = scenario.faults.filter((fault) => fault !== "lost disk");
+  return { ...scenario, bucket: "orders", hasMinorityWrites: true, faults };
 }

@@ -1,0 +1,77 @@
+// Site a sends to site b. Each has three replicas, and one of a's fails.
+import { expect, test } from "vitest";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { TwoSites } from "../../../support/virtual/two-sites.ts";
+import { valuesAt, writeAt } from "./support.ts";
+
+const SINGLE_REPLICA_QUORUMS = { a: { bucket: { r: 1, w: 1 } } };
+
+test.each([
+  { r: 1, w: 1 },
+  { r: 2, w: 1 },
+  { r: 1, w: 2 },
+])(
+  "copies writes and deletes while a sender's node is down, with R=$r and W=$w",
+  async (bucket) => {
+    const sites = await TwoSites.open({ a: { bucket } });
+    await writeAt(sites, "a", { deleted: "1" });
+    await sites.mirror();
+    sites.a.node(3).kill();
+    await writeAt(sites, "a", { added: "2", deleted: undefined });
+    await sites.time.advance(10_000);
+
+    expect(await valuesAt(sites, "b", "added", "deleted")).toEqual(["2", undefined]);
+  },
+);
+
+test("does not report a complete copy while an acknowledged write is only on a failed node", async () => {
+  const sites = await TwoSites.open(SINGLE_REPLICA_QUORUMS);
+  const { a } = sites;
+  await sites.mirror();
+  const [failed, others] = [a.node(3), [a.node(1), a.node(2)]];
+  a.cut([failed], others);
+  await a.run(failed.put("stranded", "1"));
+  const acknowledgedMs = failed.clock.wallMs();
+  failed.kill();
+  await sites.time.advance(20_000);
+
+  const { completeUpToMs, problem } = await sites.status("b");
+  expect(completeUpToMs).toBeLessThanOrEqual(acknowledgedMs);
+  expect(problem).toContain("only the peer's n3 stored");
+
+  a.heal([failed], others);
+  await a.run(failed.start());
+  await sites.caughtUp("b");
+  expect(await valuesAt(sites, "b", "stranded")).toEqual(["1"]);
+  await sites.until("b", (status) => status.problem === null);
+});
+
+test("reports a complete copy again after a sender's node with W=1 has lost its disk", async () => {
+  const sites = await TwoSites.open(SINGLE_REPLICA_QUORUMS);
+  const failed = sites.a.node(3);
+  await sites.mirror();
+  failed.kill();
+  failed.disk = new MemoryDisk();
+  await writeAt(sites, "a", { key: "1" });
+  await sites.a.run(failed.start());
+  await sites.caughtUp("b");
+
+  expect(await valuesAt(sites, "b", "key")).toEqual(["1"]);
+});
+
+test("finishes a first copy with W=1 once a node that was down throughout has returned", async () => {
+  const sites = await TwoSites.open(SINGLE_REPLICA_QUORUMS);
+  await writeAt(sites, "a", { key: "1" });
+  await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
+  await sites.apply("b", { action: "add", direction: "from", peerUrls: sites.urls("a") });
+  await sites.until("a", ({ state }) => state === "active");
+  sites.a.node(3).kill();
+  const incomplete = await sites.until("b", ({ problem }) =>
+    /only the peer's n3/.test(problem ?? ""),
+  );
+  expect(incomplete.state).toBe("copying");
+
+  await sites.a.run(sites.a.node(3).start());
+  await sites.until("b", ({ state }) => state === "active");
+  expect(await valuesAt(sites, "b", "key")).toEqual(["1"]);
+});
