@@ -5,8 +5,7 @@
 // A new test file belongs to `unit`, `conformance`, `sim` or `e2e` by its folder. The lists below move files to another tier.
 import { availableParallelism } from "node:os";
 import { defineConfig } from "vitest/config";
-import { BaseSequencer } from "vitest/node";
-import type { TestSpecification } from "vitest/node";
+import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** The unit tests that take the most CPU time: mostly scenarios of whole clusters on virtual time, and large searches. */
 const UNIT_CI = [

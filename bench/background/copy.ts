@@ -5,8 +5,7 @@ import type { ClusterNode } from "../../test/support/processes/cluster-node.ts";
 import { storeKeys } from "../growth/store-keys.ts";
 import { usageOf } from "../processes.ts";
 import { duringLoad, VALUE_BYTES } from "./clients.ts";
-import { programOf } from "./options.ts";
-import type { BackgroundOptions } from "./options.ts";
+import { programOf, type BackgroundOptions } from "./options.ts";
 
 /**
  * A resync starts this long after the node has detected its data loss. By then the node has warmed

@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { startCluster } from "../../test/support/processes/cluster.ts";
 import { usageOf } from "../processes.ts";
-import { programOf } from "./options.ts";
-import type { BackgroundOptions } from "./options.ts";
+import { programOf, type BackgroundOptions } from "./options.ts";
 
 /** By then the nodes have finished anti-entropy and entered idle mode. */
 const SETTLE_MS = 50_000;

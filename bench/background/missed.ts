@@ -4,8 +4,7 @@ import { metricsOf } from "../../test/support/processes/scrape.ts";
 import { fill } from "../load/loops.ts";
 import { usageOf } from "../processes.ts";
 import { duringLoad, firstNode } from "./clients.ts";
-import { programOf } from "./options.ts";
-import type { BackgroundOptions } from "./options.ts";
+import { programOf, type BackgroundOptions } from "./options.ts";
 
 const POLL_MS = 250;
 

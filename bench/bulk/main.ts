@@ -9,8 +9,7 @@ import { machineText, thisMachine } from "../machine.ts";
 import { median } from "../median.ts";
 import { atLeastOne } from "../options.ts";
 import { ROOT } from "../root.ts";
-import { runRound, STEPS } from "./run.ts";
-import type { Round } from "./run.ts";
+import { runRound, STEPS, type Round } from "./run.ts";
 import type { Cost } from "./timed-kv.ts";
 
 const MIB = 1024 * 1024;

@@ -4,13 +4,11 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream/promises";
 import { KvClient } from "../../src/client/client.ts";
-import { startCluster } from "../../test/support/processes/cluster.ts";
-import type { Cluster } from "../../test/support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
 import { folderPrefix } from "../../test/support/processes/leftovers.ts";
 import { waitFor } from "../../test/support/processes/real-kv.ts";
 import { KV_FLAGS, NODES } from "../contenders/quorate.ts";
-import { KV_ENV, timedKv } from "./timed-kv.ts";
-import type { Cost } from "./timed-kv.ts";
+import { KV_ENV, timedKv, type Cost } from "./timed-kv.ts";
 import { seededText } from "../load/values.ts";
 
 const BUCKET = "copied";

@@ -1,20 +1,16 @@
-import { isRefusal } from "../contenders/contender.ts";
-import type { Contender, Refusal } from "../contenders/contender.ts";
+import { isRefusal, type Contender, type Refusal } from "../contenders/contender.ts";
 import { drive } from "../load/drive.ts";
 import type { Load, LoadResult } from "../load/load.ts";
 import { fill, openLoop } from "../load/loops.ts";
-import { footprintOf } from "./footprint.ts";
-import type { Footprint } from "./footprint.ts";
+import { footprintOf, type Footprint } from "./footprint.ts";
 import type { Lineup } from "./lineup.ts";
 import { thisMachine } from "../machine.ts";
 import { keySetOf } from "../load/keys.ts";
-import { matrixOf, OFFERED } from "./matrix.ts";
-import type { Workload } from "./matrix.ts";
+import { matrixOf, OFFERED, type Workload } from "./matrix.ts";
 import type { CompareOptions, MatrixOptions } from "./options.ts";
 import type { Results } from "./results.ts";
 import { interleaved } from "./rounds.ts";
-import { takeSample } from "./sample.ts";
-import type { Sample } from "./sample.ts";
+import { takeSample, type Sample } from "./sample.ts";
 import { rowsOf } from "./summary.ts";
 
 const WARM_UP_SECONDS = 1;

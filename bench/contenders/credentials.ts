@@ -2,8 +2,10 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Agent, setGlobalDispatcher } from "undici";
 import { NODE_NAMES } from "../../test/support/proxy/proxy-tls.ts";
-import { CertificateAuthority } from "../../test/support/processes/certificate-authority.ts";
-import type { IssuedCertificate } from "../../test/support/processes/certificate-authority.ts";
+import {
+  CertificateAuthority,
+  type IssuedCertificate,
+} from "../../test/support/processes/certificate-authority.ts";
 import { kv } from "../../test/support/processes/real-kv.ts";
 
 export interface Credentials {

@@ -1,8 +1,7 @@
 import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { KEY_MARK, VALUE_MARK } from "../load/template.ts";
-import type { HttpTarget } from "../load/template.ts";
+import { KEY_MARK, VALUE_MARK, type HttpTarget } from "../load/template.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 import { launchEtcd } from "../../test/support/stores/etcd.ts";
 import { Servers } from "../../test/support/stores/servers.ts";

@@ -5,8 +5,7 @@ import { isOk, Started } from "../started.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 import { folderPrefix } from "../../test/support/processes/leftovers.ts";
 import type { Contender } from "./contender.ts";
-import { quorateTarget } from "./quorate.ts";
-import type { Cluster } from "./quorate.ts";
+import { quorateTarget, type Cluster } from "./quorate.ts";
 
 /** nginx with the project's own nginx.conf, in front of all nodes of a cluster that runs already. */
 export async function startFronted(cluster: Cluster): Promise<Contender> {

@@ -1,8 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { KEY_MARK, VALUE_MARK } from "../load/template.ts";
-import type { HttpTarget } from "../load/template.ts";
+import { KEY_MARK, VALUE_MARK, type HttpTarget } from "../load/template.ts";
 import { ROOT } from "../root.ts";
 import { isOk, Started } from "../started.ts";
 import type { Contender, Service } from "./contender.ts";

@@ -3,14 +3,12 @@ import { parseArgs } from "node:util";
 import { Pool } from "undici";
 import { KvClient } from "../../src/client/client.ts";
 import { needsConda } from "../../test/support/conda-tools.ts";
-import { startCluster } from "../../test/support/processes/cluster.ts";
-import type { Cluster } from "../../test/support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
 import { startEtcd } from "../contenders/etcd.ts";
 import { KV_FLAGS, NODES } from "../contenders/quorate.ts";
 import { atLeastOne, positive } from "../options.ts";
 import { etcdCounter } from "./etcd-counter.ts";
-import { drive, isExact } from "./load.ts";
-import type { Run } from "./load.ts";
+import { drive, isExact, type Run } from "./load.ts";
 
 const { values } = parseArgs({
   options: {

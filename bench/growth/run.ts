@@ -1,5 +1,4 @@
-import { startCluster } from "../../test/support/processes/cluster.ts";
-import type { Cluster } from "../../test/support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
 import { bytesIn } from "../folders.ts";
 import { KV_FLAGS, quorateTarget } from "../contenders/quorate.ts";
 import { drive } from "../load/drive.ts";
@@ -7,8 +6,7 @@ import type { KeySet } from "../load/keys.ts";
 import type { Load } from "../load/load.ts";
 import { closedLoop, fill } from "../load/loops.ts";
 import type { HttpTarget, Op } from "../load/template.ts";
-import { thisMachine } from "../machine.ts";
-import type { Machine } from "../machine.ts";
+import { thisMachine, type Machine } from "../machine.ts";
 import { usageOf } from "../processes.ts";
 import type { GrowthOptions } from "./options.ts";
 import { storeKeys } from "./store-keys.ts";

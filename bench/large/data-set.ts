@@ -2,8 +2,7 @@
 import { existsSync } from "node:fs";
 import { cp, link, mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { machineText, thisMachine } from "../machine.ts";
-import type { Machine } from "../machine.ts";
+import { machineText, thisMachine, type Machine } from "../machine.ts";
 import type { Figures } from "./report.ts";
 
 /** Written last, so a directory without it holds an interrupted load. */

@@ -12,13 +12,10 @@ import { machineText, thisMachine } from "../machine.ts";
 import { ROOT } from "../root.ts";
 import { loadOnce, withCopy } from "./data-set.ts";
 import { catchUp, joinIdle, joinLoaded, upgrade } from "./operations.ts";
-import { appliesTo, parseOptions } from "./options.ts";
-import type { LargeOptions, SystemName } from "./options.ts";
+import { appliesTo, parseOptions, type LargeOptions, type SystemName } from "./options.ts";
 import { recordsOf } from "./records.ts";
-import { labelled, table } from "./report.ts";
-import type { Figures } from "./report.ts";
-import { openEtcd, openLevelDb, openQuorate } from "./systems.ts";
-import type { System } from "./systems.ts";
+import { labelled, table, type Figures } from "./report.ts";
+import { openEtcd, openLevelDb, openQuorate, type System } from "./systems.ts";
 import { load, untilCompacted, ycsb } from "./ycsb.ts";
 
 const OPERATIONS = { join: joinIdle, "join-loaded": joinLoaded, "catch-up": catchUp, upgrade };

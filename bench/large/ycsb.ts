@@ -5,8 +5,7 @@ import { saturate } from "../load/loops.ts";
 import { anonymousBytesOf, usageOf } from "../processes.ts";
 import type { LargeOptions } from "./options.ts";
 import { CALLERS, RECORD_BYTES, writeAll } from "./records.ts";
-import { clientFigures, labelled } from "./report.ts";
-import type { Figures } from "./report.ts";
+import { clientFigures, labelled, type Figures } from "./report.ts";
 import type { System } from "./systems.ts";
 
 export const WORKLOADS = {

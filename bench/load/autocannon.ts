@@ -1,9 +1,7 @@
 import autocannon from "autocannon";
 import { drawnKeys, keyName } from "./keys.ts";
-import { CONNECTIONS } from "./load.ts";
-import type { Load, LoadResult } from "./load.ts";
-import { bodyOf, KEY_MARK } from "./template.ts";
-import type { HttpTarget, Op } from "./template.ts";
+import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
+import { bodyOf, KEY_MARK, type HttpTarget, type Op } from "./template.ts";
 
 /** The same closed loop for machines without wrk. This driver is JavaScript, so it may itself be the limit. */
 export async function driveWithAutocannon(load: Load, target: HttpTarget): Promise<LoadResult> {

@@ -1,7 +1,6 @@
 import { Pool } from "undici";
 import type { Session } from "./session.ts";
-import { bodyOf, KEY_MARK } from "./template.ts";
-import type { HttpTarget } from "./template.ts";
+import { bodyOf, KEY_MARK, type HttpTarget } from "./template.ts";
 
 export function openHttpSession(target: HttpTarget, connections: number): Session {
   const urls = [target.url, ...(target.otherUrls ?? [])];

@@ -1,9 +1,11 @@
-import { createHistogram, monitorEventLoopDelay, performance } from "node:perf_hooks";
-import type { RecordableHistogram } from "node:perf_hooks";
-import { drawnKeys, keyName } from "./keys.ts";
-import type { KeySet } from "./keys.ts";
-import { CONNECTIONS } from "./load.ts";
-import type { Load, LoadResult } from "./load.ts";
+import {
+  createHistogram,
+  monitorEventLoopDelay,
+  performance,
+  type RecordableHistogram,
+} from "node:perf_hooks";
+import { drawnKeys, keyName, type KeySet } from "./keys.ts";
+import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
 import { openSession } from "./open-session.ts";
 import type { Session } from "./session.ts";
 import type { Target } from "./template.ts";

@@ -1,8 +1,6 @@
 import { once } from "node:events";
-import { connect } from "node:net";
-import type { Socket } from "node:net";
-import { NatsReader } from "./nats-reader.ts";
-import type { NatsFrame } from "./nats-reader.ts";
+import { connect, type Socket } from "node:net";
+import { NatsReader, type NatsFrame } from "./nats-reader.ts";
 import type { Session } from "./session.ts";
 import type { NatsTarget } from "./template.ts";
 import { Turns } from "./turns.ts";

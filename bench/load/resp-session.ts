@@ -1,6 +1,5 @@
 import { once } from "node:events";
-import { connect } from "node:net";
-import type { Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { RespReader } from "./resp-reader.ts";
 import type { Session } from "./session.ts";
 import type { RespTarget } from "./template.ts";

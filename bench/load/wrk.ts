@@ -4,10 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { exitedChildrenCpuSeconds } from "../processes.ts";
 import { drawnKeys, keyName } from "./keys.ts";
-import { CONNECTIONS } from "./load.ts";
-import type { Load, LoadResult } from "./load.ts";
-import { rawAround } from "./template.ts";
-import type { HttpTarget } from "./template.ts";
+import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
+import { rawAround, type HttpTarget } from "./template.ts";
 import { randomText } from "./values.ts";
 
 /** About 10,000 keys over all connections. */

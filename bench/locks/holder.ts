@@ -2,8 +2,7 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { KvClient } from "../../src/client/client.ts";
-import { machineMs } from "./tenures.ts";
-import type { Report } from "./tenures.ts";
+import { machineMs, type Report } from "./tenures.ts";
 
 const REPORT_MS = 20;
 

@@ -1,6 +1,5 @@
 import type { Mode } from "../../src/core/buckets/bucket.ts";
-import { peerAddressOf, startCluster } from "../../test/support/processes/cluster.ts";
-import type { Cluster } from "../../test/support/processes/cluster.ts";
+import { peerAddressOf, startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
 import type { ClusterNode } from "../../test/support/processes/cluster-node.ts";
 import { KV_PATH } from "../../test/support/processes/real-kv.ts";
 import { metricsOf } from "../../test/support/processes/scrape.ts";
@@ -8,8 +7,7 @@ import { KV_FLAGS } from "../contenders/quorate.ts";
 import { ClientApplication } from "../steady/client-application.ts";
 import { CountedKey } from "../steady/key.ts";
 import { Operator } from "../steady/operator.ts";
-import { SteadyLoad } from "../steady/steady-load.ts";
-import type { Tally } from "../steady/steady-load.ts";
+import { SteadyLoad, type Tally } from "../steady/steady-load.ts";
 import type { MembersOptions } from "./options.ts";
 import { linesOf } from "./page.ts";
 

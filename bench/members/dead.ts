@@ -1,6 +1,5 @@
 import { rm } from "node:fs/promises";
-import { Course } from "./course.ts";
-import type { Step } from "./course.ts";
+import { Course, type Step } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 
 /** A five-node cluster loses a disk, then a node permanently, and keeps changing without it. */

@@ -1,5 +1,4 @@
-import { Course } from "./course.ts";
-import type { Step } from "./course.ts";
+import { Course, type Step } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 
 /** A cluster grows from one node to five, then decommissions two, including its first. */

@@ -1,10 +1,8 @@
-import { thisMachine } from "../machine.ts";
-import type { Machine } from "../machine.ts";
+import { thisMachine, type Machine } from "../machine.ts";
 import type { Step } from "./course.ts";
 import { changeWithoutDead } from "./dead.ts";
 import { grow } from "./growth.ts";
-import { SCENARIOS } from "./options.ts";
-import type { MembersOptions, ScenarioName } from "./options.ts";
+import { SCENARIOS, type MembersOptions, type ScenarioName } from "./options.ts";
 import { timeChanges } from "./times.ts";
 
 const PLAY = {

@@ -1,5 +1,4 @@
-import { Course } from "./course.ts";
-import type { Step } from "./course.ts";
+import { Course, type Step } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 
 /** Times `kv member add` and `kv member rm` on a healthy cluster. New nodes are started beforehand. */

@@ -1,12 +1,18 @@
 import { join } from "node:path";
 import { kvMain } from "../../test/support/build-of.ts";
-import { Site, startSites } from "../../test/support/processes/sites.ts";
-import type { Sites } from "../../test/support/processes/sites.ts";
+import { Site, startSites, type Sites } from "../../test/support/processes/sites.ts";
 import { timedKv } from "../bulk/timed-kv.ts";
 import { putWithRetries } from "../load/loops.ts";
 import { anonymousBytesOf, residentBytesOf } from "../processes.ts";
-import { BATCHED_CALLS, batchedSession, cpuMeter, MIRRORED, pidsOf, SITE } from "./setup.ts";
-import type { Settings } from "./setup.ts";
+import {
+  BATCHED_CALLS,
+  batchedSession,
+  cpuMeter,
+  MIRRORED,
+  pidsOf,
+  SITE,
+  type Settings,
+} from "./setup.ts";
 
 const SAMPLE_MS = 250;
 const COLUMNS = 11;

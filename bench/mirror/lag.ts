@@ -1,7 +1,6 @@
 import { createHistogram } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
-import { startSites } from "../../test/support/processes/sites.ts";
-import type { Sites } from "../../test/support/processes/sites.ts";
+import { startSites, type Sites } from "../../test/support/processes/sites.ts";
 import { CONNECTIONS } from "../load/load.ts";
 import { offer, saturate } from "../load/loops.ts";
 import { randomValue } from "../load/values.ts";
@@ -13,8 +12,8 @@ import {
   singleSession,
   SITE,
   UNMIRRORED,
+  type Settings,
 } from "./setup.ts";
-import type { Settings } from "./setup.ts";
 
 const P99_MS_MAX = 1_000;
 /** No divisor of the mirror's polling interval, so that probes fall into all of its phases. */

@@ -3,8 +3,7 @@ import { fillOver, offer, saturate } from "../load/loops.ts";
 import type { Session } from "../load/session.ts";
 import type { Op } from "../load/template.ts";
 import { median } from "../median.ts";
-import { MIRRORED, singleSession, SITE, UNMIRRORED } from "./setup.ts";
-import type { Settings } from "./setup.ts";
+import { MIRRORED, singleSession, SITE, UNMIRRORED, type Settings } from "./setup.ts";
 
 const RATIO_MAX = 1.2;
 const LOAD = {

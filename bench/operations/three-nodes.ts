@@ -1,6 +1,5 @@
 import { ClusterSecret } from "../../src/core/access/cluster-secret.ts";
-import { OPTIONS, parsePeers } from "../../src/core/config/config.ts";
-import type { Config } from "../../src/core/config/config.ts";
+import { OPTIONS, parsePeers, type Config } from "../../src/core/config/config.ts";
 import { parseBucketName } from "../../src/core/ids.ts";
 import { firstClusterConfig } from "../../src/core/layout/cluster-config.ts";
 import { payloadBytesMax } from "../../src/core/messages/request.ts";

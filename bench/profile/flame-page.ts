@@ -1,6 +1,5 @@
 import { escapeMarkup, table } from "../../src/harness/report/markup.ts";
-import { hottest } from "./cpu-profile.ts";
-import type { Frame } from "./cpu-profile.ts";
+import { hottest, type Frame } from "./cpu-profile.ts";
 
 const HOTTEST = 30;
 /** Frames with a smaller share of the whole are left out of the file. */

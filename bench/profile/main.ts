@@ -7,14 +7,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { keySetOf } from "../load/keys.ts";
-import { NODES, quorateTarget, startCluster } from "../contenders/quorate.ts";
-import type { Cluster } from "../contenders/quorate.ts";
+import { NODES, quorateTarget, startCluster, type Cluster } from "../contenders/quorate.ts";
 import { drive } from "../load/drive.ts";
 import type { LoadResult } from "../load/load.ts";
 import { fill } from "../load/loops.ts";
 import { ROOT } from "../root.ts";
-import { callTree, hottest } from "./cpu-profile.ts";
-import type { CpuProfile, Window } from "./cpu-profile.ts";
+import { callTree, hottest, type CpuProfile, type Window } from "./cpu-profile.ts";
 import { flamePage } from "./flame-page.ts";
 
 const { values } = parseArgs({

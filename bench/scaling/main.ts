@@ -7,10 +7,8 @@ import { machineText, thisMachine } from "../machine.ts";
 import { atLeastOne, positive } from "../options.ts";
 import { linePlot } from "../report/lines.ts";
 import { save } from "../report/save.ts";
-import { CLIENTS, measureSize } from "./processes.ts";
-import type { Row, ScalingOptions } from "./processes.ts";
-import { countMessages } from "./simulated.ts";
-import type { Counted } from "./simulated.ts";
+import { CLIENTS, measureSize, type Row, type ScalingOptions } from "./processes.ts";
+import { countMessages, type Counted } from "./simulated.ts";
 
 const MEASURED = [
   "nodes",

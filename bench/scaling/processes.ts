@@ -1,7 +1,6 @@
 import { KvClient } from "../../src/client/client.ts";
 import { messageOf } from "../../src/core/errors.ts";
-import { startCluster } from "../../test/support/processes/cluster.ts";
-import type { Cluster } from "../../test/support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
 import { createBucket, KV_FLAGS } from "../contenders/quorate.ts";
 import { randomText } from "../load/values.ts";
 import { usageOf } from "../processes.ts";

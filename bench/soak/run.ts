@@ -1,18 +1,14 @@
-import { startCluster } from "../../test/support/processes/cluster.ts";
-import type { Cluster } from "../../test/support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
 import { keySetOf } from "../load/keys.ts";
 import { KV_FLAGS, quorateTarget } from "../contenders/quorate.ts";
 import { failoverSession } from "../load/failover-session.ts";
 import { openHttpSession } from "../load/http-session.ts";
 import { closedLoop, fill, offer, OPEN_CONNECTIONS } from "../load/loops.ts";
 import type { Session } from "../load/session.ts";
-import { thisMachine } from "../machine.ts";
-import type { Machine } from "../machine.ts";
-import { judge } from "./judge.ts";
-import type { Judgement } from "./judge.ts";
+import { thisMachine, type Machine } from "../machine.ts";
+import { judge, type Judgement } from "./judge.ts";
 import type { SoakOptions } from "./options.ts";
-import { gaugesOf } from "./sample.ts";
-import type { SoakSample } from "./sample.ts";
+import { gaugesOf, type SoakSample } from "./sample.ts";
 
 const VALUE_BYTES = 100;
 const KEY_SET = keySetOf(VALUE_BYTES);

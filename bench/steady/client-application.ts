@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { KvClient, KvError } from "../../src/client/client.ts";
-import type { WriteResult } from "../../src/client/client.ts";
+import { KvClient, KvError, type WriteResult } from "../../src/client/client.ts";
 import type { Application } from "./application.ts";
 import type { Acknowledged, CountedKey, Found, Write } from "./key.ts";
 

@@ -1,8 +1,7 @@
 import { machineText } from "../machine.ts";
 import { linePlot } from "../report/lines.ts";
 import { htmlPage, paragraph, shortNumber, table } from "../../src/harness/report/markup.ts";
-import { phaseOf, PHASES } from "./run.ts";
-import type { Tail } from "./run.ts";
+import { phaseOf, PHASES, type Tail } from "./run.ts";
 
 export function pageOf({ machine, options, series, absent }: Tail): string {
   const troubles = [...new Set(series.map(({ trouble }) => trouble))];

@@ -1,18 +1,18 @@
-import { startCluster } from "../../test/support/processes/cluster.ts";
-import type { Cluster, ClusterOptions } from "../../test/support/processes/cluster.ts";
+import {
+  startCluster,
+  type Cluster,
+  type ClusterOptions,
+} from "../../test/support/processes/cluster.ts";
 import { keySetOf } from "../load/keys.ts";
 import { median } from "../median.ts";
 import { KV_FLAGS, quorateTarget } from "../contenders/quorate.ts";
 import { failoverSession } from "../load/failover-session.ts";
 import { openHttpSession } from "../load/http-session.ts";
-import { fill, offer, OPEN_CONNECTIONS } from "../load/loops.ts";
-import type { OpenLoadResult } from "../load/loops.ts";
+import { fill, offer, OPEN_CONNECTIONS, type OpenLoadResult } from "../load/loops.ts";
 import type { Session } from "../load/session.ts";
-import { thisMachine } from "../machine.ts";
-import type { Machine } from "../machine.ts";
+import { thisMachine, type Machine } from "../machine.ts";
 import type { TailOptions } from "./options.ts";
-import { TROUBLES } from "./trouble.ts";
-import type { Trouble } from "./trouble.ts";
+import { TROUBLES, type Trouble } from "./trouble.ts";
 
 const VALUE_BYTES = 100;
 const KEY_SET = keySetOf(VALUE_BYTES);

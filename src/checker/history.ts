@@ -1,6 +1,5 @@
 import type { BlindWrites } from "../core/buckets/bucket.ts";
-import { isOfLock } from "./collection-operation.ts";
-import type { CollectionOperation } from "./collection-operation.ts";
+import { isOfLock, type CollectionOperation } from "./collection-operation.ts";
 import type { ConfigHistory } from "./config-history.ts";
 import type { CounterAttempt, LockAttempt } from "./strong-attempt.ts";
 

@@ -1,6 +1,5 @@
 import type { CollectionOperation } from "./collection-operation.ts";
-import { isOfCollection } from "./history.ts";
-import type { AnyOperation } from "./history.ts";
+import { isOfCollection, type AnyOperation } from "./history.ts";
 
 /** Describes an operation for a violation message, for example `get of "a7" by client 3 [120, 131]`. */
 export function wording(operation: AnyOperation | undefined): string {

@@ -7,8 +7,7 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { GlobalFlags } from "./settings/global-flags.ts";
 import type { KvCommand } from "./kv-command.ts";
 import { SETTINGS, docOf, wholeNumberOf } from "./settings/table.ts";
-import { ADAPTIVE } from "./rows/concurrency.ts";
-import type { Concurrency } from "./rows/concurrency.ts";
+import { ADAPTIVE, type Concurrency } from "./rows/concurrency.ts";
 
 /** Flags of the commands that read or write keys. */
 export interface KeyFlags extends GlobalFlags {

@@ -1,5 +1,4 @@
-import { Command } from "commander";
-import type { ParseOptionsResult } from "commander";
+import { Command, type ParseOptionsResult } from "commander";
 import { withBareFlags } from "./settings/boolean-flags.ts";
 import type { Output } from "./output/output.ts";
 

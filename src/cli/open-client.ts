@@ -5,8 +5,7 @@ import type { ClientCredentials, ClientModules, ClientOptions } from "../client/
 import { hasCode } from "../core/errors.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
-import { endpointsOf } from "./settings/global-flags.ts";
-import type { EndpointFlags } from "./settings/global-flags.ts";
+import { endpointsOf, type EndpointFlags } from "./settings/global-flags.ts";
 
 /** The client is imported only here: it loads its HTTP library, for which `kv --help` and `kv serve` need not wait. */
 export async function openClient(

@@ -1,5 +1,4 @@
-import { CommanderError, Option } from "commander";
-import type { Command } from "commander";
+import { CommanderError, Option, type Command } from "commander";
 import { VERSION } from "../core/releases/build.ts";
 import { hasErrno } from "../node/io/files/has-errno.ts";
 import { addBackupCommands } from "./commands/backup/backup.ts";
@@ -39,8 +38,7 @@ import { addWatch } from "./commands/watch.ts";
 import { EXIT, EXIT_DOC, exitCodeOf } from "./exit-code.ts";
 import { FORMATS } from "./output/formats.ts";
 import type { GlobalFlags } from "./settings/global-flags.ts";
-import { KvCommand } from "./kv-command.ts";
-import type { ActionWrapper } from "./kv-command.ts";
+import { KvCommand, type ActionWrapper } from "./kv-command.ts";
 import { Output } from "./output/output.ts";
 import { applySettings } from "./settings/apply.ts";
 import { ineffectiveFlags } from "./settings/ineffective-flags.ts";

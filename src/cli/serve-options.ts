@@ -1,13 +1,17 @@
-import { Option } from "commander";
-import type { Command } from "commander";
+import { Option, type Command } from "commander";
 import { addressText } from "../core/address.ts";
-import { OPTIONS, OPTION_NAMES, flagOf, variableOf } from "../core/config/config.ts";
-import type { Config, OptionName } from "../core/config/config.ts";
+import {
+  OPTIONS,
+  OPTION_NAMES,
+  flagOf,
+  variableOf,
+  type Config,
+  type OptionName,
+} from "../core/config/config.ts";
 import { OPTION_DOCS } from "../core/config/option-docs.ts";
 import { KvError } from "../core/errors.ts";
 import { parseFileJson, withoutExcerpt } from "../core/encoding/file-json.ts";
-import { parseConfig } from "../core/config/parse-config.ts";
-import type { OptionTexts } from "../core/config/parse-config.ts";
+import { parseConfig, type OptionTexts } from "../core/config/parse-config.ts";
 
 /** One flag for each row of the option table. */
 export function addOptionTable(command: Command): void {

@@ -3,40 +3,39 @@ import {
   putBucketCall,
   removeBucketCall,
   showBucketCall,
+  type Bucket,
+  type BucketExpectation,
+  type BucketSettings,
+  type BucketList,
 } from "./calls/bucket-calls.ts";
-import type {
-  Bucket,
-  BucketExpectation,
-  BucketSettings,
-  BucketList,
-} from "./calls/bucket-calls.ts";
-import { clusterStatusOf } from "./calls/cluster-status.ts";
-import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
+import { clusterStatusOf, type ClusterStatus, type UpgradeStatus } from "./calls/cluster-status.ts";
 import {
   addMemberCall,
   finaliseUpgradeCall,
   LIST_MEMBERS,
   removeMemberCall,
+  type MemberList,
+  type MemberPlace,
+  type Removal,
 } from "./calls/member-calls.ts";
-import type { MemberList, MemberPlace, Removal } from "./calls/member-calls.ts";
 import {
   CANCEL_PLAN,
   makePlanCall,
   setTransferLimitCall,
   SHOW_PLAN,
   SHOW_TRANSFER_LIMIT,
+  type PlanRequest,
+  type PlanStatus,
+  type TransferLimit,
 } from "./calls/plan-calls.ts";
-import type { PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
 import { SHOW_REPAIR, START_REPAIR } from "./calls/repair-calls.ts";
 import type { RepairStatus } from "../core/convergence.ts";
 import { SHOW_USAGE } from "./calls/usage-call.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 import type { RequestOptions } from "./calls/call-options.ts";
 import type { ConfigCall } from "./calls/config-call.ts";
-import { refusalOf } from "./responses/response.ts";
-import { interpretReady } from "./responses/results.ts";
-import type { Readiness } from "./responses/results.ts";
-import type { HttpResponse } from "./responses/response.ts";
+import { refusalOf, type HttpResponse } from "./responses/response.ts";
+import { interpretReady, type Readiness } from "./responses/results.ts";
 
 type Perform = <T>(call: ConfigCall<T>, options: RequestOptions) => Promise<T>;
 type RequestOnce = <T>(

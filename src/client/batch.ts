@@ -4,7 +4,14 @@ import type { Durability } from "../core/buckets/bucket.ts";
 import { KvError } from "../core/errors.ts";
 import { parseBucketName, parseKey, parseWriteId } from "../core/ids.ts";
 import { fieldsOf } from "../core/encoding/json-fields.ts";
-import { isJsonObject, refusalOf, refusalOfProblem, textOf } from "./responses/response.ts";
+import {
+  isJsonObject,
+  refusalOf,
+  refusalOfProblem,
+  textOf,
+  type HttpResponse,
+  type Refusal,
+} from "./responses/response.ts";
 import { quorumIn, readingOf, resultsOf, writtenOf } from "./responses/batch-results.ts";
 import {
   checkOptions,
@@ -14,20 +21,18 @@ import {
   shown,
   UNFIT_FOR_DELETE,
 } from "./arguments.ts";
-import type { HttpResponse, Refusal } from "./responses/response.ts";
-import type {
-  IncrementOptions,
-  QuorumChoice,
-  RequestOptions,
-  TouchOptions,
-} from "./calls/call-options.ts";
-import { contentOf } from "./calls/content.ts";
-import type { Value } from "./calls/content.ts";
+import { contentOf, type Value } from "./calls/content.ts";
 import type { ReadResult } from "./responses/reading.ts";
 import type { Counted, Limited, Touched, WriteResult } from "./responses/results.ts";
 import type { BeginIncrement } from "./calls/increment-history.ts";
 import { limitedOf } from "./calls/increment-call.ts";
-import { isRetryOf } from "./calls/call-options.ts";
+import {
+  isRetryOf,
+  type IncrementOptions,
+  type QuorumChoice,
+  type RequestOptions,
+  type TouchOptions,
+} from "./calls/call-options.ts";
 import { touchTtlOf } from "./calls/touch-call.ts";
 import { unsupported } from "./responses/update-refusal.ts";
 import { keyBytes } from "./calls/target.ts";

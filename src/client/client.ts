@@ -2,14 +2,16 @@ import { KvError } from "../core/errors.ts";
 import { parseWriteId } from "../core/ids.ts";
 import { refusalOf } from "./responses/response.ts";
 import type { Call } from "./sending/call.ts";
-import { CallRunner } from "./sending/call-runner.ts";
-import type { ReadBody } from "./sending/call-runner.ts";
+import { CallRunner, type ReadBody } from "./sending/call-runner.ts";
 import { KeyQueue } from "./sending/key-queue.ts";
 import { Admin } from "./admin.ts";
-import { JsonBucket } from "./json-bucket.ts";
-import type { JsonBucketOptions, JsonChange, JsonEntry } from "./json-bucket.ts";
-import { ADAPTER_HOST } from "./adapter-host.ts";
-import type { AdapterHost } from "./adapter-host.ts";
+import {
+  JsonBucket,
+  type JsonBucketOptions,
+  type JsonChange,
+  type JsonEntry,
+} from "./json-bucket.ts";
+import { ADAPTER_HOST, type AdapterHost } from "./adapter-host.ts";
 import {
   checkOptions,
   checkTouchOptions,
@@ -18,90 +20,118 @@ import {
   UNFIT_FOR_DELETE,
 } from "./arguments.ts";
 import { batchableRead, batchableWrite } from "./calls/batchable.ts";
-import { GET_ONCE, IDEMPOTENT, SHARED_START } from "./calls/call-options.ts";
-import type {
-  RequestOptions,
-  CallOptions,
-  ChangesOptions,
-  ChangesPageOptions,
-  DeleteOptions,
-  GetOptions,
-  IncrementOptions,
-  ListEntriesOptions,
-  ListOptions,
-  Merge,
-  Merged,
-  PutOptions,
-  RefundOptions,
-  RepairOptions,
-  TouchOptions,
-  UpdateOptions,
-  WatchOptions,
+import {
+  GET_ONCE,
+  IDEMPOTENT,
+  SHARED_START,
+  type RequestOptions,
+  type CallOptions,
+  type ChangesOptions,
+  type ChangesPageOptions,
+  type DeleteOptions,
+  type GetOptions,
+  type IncrementOptions,
+  type ListEntriesOptions,
+  type ListOptions,
+  type Merge,
+  type Merged,
+  type PutOptions,
+  type RefundOptions,
+  type RepairOptions,
+  type TouchOptions,
+  type UpdateOptions,
+  type WatchOptions,
 } from "./calls/call-options.ts";
-import { batchBodies, interpretBatch, isWritten } from "./batch.ts";
-import type { BatchOperation, BatchResult, BatchUpdate, BatchUpdateResult } from "./batch.ts";
+import {
+  batchBodies,
+  interpretBatch,
+  isWritten,
+  type BatchOperation,
+  type BatchResult,
+  type BatchUpdate,
+  type BatchUpdateResult,
+} from "./batch.ts";
 import type {
   Bucket,
   BucketExpectation,
   BucketSettings,
   BucketList,
 } from "./calls/bucket-calls.ts";
-import { changesCall } from "./calls/changes-page.ts";
-import type { Change, ChangedValue, ChangesPage } from "./calls/changes-page.ts";
+import {
+  changesCall,
+  type Change,
+  type ChangedValue,
+  type ChangesPage,
+} from "./calls/changes-page.ts";
 import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
-import { isStream, streamBytes } from "./calls/content.ts";
-import type { Value } from "./calls/content.ts";
-import { interpretExplanation, interpretPlacement } from "./responses/key-explanation.ts";
-import type { KeyExplanation, KeyPlacement } from "./responses/key-explanation.ts";
+import { isStream, streamBytes, type Value } from "./calls/content.ts";
+import {
+  interpretExplanation,
+  interpretPlacement,
+  type KeyExplanation,
+  type KeyPlacement,
+} from "./responses/key-explanation.ts";
 import { waitingPut } from "./updating/waiting-put.ts";
 import { KeyUpdates } from "./updating/key-updates.ts";
-import { interpretList, interpretMetadata, interpretValues } from "./calls/list-page.ts";
-import type {
-  KeyMetadata,
-  KeyValue,
-  ListPage,
-  MetadataPage,
-  ValuesPage,
+import {
+  interpretList,
+  interpretMetadata,
+  interpretValues,
+  type KeyMetadata,
+  type KeyValue,
+  type ListPage,
+  type MetadataPage,
+  type ValuesPage,
 } from "./calls/list-page.ts";
 import type { Lease } from "./leases/lease.ts";
-import { checkLeaseOptions, OBSERVE_OPTIONS } from "./leases/lease-options.ts";
-import type { LeaseOptions, LockOptions, ObserveOptions } from "./leases/lease-options.ts";
+import {
+  checkLeaseOptions,
+  OBSERVE_OPTIONS,
+  type LeaseOptions,
+  type LockOptions,
+  type ObserveOptions,
+} from "./leases/lease-options.ts";
 import { Leases } from "./leases/leases.ts";
-import { discover, leaders } from "./leases/observe.ts";
+import { discover, leaders, type Instance, type Observing } from "./leases/observe.ts";
 import type { Leader } from "./leases/leader.ts";
-import type { Instance, Observing } from "./leases/observe.ts";
 import type { Registration } from "./leases/registration.ts";
-import { MODULES, endpointsOf, limitsOf } from "./options.ts";
-import type { ClientLimits, ClientModules, ClientOptions, ClientSettings } from "./options.ts";
-import { interpretReading } from "./responses/reading.ts";
-import type {
-  Absent,
-  Conflict,
-  Found,
-  ReadResult,
-  Sibling,
-  SiblingContent,
+import {
+  MODULES,
+  endpointsOf,
+  limitsOf,
+  type ClientLimits,
+  type ClientModules,
+  type ClientOptions,
+  type ClientSettings,
+} from "./options.ts";
+import {
+  interpretReading,
+  type Absent,
+  type Conflict,
+  type Found,
+  type ReadResult,
+  type Sibling,
+  type SiblingContent,
 } from "./responses/reading.ts";
 import type { Member, MemberList, MemberPlace } from "./calls/member-calls.ts";
 import type { Plan, PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
-import { interpretRepair, writtenResult } from "./responses/results.ts";
-import type {
-  Counted,
-  IncrementResult,
-  Limited,
-  Readiness,
-  Touched,
-  TouchResult,
-  WriteResult,
+import {
+  interpretRepair,
+  writtenResult,
+  type Counted,
+  type IncrementResult,
+  type Limited,
+  type Readiness,
+  type Touched,
+  type TouchResult,
+  type WriteResult,
 } from "./responses/results.ts";
 import { Session } from "./session.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
-import { subscribe } from "./updating/subscribe.ts";
-import type { ChangeEvent } from "./updating/subscribe.ts";
+import { subscribe, type ChangeEvent } from "./updating/subscribe.ts";
 import { update } from "./updating/update.ts";
 import { RETURNED_MS, ShownVersions, WATCH_MIN_MS, WATCH_MS, watchCall } from "./updating/watch.ts";
-import { deleteCall, putCall } from "./calls/write-call.ts";
-import type { Identity, WriteCall } from "./calls/write-call.ts";
+import { deleteCall, putCall, type Identity, type WriteCall } from "./calls/write-call.ts";
 import { IncrementHistory } from "./calls/increment-history.ts";
 import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";

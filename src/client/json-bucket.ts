@@ -15,8 +15,7 @@ import { JSON_TYPE, strictJsonText } from "./calls/content.ts";
 import { percentText } from "./calls/target.ts";
 import type { ChangedValue } from "./calls/changes-page.ts";
 import type { KeyValue } from "./calls/list-page.ts";
-import { contentsOf } from "./responses/reading.ts";
-import type { ReadResult, SiblingContent } from "./responses/reading.ts";
+import { contentsOf, type ReadResult, type SiblingContent } from "./responses/reading.ts";
 import type { TouchResult, WriteResult } from "./responses/results.ts";
 import type { ChangeEvent } from "./updating/subscribe.ts";
 

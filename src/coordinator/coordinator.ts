@@ -1,12 +1,10 @@
 import type { BucketProperties } from "../core/buckets/bucket.ts";
-import { KvError } from "../core/errors.ts";
-import type { Outcome } from "../core/errors.ts";
+import { KvError, type Outcome } from "../core/errors.ts";
 import type { BucketName, Key } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { dependsOnConfig } from "../core/layout/replica-set.ts";
 import type { CursorTokens } from "../core/listing/cursor-tokens.ts";
-import { bucketOfRecordKey, partitionOfRecordKey } from "../core/record-key.ts";
-import type { RecordKey } from "../core/record-key.ts";
+import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../core/record-key.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
 import type {
@@ -30,15 +28,14 @@ import type {
 } from "../ports/operations.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Rng } from "../ports/rng.ts";
-import { Admission } from "./admission/admission.ts";
-import type {
-  AdmissionModules,
-  AdmissionOptions,
-  AdmissionRequest,
+import {
+  Admission,
+  type AdmissionModules,
+  type AdmissionOptions,
+  type AdmissionRequest,
 } from "./admission/admission.ts";
 import { checkLease } from "./admission/lease-check.ts";
-import { Quotas } from "./admission/quotas.ts";
-import type { QuotasModules } from "./admission/quotas.ts";
+import { Quotas, type QuotasModules } from "./admission/quotas.ts";
 import { WriteBudget } from "./admission/write-budget.ts";
 import { Batches } from "./batching/batches.ts";
 import { ChangeFeed } from "./changes/change-feed.ts";
@@ -51,15 +48,13 @@ import type { ProtocolModules } from "./protocol.ts";
 import { PROTOCOLS } from "./protocols.ts";
 import { BackgroundRepairs } from "./rounds/background-repairs.ts";
 import { Deadline } from "./rounds/deadline.ts";
-import { bucketFor, placementOf, propertiesOf, quorumOf, targetOf } from "./target.ts";
-import type { Target } from "./target.ts";
+import { bucketFor, placementOf, propertiesOf, quorumOf, targetOf, type Target } from "./target.ts";
 import { WaitingWrites } from "./waiting/waiting-writes.ts";
 import { Watcher } from "./watching/watcher.ts";
 import type { Watches } from "./watching/watches.ts";
 import { WriteIds } from "./write-ids.ts";
 import { checkWritable } from "../core/mirror/mirror.ts";
-import { RecordFeed } from "./mirror/record-feed.ts";
-import type { RecordFeedModules } from "./mirror/record-feed.ts";
+import { RecordFeed, type RecordFeedModules } from "./mirror/record-feed.ts";
 import { labelOfWrite } from "../core/key-operations.ts";
 
 export interface CoordinatorOptions extends AdmissionOptions {

@@ -4,8 +4,7 @@ import type { ReadResponse } from "../core/messages/response.ts";
 import type { ExplainResult } from "../ports/operations.ts";
 import type { Timestamps } from "../ports/timestamps.ts";
 import type { Deadline } from "./rounds/deadline.ts";
-import { Round } from "./rounds/round.ts";
-import type { RoundModules } from "./rounds/round.ts";
+import { Round, type RoundModules } from "./rounds/round.ts";
 import type { Target } from "./target.ts";
 
 interface ExplainModules extends RoundModules {

@@ -1,17 +1,14 @@
 import { bucketNotFound, majority } from "../core/buckets/bucket.ts";
-import { checkModeCompatibility } from "../core/buckets/mode-compatibility.ts";
-import type { ModeChoices } from "../core/buckets/mode-compatibility.ts";
+import { checkModeCompatibility, type ModeChoices } from "../core/buckets/mode-compatibility.ts";
 import { KvError } from "../core/errors.ts";
 import type { BucketName, Key, NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { isFinal, notFinal } from "../core/layout/finalisation.ts";
 import type { Bucket, ReplicaSet } from "../core/layout/replica-set.ts";
-import { partitionOfRecordKey, recordKey } from "../core/record-key.ts";
-import type { RecordKey } from "../core/record-key.ts";
+import { partitionOfRecordKey, recordKey, type RecordKey } from "../core/record-key.ts";
 import { FEATURES } from "../core/releases/features.ts";
 import type { Placement, QuorumChoice } from "../ports/operations.ts";
-import { checkReadable } from "../core/mirror/mirror.ts";
-import type { Mirror } from "../core/mirror/mirror.ts";
+import { checkReadable, type Mirror } from "../core/mirror/mirror.ts";
 import { KEY_OPERATIONS } from "../core/key-operations.ts";
 
 /** A key's bucket and replicas, resolved from the cluster configuration. */

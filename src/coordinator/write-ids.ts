@@ -1,7 +1,6 @@
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
-import { parseWriteId } from "../core/ids.ts";
-import type { WriteId } from "../core/ids.ts";
+import { parseWriteId, type WriteId } from "../core/ids.ts";
 import type { Rng } from "../ports/rng.ts";
 
 const PREFIX_BYTES = 12;

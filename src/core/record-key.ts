@@ -2,8 +2,13 @@ import { assert } from "./assert.ts";
 import { PARTITION_SEGMENTS_MAX, segmentsEnd } from "./partition-key.ts";
 import { allocateBytes, EMPTY_BYTES, latin1Text } from "./encoding/bytes.ts";
 import { hash32 } from "./encoding/hash.ts";
-import { BUCKET_NAME_LENGTH_MAX, isBucketName, KEY_BYTES_MAX } from "./ids.ts";
-import type { BucketName, Key } from "./ids.ts";
+import {
+  BUCKET_NAME_LENGTH_MAX,
+  isBucketName,
+  KEY_BYTES_MAX,
+  type BucketName,
+  type Key,
+} from "./ids.ts";
 import { partitionOf } from "./partition.ts";
 
 /**

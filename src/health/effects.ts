@@ -8,8 +8,7 @@ import { LATE_PEER } from "../core/membership/failure-detector.ts";
 import { supportsPlans } from "./plan-support.ts";
 import { layoutOf } from "./placement.ts";
 import { newestOf } from "./progress.ts";
-import { readObstacle, writeObstacle } from "../core/quorum/availability.ts";
-import type { Absent } from "../core/quorum/availability.ts";
+import { readObstacle, writeObstacle, type Absent } from "../core/quorum/availability.ts";
 
 type BucketStatus = ClusterStatus["buckets"][number];
 

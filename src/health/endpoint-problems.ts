@@ -1,6 +1,5 @@
 import { remedyForRefused } from "./refusals.ts";
-import { about } from "./report.ts";
-import type { EndpointReport, Problem } from "./report.ts";
+import { about, type EndpointReport, type Problem } from "./report.ts";
 
 export function endpointProblems(report: EndpointReport): readonly Problem[] {
   const node = report.state === "silent" ? report.endpoint : report.status?.node;

@@ -1,6 +1,5 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
-import { refusalKindOf } from "../core/membership/refusal-kind.ts";
-import type { RefusalKind } from "../core/membership/refusal-kind.ts";
+import { refusalKindOf, type RefusalKind } from "../core/membership/refusal-kind.ts";
 
 type MemberStatus = ClusterStatus["members"][number];
 

@@ -1,8 +1,7 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 import type { Problem } from "./report.ts";
 import { servesAll } from "./effects.ts";
-import { reasons, peerViewsOf, sources } from "./member-problems.ts";
-import type { PeerViews } from "./member-problems.ts";
+import { reasons, peerViewsOf, sources, type PeerViews } from "./member-problems.ts";
 
 /** A peer that is slow for at most this long was only briefly busy, for example with large values, and needs no action. */
 const TRANSIENT_MS_MAX = 60_000;

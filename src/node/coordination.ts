@@ -1,5 +1,8 @@
-import { Coordinator } from "../coordinator/coordinator.ts";
-import type { CoordinatorModules, CoordinatorOptions } from "../coordinator/coordinator.ts";
+import {
+  Coordinator,
+  type CoordinatorModules,
+  type CoordinatorOptions,
+} from "../coordinator/coordinator.ts";
 import { WaitingSubscribers } from "../coordinator/changes/waiting-subscribers.ts";
 import { Watches } from "../coordinator/watching/watches.ts";
 import type { ClusterSecret } from "../core/access/cluster-secret.ts";

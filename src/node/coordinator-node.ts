@@ -1,22 +1,24 @@
-import { Hedging } from "../coordinator/rounds/hedging.ts";
-import type { HedgingOptions } from "../coordinator/rounds/hedging.ts";
+import { Hedging, type HedgingOptions } from "../coordinator/rounds/hedging.ts";
 import { ACTOR_BYTES } from "../core/causal/causal-context.ts";
 import { hex } from "../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../core/hlc.ts";
-import { parseActorId, parseNodeId } from "../core/ids.ts";
-import type { NodeId } from "../core/ids.ts";
+import { parseActorId, parseNodeId, type NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import { refusalOfPeer, removalOf } from "../core/membership/peer-rejection.ts";
 import { VERSION } from "../core/releases/build.ts";
-import { FEATURES } from "../core/releases/features.ts";
-import type { NodeInfo } from "../core/releases/features.ts";
+import { FEATURES, type NodeInfo } from "../core/releases/features.ts";
 import type { UpgradeView } from "../ports/node-view.ts";
 import type { Rng } from "../ports/rng.ts";
-import { BaseNode } from "./base-node.ts";
-import type { BaseNodeParts } from "./base-node.ts";
-import { createClusterParts, createCoordination, createEnvironment } from "./common-parts.ts";
-import type { ClusterParts, CommonModules, Environment } from "./common-parts.ts";
+import { BaseNode, type BaseNodeParts } from "./base-node.ts";
+import {
+  createClusterParts,
+  createCoordination,
+  createEnvironment,
+  type ClusterParts,
+  type CommonModules,
+  type Environment,
+} from "./common-parts.ts";
 import type { CoordinationOptions } from "./coordination.ts";
 import { ForwardedChanges } from "./cluster-config/forwarded-changes.ts";
 import { PeerWatermarks } from "./tombstone-gc/peer-watermarks.ts";

@@ -1,6 +1,5 @@
 import { LocalSequencer } from "../coordinator/sequencing/local-sequencer.ts";
-import { Hedging } from "../coordinator/rounds/hedging.ts";
-import type { HedgingOptions } from "../coordinator/rounds/hedging.ts";
+import { Hedging, type HedgingOptions } from "../coordinator/rounds/hedging.ts";
 import { NO_TIMESTAMP } from "../core/hlc.ts";
 import type { NodeId } from "../core/ids.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
@@ -9,18 +8,22 @@ import { FEATURES } from "../core/releases/features.ts";
 import type { UpgradeView } from "../ports/node-view.ts";
 import type { Storage } from "../ports/storage.ts";
 import { BaseNode } from "./base-node.ts";
-import { createClusterParts, createCoordination, createEnvironment } from "./common-parts.ts";
-import type { ClusterParts, CommonModules, Environment } from "./common-parts.ts";
+import {
+  createClusterParts,
+  createCoordination,
+  createEnvironment,
+  type ClusterParts,
+  type CommonModules,
+  type Environment,
+} from "./common-parts.ts";
 import type { Coordination, CoordinationOptions } from "./coordination.ts";
 import { Ballots } from "./cluster-config/ballots.ts";
 import { ConfigChanges } from "./cluster-config/config-changes.ts";
 import { MajorityChanges } from "./cluster-config/majority-changes.ts";
-import { Ownership } from "./ownership.ts";
-import type { OwnershipOptions } from "./ownership.ts";
+import { Ownership, type OwnershipOptions } from "./ownership.ts";
 import { Coordinators } from "./membership/coordinators.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
-import { Peering } from "./peering.ts";
-import type { PeeringOptions } from "./peering.ts";
+import { Peering, type PeeringOptions } from "./peering.ts";
 import { Handshakes } from "./peers/handshakes.ts";
 import { MemberReplicas } from "./peers/member-replicas.ts";
 import { Replica } from "./replica/replica.ts";
@@ -29,11 +32,9 @@ import type { MemberStatus, ServedNode } from "./served-node.ts";
 import { StateGauges } from "./state-gauges.ts";
 import { Directory } from "./store/directory.ts";
 import { TimestampLease } from "./store/timestamp-lease.ts";
-import { Store } from "./store/store.ts";
-import type { StoreOptions } from "./store/store.ts";
+import { Store, type StoreOptions } from "./store/store.ts";
 import { isMember } from "./store/stored-config.ts";
-import { Maintenance } from "./maintenance.ts";
-import type { MaintenanceOptions } from "./maintenance.ts";
+import { Maintenance, type MaintenanceOptions } from "./maintenance.ts";
 import { UsageReports } from "./usage/usage-reports.ts";
 import { INCREMENT_WINDOW_MAX } from "../core/version/strong/increment-window.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";

@@ -2,8 +2,7 @@ import type { ReplicaResponse } from "../core/response.ts";
 import { DecodeError, NewerFormatError } from "../core/encoding/codec.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
-import { encodeRequest, envelopeOf } from "../core/messages/request.ts";
-import type { PeerRequest } from "../core/messages/request.ts";
+import { encodeRequest, envelopeOf, type PeerRequest } from "../core/messages/request.ts";
 import type { Clock, Instant } from "../ports/clock.ts";
 import type { Reply, Transport } from "../ports/transport.ts";
 

@@ -1,8 +1,6 @@
-import { DEFAULT_BUCKET } from "../core/buckets/bucket.ts";
-import type { BucketProperties } from "../core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../core/buckets/bucket.ts";
 import type { NodeId } from "../core/ids.ts";
-import { firstClusterConfig } from "../core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import { firstClusterConfig, type ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { Member } from "../core/layout/layout.ts";
 

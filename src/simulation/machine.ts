@@ -1,5 +1,4 @@
-import { OPTION_NAMES, OPTIONS } from "../core/config/config.ts";
-import type { Config } from "../core/config/config.ts";
+import { OPTION_NAMES, OPTIONS, type Config } from "../core/config/config.ts";
 import { hasCode } from "../core/errors.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { NodeModules, NodeOptions } from "../node/node.ts";
@@ -7,8 +6,7 @@ import type { ServedNode } from "../node/served-node.ts";
 import { sleep } from "../ports/clock.ts";
 import type { InProcessNetwork } from "../testing/in-process-network.ts";
 import { InProcessTransport } from "../testing/in-process-transport.ts";
-import { MemoryDisk } from "../testing/memory-storage.ts";
-import type { MemoryStorage } from "../testing/memory-storage.ts";
+import { MemoryDisk, type MemoryStorage } from "../testing/memory-storage.ts";
 import { RecordingTelemetry } from "../testing/recording-telemetry.ts";
 import type { SeededRng } from "../testing/seeded-rng.ts";
 import type { VirtualClock, VirtualTime } from "../testing/virtual-clock.ts";

@@ -1,16 +1,17 @@
 import { copyBytes, equalBytes } from "../core/encoding/bytes.ts";
 import { KvError } from "../core/errors.ts";
-import { sizeOfBatch, StorageError } from "../ports/storage.ts";
-import type {
-  BatchOptions,
-  KeyPage,
-  ScanBounds,
-  ScanRange,
-  Storage,
-  StorageErrorKind,
-  StoragePage,
-  StorageSpace,
-  StorageWrite,
+import {
+  sizeOfBatch,
+  StorageError,
+  type BatchOptions,
+  type KeyPage,
+  type ScanBounds,
+  type ScanRange,
+  type Storage,
+  type StorageErrorKind,
+  type StoragePage,
+  type StorageSpace,
+  type StorageWrite,
 } from "../ports/storage.ts";
 import { DiskImage } from "./disk-image.ts";
 

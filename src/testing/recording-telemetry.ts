@@ -1,5 +1,4 @@
-import { METRICS } from "../ports/metrics.ts";
-import type { MetricName } from "../ports/metrics.ts";
+import { METRICS, type MetricName } from "../ports/metrics.ts";
 import type { LogFields, Logger, Metrics, Telemetry } from "../ports/telemetry.ts";
 
 export interface LogLine {

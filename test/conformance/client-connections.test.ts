@@ -1,8 +1,7 @@
 // Connection handling of the client port, over real sockets and with stubbed storage operations. A node parses simple
 // requests itself (the fast path) and hands any other connection to node:http, so both are tested.
 import { once } from "node:events";
-import { connect } from "node:net";
-import type { Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { timestampOfMs } from "../../src/core/hlc.ts";

@@ -1,6 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { Clock } from "../../src/ports/clock.ts";
-import { sleep } from "../../src/ports/clock.ts";
+import { sleep, type Clock } from "../../src/ports/clock.ts";
 
 export interface ClockHarness {
   readonly clock: Clock;

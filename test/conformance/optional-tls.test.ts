@@ -1,7 +1,6 @@
 import { once } from "node:events";
 import type { Server } from "node:https";
-import { connect } from "node:net";
-import type { AddressInfo } from "node:net";
+import { connect, type AddressInfo } from "node:net";
 import { TLSSocket } from "node:tls";
 import { Client } from "undici";
 import { describe, expect, onTestFinished, test } from "vitest";

@@ -1,6 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { METRICS } from "../../src/ports/metrics.ts";
-import type { MetricName } from "../../src/ports/metrics.ts";
+import { METRICS, type MetricName } from "../../src/ports/metrics.ts";
 import type { Telemetry } from "../../src/ports/telemetry.ts";
 
 export interface TelemetryHarness {

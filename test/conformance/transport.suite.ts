@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { compareBytes, utf8, utf8Text } from "../../src/core/encoding/bytes.ts";
-import type { NodeId } from "../../src/core/ids.ts";
-import { parseNodeId } from "../../src/core/ids.ts";
+import { parseNodeId, type NodeId } from "../../src/core/ids.ts";
 import type { Reply, RequestHandler, Transport } from "../../src/ports/transport.ts";
 
 export interface TransportLimits {

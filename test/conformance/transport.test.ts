@@ -3,8 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { mkdtemp, rm } from "node:fs/promises";
 import { afterAll, beforeAll, describe } from "vitest";
 import type { NodeId } from "../../src/core/ids.ts";
-import { Layout } from "../../src/core/layout/layout.ts";
-import type { Member } from "../../src/core/layout/layout.ts";
+import { Layout, type Member } from "../../src/core/layout/layout.ts";
 import type { Transport } from "../../src/ports/transport.ts";
 import { Certificates } from "../../src/node/io/certificates.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
@@ -17,8 +16,7 @@ import { folderPrefix } from "../support/processes/leftovers.ts";
 import { needs } from "../support/needs.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
 import { membersOnLoopback, openPeer, until } from "./support/peers.ts";
-import { transportSuite } from "./transport.suite.ts";
-import type { TransportLimits, TransportWorld } from "./transport.suite.ts";
+import { transportSuite, type TransportLimits, type TransportWorld } from "./transport.suite.ts";
 import { tickClock } from "./support/tick-clock.ts";
 
 transportSuite("in process", async (nodes, limits) => {

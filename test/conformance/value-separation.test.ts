@@ -16,8 +16,12 @@ import {
   SEPARATED_BYTES_MIN,
   ValueSeparatingStorage,
 } from "../../src/node/store/value-separation.ts";
-import { storageErrorKind } from "../../src/ports/storage.ts";
-import type { ScanRange, Storage, StorageWrite } from "../../src/ports/storage.ts";
+import {
+  storageErrorKind,
+  type ScanRange,
+  type Storage,
+  type StorageWrite,
+} from "../../src/ports/storage.ts";
 import { MemoryDisk } from "../../src/testing/memory-storage.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";

@@ -5,8 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
 import { describeEachProxy } from "../support/proxy/each-proxy.ts";
 import { startProxy } from "../support/proxy/proxy.ts";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import { Subprocess, waitFor } from "../support/processes/real-kv.ts";
 
 interface Line {

@@ -7,8 +7,7 @@ import type { ClusterUsage } from "../../src/client/client.ts";
 import { openBrowser } from "../support/browser.ts";
 import { needs } from "../support/needs.ts";
 import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { kv } from "../support/processes/shell.ts";
 

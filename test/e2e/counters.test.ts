@@ -10,8 +10,7 @@ import {
 } from "../support/previous-release/release.ts";
 import { startProxy } from "../support/proxy/proxy.ts";
 import { describeEachProxy } from "../support/proxy/each-proxy.ts";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 import { kv } from "../support/processes/shell.ts";
 import { untilFinalised } from "./backup/until-final.ts";

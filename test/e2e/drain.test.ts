@@ -1,9 +1,10 @@
 import { afterEach, describe, expect, test } from "vitest";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster, ClusterOptions } from "../support/processes/cluster.ts";
+import { startCluster, type Cluster, type ClusterOptions } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { KeepAliveConnection } from "../support/http/keep-alive-connection.ts";
-import type { KeepAliveResponse } from "../support/http/keep-alive-connection.ts";
+import {
+  KeepAliveConnection,
+  type KeepAliveResponse,
+} from "../support/http/keep-alive-connection.ts";
 import { waitFor } from "../support/processes/real-kv.ts";
 
 const CONNECTIONS = 1_000;

@@ -11,14 +11,11 @@ import {
   openSocketCount,
   sendMalformedInputs,
   tally,
+  type ParsedResponse,
+  type MalformedInput,
+  type InputResult,
 } from "../support/processes/malformed-input.ts";
-import type {
-  ParsedResponse,
-  MalformedInput,
-  InputResult,
-} from "../support/processes/malformed-input.ts";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import { send } from "../support/http/raw-http.ts";
 
 const CASES = 3_000;

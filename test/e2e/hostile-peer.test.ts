@@ -5,8 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { VERSION } from "../../src/core/releases/build.ts";
 import { parsePeers } from "../../src/core/config/config.ts";
 import { parseClusterId, parseNodeId } from "../../src/core/ids.ts";
-import { FIRST_EPOCH_NUMBER, Layout } from "../../src/core/layout/layout.ts";
-import type { Epoch } from "../../src/core/layout/layout.ts";
+import { FIRST_EPOCH_NUMBER, Layout, type Epoch } from "../../src/core/layout/layout.ts";
 import {
   CHALLENGE_HEADER,
   helloHeaders,
@@ -14,8 +13,13 @@ import {
   proofOf,
 } from "../../src/node/io/peer/handshake.ts";
 import { nodeInfoHeaders } from "../../src/node/io/peer/node-info-headers.ts";
-import { frame, RawDialler, requestText, upgradeText } from "../conformance/support/raw-peer.ts";
-import type { Headers } from "../conformance/support/raw-peer.ts";
+import {
+  frame,
+  RawDialler,
+  requestText,
+  upgradeText,
+  type Headers,
+} from "../conformance/support/raw-peer.ts";
 import { message, requestBytes } from "../unit/core/messages/support.ts";
 import {
   generateCases,
@@ -24,10 +28,14 @@ import {
   openSocketCount,
   sendMalformedInputs,
   tally,
+  type MalformedInput,
 } from "../support/processes/malformed-input.ts";
-import type { MalformedInput } from "../support/processes/malformed-input.ts";
-import { membersOf, startCluster, waitConnected } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import {
+  membersOf,
+  startCluster,
+  waitConnected,
+  type Cluster,
+} from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
 import { send } from "../support/http/raw-http.ts";
 

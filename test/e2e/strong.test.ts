@@ -1,13 +1,16 @@
 // In a strong bucket each key is a linearizable register. The key's first replica is its Paxos proposer.
 // Exit codes of kv: 4 = conflict.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { hasCode, KvClient, KvError } from "../../src/client/client.ts";
-import type { ClientOptions, Merge } from "../../src/client/client.ts";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import {
+  hasCode,
+  KvClient,
+  KvError,
+  type ClientOptions,
+  type Merge,
+} from "../../src/client/client.ts";
+import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { startProxy } from "../support/proxy/proxy.ts";
-import type { RunningProxy } from "../support/proxy/proxy.ts";
+import { startProxy, type RunningProxy } from "../support/proxy/proxy.ts";
 import { describeEachProxy } from "../support/proxy/each-proxy.ts";
 import { textOf } from "../support/reading.ts";
 import { waitFor } from "../support/processes/real-kv.ts";

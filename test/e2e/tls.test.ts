@@ -12,15 +12,20 @@ import {
 } from "node:fs/promises";
 import { connect as connectPlain } from "node:net";
 import { join } from "node:path";
-import { connect as connectTls } from "node:tls";
-import type { ConnectionOptions, TLSSocket } from "node:tls";
+import { connect as connectTls, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { hasCode, KvClient } from "../../src/client/client.ts";
-import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
-import type { IssuedCertificate } from "../support/processes/certificate-authority.ts";
-import { memberStates, startCluster, waitConnected } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import {
+  CertificateAuthority,
+  type IssuedCertificate,
+} from "../support/processes/certificate-authority.ts";
+import {
+  memberStates,
+  startCluster,
+  waitConnected,
+  type Cluster,
+} from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
 import { waitUntilHealthy } from "../support/processes/healthy.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";

@@ -8,13 +8,10 @@ import { majority } from "../../src/core/buckets/bucket.ts";
 import { exitOnSignals, setup as sweepLeftovers } from "../support/processes/leftovers.ts";
 import { checkRequirements, requirementsText } from "./harness/doctor.ts";
 import { checkAgain, replay, runAndCheck } from "./harness/commands.ts";
-import { MATRICES, runMatrix } from "./harness/matrix.ts";
-import type { Shard } from "./harness/matrix.ts";
-import { RELEASES } from "./harness/run-options.ts";
-import type { RunOptions } from "./harness/run-options.ts";
+import { MATRICES, runMatrix, type Shard } from "./harness/matrix.ts";
+import { RELEASES, type RunOptions } from "./harness/run-options.ts";
 import { FAULTS } from "./nemesis/faults.ts";
-import { compareStores } from "./stores/compare-stores.ts";
-import type { CompareOptions } from "./stores/compare-stores.ts";
+import { compareStores, type CompareOptions } from "./stores/compare-stores.ts";
 import { selectTests, SUBJECTS } from "./stores/subjects.ts";
 import { WORKLOADS } from "../../src/harness/workload/workloads.ts";
 

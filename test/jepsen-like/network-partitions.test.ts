@@ -1,8 +1,12 @@
 // 64 clients read and write while packets between nodes are dropped. "Unaffected" means no error, no consistency
 // violation, few slow requests and at least half the throughput: see `expectLimitedClientImpact`.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { memberStates, startCluster, waitConnected } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import {
+  memberStates,
+  startCluster,
+  waitConnected,
+  type Cluster,
+} from "../support/processes/cluster.ts";
 import { needsNetwork, Network } from "./nemesis/network.ts";
 import type { Link } from "../../src/harness/links/links.ts";
 import { expectLimitedClientImpact, runFault } from "./workload/fault-run.ts";

@@ -2,8 +2,7 @@
 // and at least half the throughput: see `expectLimitedClientImpact`.
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
 import { needsFsyncFaults, slowFsync } from "./nemesis/fsync.ts";
 import { expectLimitedClientImpact, runFault } from "./workload/fault-run.ts";

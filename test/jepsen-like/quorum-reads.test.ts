@@ -1,7 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvClient } from "../../src/client/client.ts";
-import { startCluster } from "../support/processes/cluster.ts";
-import type { Cluster } from "../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import { textOf } from "../support/reading.ts";
 
 const WRITES = 200;

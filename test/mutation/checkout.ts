@@ -4,8 +4,7 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
-import { mutate } from "./generate.ts";
-import type { Mutant } from "./generate.ts";
+import { mutate, type Mutant } from "./generate.ts";
 
 const CONFIG = "test/mutation/vitest.config.ts";
 /** The CPU-time limit applies to each process. `times` prints the CPU time of the children last. */

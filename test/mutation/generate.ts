@@ -1,5 +1,4 @@
-import { parseSync, Visitor } from "vite";
-import type { ESTree } from "vite";
+import { parseSync, Visitor, type ESTree } from "vite";
 import { SeededRng } from "../../src/testing/seeded-rng.ts";
 
 const OPERATORS = ["flip", "boundary", "await", "off-by-one"] as const;

@@ -4,11 +4,9 @@ import { basename } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { messageOf } from "../../src/core/errors.ts";
-import { AREAS } from "./areas.ts";
-import type { Area } from "./areas.ts";
+import { AREAS, type Area } from "./areas.ts";
 import { Checkout } from "./checkout.ts";
-import { mutantsOf, sample } from "./generate.ts";
-import type { Mutant } from "./generate.ts";
+import { mutantsOf, sample, type Mutant } from "./generate.ts";
 
 const MUTANTS_PER_AREA = 8;
 const UNMUTATED_CPU_SECONDS_MAX = 600;

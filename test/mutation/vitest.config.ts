@@ -1,8 +1,7 @@
 // Runs the files in MUTATION_TESTS in that order, in one worker, until the first failure.
 import process from "node:process";
 import { defineConfig } from "vitest/config";
-import { BaseSequencer } from "vitest/node";
-import type { TestSpecification } from "vitest/node";
+import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 const FILES = process.env["MUTATION_TESTS"]?.split("\n") ?? [];
 

@@ -7,8 +7,7 @@ import {
 } from "../../src/checker/check-all.ts";
 import type { Checker, Operation } from "../../src/checker/history.ts";
 import { linearizableRegister } from "../../src/checker/linearizable/linearizable-register.ts";
-import { expiry } from "../../src/checker/guarantees/expiry.ts";
-import type { Deciding } from "../../src/checker/guarantees/expiry.ts";
+import { expiry, type Deciding } from "../../src/checker/guarantees/expiry.ts";
 import { oneConfig } from "../../src/checker/guarantees/one-config.ts";
 import { lostSiblings } from "../../src/checker/guarantees/lost-siblings.ts";
 import { monotonicReads } from "../../src/checker/guarantees/monotonic-reads.ts";
@@ -19,8 +18,7 @@ import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../src/core/ids.ts";
 import { recordKey } from "../../src/core/record-key.ts";
-import { hasClockGuard, isStrong, mayLoseReads } from "./scenario/scenario.ts";
-import type { Scenario } from "./scenario/scenario.ts";
+import { hasClockGuard, isStrong, mayLoseReads, type Scenario } from "./scenario/scenario.ts";
 import type { World } from "./world/world.ts";
 
 /**

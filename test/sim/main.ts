@@ -6,8 +6,7 @@ import { parseArgs } from "node:util";
 import type { Mode } from "../../src/core/buckets/bucket.ts";
 import { messageOf } from "../../src/core/errors.ts";
 import { SeededRng } from "../../src/testing/seeded-rng.ts";
-import { campaign } from "./campaigns/campaign.ts";
-import type { Failure } from "./campaigns/campaign.ts";
+import { campaign, type Failure } from "./campaigns/campaign.ts";
 import type { ChunkReport, ReportedFailure } from "./campaigns/chunk-report.ts";
 import { interruptibly, unlessAborted } from "./campaigns/interruption.ts";
 import { needsPreviousReleases } from "../support/previous-release/release.ts";
@@ -15,17 +14,20 @@ import { controlSeeds, runMutants } from "./campaigns/mutants.ts";
 import { nightly } from "./campaigns/nightly.ts";
 import { SCHEDULES } from "./directed/schedules.ts";
 import { requiredStates, statesText } from "./states/required-states.ts";
-import { generateScenario } from "./scenario/scenario.ts";
-import type { Scenario, ScenarioConstraints } from "./scenario/scenario.ts";
+import { generateScenario, type Scenario, type ScenarioConstraints } from "./scenario/scenario.ts";
 import { shrink } from "./campaigns/shrink.ts";
-import { mirrorScenario } from "./mirrors/scenario.ts";
-import type { MirrorScenario } from "./mirrors/scenario.ts";
+import { mirrorScenario, type MirrorScenario } from "./mirrors/scenario.ts";
 import { simulateMirror } from "./mirrors/simulate.ts";
 import { requiredMirrorStates } from "./mirrors/states.ts";
 import { simulate } from "./simulate.ts";
 import { armTripwires } from "./world/tripwire.ts";
-import { checkersOf, explain, explainFindings, verdictOf } from "./campaigns/verdict.ts";
-import type { RunSummary } from "./campaigns/verdict.ts";
+import {
+  checkersOf,
+  explain,
+  explainFindings,
+  verdictOf,
+  type RunSummary,
+} from "./campaigns/verdict.ts";
 import { parseSide, runSideInProcess, runSide, rowNamed } from "./weak-strong/play.ts";
 import { parseWorkload } from "./scenario/workload-kind.ts";
 

@@ -1,7 +1,6 @@
 import process from "node:process";
 import axe from "axe-core";
-import { chromium } from "playwright-core";
-import type { Browser, Page } from "playwright-core";
+import { chromium, type Browser, type Page } from "playwright-core";
 
 /**
  * Debian's Chromium, with background network requests disabled. Check `needs("chromium")` first.

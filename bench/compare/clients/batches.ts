@@ -1,5 +1,4 @@
-import { keyName } from "../../load/keys.ts";
-import type { KeySet } from "../../load/keys.ts";
+import { keyName, type KeySet } from "../../load/keys.ts";
 import type { Op } from "../../load/template.ts";
 import { valueOf } from "./store.ts";
 

@@ -1,5 +1,4 @@
-import { fork } from "node:child_process";
-import type { ChildProcess } from "node:child_process";
+import { fork, type ChildProcess } from "node:child_process";
 import { join } from "node:path";
 import type { KeySet } from "../../load/keys.ts";
 import type { Load, LoadResult } from "../../load/load.ts";

@@ -18,10 +18,9 @@ import {
   KV_CLIENT_STRONG,
   KV_CLIENT_TLS,
   SINGLE,
+  type Part,
 } from "./parts.ts";
-import type { Part } from "./parts.ts";
-import { Servers } from "./servers.ts";
-import type { CloseWith, Served } from "./servers.ts";
+import { Servers, type CloseWith, type Served } from "./servers.ts";
 import { VALUE_BYTES } from "./store.ts";
 
 /** A load generator and the servers that it drives, with all keys stored. */

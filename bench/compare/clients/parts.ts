@@ -1,5 +1,4 @@
-import { GET, PUT, YCSB } from "../matrix.ts";
-import type { Mix } from "../matrix.ts";
+import { GET, PUT, YCSB, type Mix } from "../matrix.ts";
 import type { ClientsOptions, PartName } from "../options.ts";
 
 export const KV_CLIENT = "KvClient";

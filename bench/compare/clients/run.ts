@@ -6,13 +6,10 @@ import { machineText, thisMachine } from "../../machine.ts";
 import type { Workload } from "../matrix.ts";
 import type { ClientsOptions } from "../options.ts";
 import { interleaved } from "../rounds.ts";
-import { takeSample } from "../sample.ts";
-import type { Sample } from "../sample.ts";
-import { startClients } from "./lineup.ts";
-import type { Driven } from "./lineup.ts";
+import { takeSample, type Sample } from "../sample.ts";
+import { startClients, type Driven } from "./lineup.ts";
 import { tableOf } from "./markdown.ts";
-import { partsOf } from "./parts.ts";
-import type { Part } from "./parts.ts";
+import { partsOf, type Part } from "./parts.ts";
 import type { CloseWith } from "./servers.ts";
 import { VALUE_BYTES } from "./store.ts";
 

@@ -4,19 +4,16 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { needsConda } from "../../../test/support/conda-tools.ts";
 import { kvAndClientOfCommit } from "../../../test/support/previous-release/release.ts";
-import { startCluster } from "../../../test/support/processes/cluster.ts";
-import type { ClusterOptions } from "../../../test/support/processes/cluster.ts";
+import { startCluster, type ClusterOptions } from "../../../test/support/processes/cluster.ts";
 import { folderPrefix } from "../../../test/support/processes/leftovers.ts";
-import { setUpCredentials } from "../../contenders/credentials.ts";
-import type { Credentials } from "../../contenders/credentials.ts";
+import { setUpCredentials, type Credentials } from "../../contenders/credentials.ts";
 import { startEtcd } from "../../contenders/etcd.ts";
 import { BUCKET, startNats } from "../../contenders/nats.ts";
 import { createBucket, KV_FLAGS, NODES } from "../../contenders/quorate.ts";
 import { startRedis } from "../../contenders/redis.ts";
 import { ROOT } from "../../root.ts";
 import { isInstalled } from "../lineup.ts";
-import { etcdClient } from "./libraries.ts";
-import type { Connection } from "./libraries.ts";
+import { etcdClient, type Connection } from "./libraries.ts";
 
 export type CloseWith = (close: () => Promise<unknown>) => void;
 

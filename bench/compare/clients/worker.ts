@@ -2,8 +2,7 @@
 import { on } from "node:events";
 import { fillOver, saturate } from "../../load/loops.ts";
 import type { Job } from "./client-process.ts";
-import { openStore } from "./libraries.ts";
-import type { Connection } from "./libraries.ts";
+import { openStore, type Connection } from "./libraries.ts";
 import { verifyingSession } from "./store.ts";
 
 process.once("disconnect", () => process.exit());

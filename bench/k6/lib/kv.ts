@@ -1,6 +1,5 @@
 import exec from "k6/execution";
-import http from "k6/http";
-import type { RefinedResponse } from "k6/http";
+import http, { type RefinedResponse } from "k6/http";
 import { Rate } from "k6/metrics";
 import { URLS } from "./settings.ts";
 

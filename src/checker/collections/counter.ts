@@ -1,5 +1,4 @@
-import { countersOf, quorumsOverlap } from "../indexed/collection-history.ts";
-import type { CompletedRead } from "../indexed/collection-history.ts";
+import { countersOf, quorumsOverlap, type CompletedRead } from "../indexed/collection-history.ts";
 import type { Addition } from "../collection-operation.ts";
 import { Evidence } from "../evidence.ts";
 import type { Finding, History } from "../history.ts";

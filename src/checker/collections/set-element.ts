@@ -1,5 +1,8 @@
-import { quorumsOverlap } from "../indexed/collection-history.ts";
-import type { CompletedRead, CollectionHistory } from "../indexed/collection-history.ts";
+import {
+  quorumsOverlap,
+  type CompletedRead,
+  type CollectionHistory,
+} from "../indexed/collection-history.ts";
 import type { Addition, CollectionOperation, CollectionRead } from "../collection-operation.ts";
 
 /** A read that lacks an element, and an earlier operation that confirmed the element. */

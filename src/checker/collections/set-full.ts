@@ -1,10 +1,15 @@
-import { setsOf } from "../indexed/collection-history.ts";
-import type { CompletedRead } from "../indexed/collection-history.ts";
+import { setsOf, type CompletedRead } from "../indexed/collection-history.ts";
 import { Evidence } from "../evidence.ts";
 import type { AnyOperation, Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
-import { elementsOf, firstStale, lastAbsence, staleFor } from "./set-element.ts";
-import type { Absence, SetElement } from "./set-element.ts";
+import {
+  elementsOf,
+  firstStale,
+  lastAbsence,
+  staleFor,
+  type Absence,
+  type SetElement,
+} from "./set-element.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**

@@ -2,8 +2,7 @@ import { Evidence } from "../evidence.ts";
 import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 import type { FinalRecord, KeyHistory } from "../indexed/key-history.ts";
-import { precedes } from "../indexed/version-history.ts";
-import type { VersionHistory } from "../indexed/version-history.ts";
+import { precedes, type VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**

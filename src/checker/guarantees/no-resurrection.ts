@@ -3,8 +3,7 @@ import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 import type { FinalRecord, KeyHistory, Read } from "../indexed/key-history.ts";
 import { missedWrites } from "../searches/missed-writes.ts";
-import { precedes } from "../indexed/version-history.ts";
-import type { VersionHistory } from "../indexed/version-history.ts";
+import { precedes, type VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**

@@ -1,8 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import type { BucketChange } from "../../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { changedConfig } from "../../core/layout/config-change.ts";
-import type { ConfigChange } from "../../core/layout/config-change.ts";
+import { changedConfig, type ConfigChange } from "../../core/layout/config-change.ts";
 import { clusterConfigText, propertiesJson } from "../../core/layout/config-json.ts";
 import type { RequestedChange, ConfigHistory, SeenConfig } from "../config-history.ts";
 import { Evidence } from "../evidence.ts";

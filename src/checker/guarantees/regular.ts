@@ -2,8 +2,7 @@ import { Evidence } from "../evidence.ts";
 import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 import type { KeyHistory } from "../indexed/key-history.ts";
-import { missedWrites } from "../searches/missed-writes.ts";
-import type { MissedWrite } from "../searches/missed-writes.ts";
+import { missedWrites, type MissedWrite } from "../searches/missed-writes.ts";
 import { wording } from "../wording.ts";
 
 /**

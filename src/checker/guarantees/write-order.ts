@@ -4,8 +4,7 @@ import { indexed } from "../indexed/indexed-history.ts";
 import type { KeyHistory } from "../indexed/key-history.ts";
 import type { LogicalWrite } from "../indexed/logical-writes.ts";
 import { Peaks } from "../searches/peaks.ts";
-import { precedes } from "../indexed/version-history.ts";
-import type { VersionHistory } from "../indexed/version-history.ts";
+import { precedes, type VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**

@@ -3,10 +3,8 @@ import type { ConfigHistory } from "../config-history.ts";
 import type { History, Operation, ReplicaState } from "../history.ts";
 import { splitIncarnations } from "./incarnations.ts";
 import { KeyHistory } from "./key-history.ts";
-import { logicalWrites } from "./logical-writes.ts";
-import type { WritesOfKey } from "./logical-writes.ts";
-import { siblingHistories } from "./sibling-history.ts";
-import type { SiblingHistory } from "./sibling-history.ts";
+import { logicalWrites, type WritesOfKey } from "./logical-writes.ts";
+import { siblingHistories, type SiblingHistory } from "./sibling-history.ts";
 
 /**
  * A history indexed by key and version, built once for all checkers. `operations` and `writes` are

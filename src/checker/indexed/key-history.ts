@@ -1,8 +1,6 @@
-import { byEnd } from "./acknowledgement.ts";
-import type { Acknowledgement } from "./acknowledgement.ts";
+import { byEnd, type Acknowledgement } from "./acknowledgement.ts";
 import type { Operation, ReplicaRecord } from "../history.ts";
-import { sessionsOf } from "./session.ts";
-import type { Session } from "./session.ts";
+import { sessionsOf, type Session } from "./session.ts";
 import { VersionHistory } from "./version-history.ts";
 
 /** A successful get and the version that it returned. */

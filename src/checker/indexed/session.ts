@@ -1,5 +1,4 @@
-import { byEnd } from "./acknowledgement.ts";
-import type { Acknowledgement } from "./acknowledgement.ts";
+import { byEnd, type Acknowledgement } from "./acknowledgement.ts";
 import type { Operation } from "../history.ts";
 import type { KeyHistory, Read } from "./key-history.ts";
 import type { VersionHistory } from "./version-history.ts";

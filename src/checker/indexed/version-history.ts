@@ -1,6 +1,5 @@
 import type { Operation, Present, ReplicaRecord } from "../history.ts";
-import { emptyZone, widen } from "./zones.ts";
-import type { Zone } from "./zones.ts";
+import { emptyZone, widen, type Zone } from "./zones.ts";
 
 /**
  * The history of one version of one key. An `id` of undefined stands for the initial state, "never

@@ -4,15 +4,12 @@ import { evictedAttempts } from "../searches/evicted-attempts.ts";
 import type { Finding, History, Operation } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
 import type { KeyHistory } from "../indexed/key-history.ts";
-import { isAmbiguous } from "../indexed/version-history.ts";
-import type { VersionHistory } from "../indexed/version-history.ts";
+import { isAmbiguous, type VersionHistory } from "../indexed/version-history.ts";
 import { localConflict, minimalConflict } from "./minimal-conflict.ts";
 import { observedBy } from "./subhistories.ts";
-import { linearize, STEPS_MAX } from "./wgl.ts";
-import type { SearchOptions } from "./wgl.ts";
+import { linearize, STEPS_MAX, type SearchOptions } from "./wgl.ts";
 import { quoted, wording } from "../wording.ts";
-import { conflictsOf, emptyZone, widen } from "../indexed/zones.ts";
-import type { Conflict, Zone } from "../indexed/zones.ts";
+import { conflictsOf, emptyZone, widen, type Conflict, type Zone } from "../indexed/zones.ts";
 import { leads } from "../searches/read-order.ts";
 
 /** A sentence names at most this many operations; the violation has all of them. */

@@ -1,8 +1,7 @@
 import { closeUnknown } from "./close-unknown.ts";
 import type { Operation } from "../history.ts";
 import { Subhistories } from "./subhistories.ts";
-import { linearize, STEPS_MAX } from "./wgl.ts";
-import type { SearchOptions } from "./wgl.ts";
+import { linearize, STEPS_MAX, type SearchOptions } from "./wgl.ts";
 
 /** Limit on the work for one violation: search steps, plus the operations at the start for each search. */
 const SHRINK_STEPS_MAX = 5_000_000;

@@ -1,6 +1,5 @@
 import type { Operation, Present } from "../history.ts";
-import { highestBefore } from "../strong/highest-before.ts";
-import type { HighestBefore } from "../strong/highest-before.ts";
+import { highestBefore, type HighestBefore } from "../strong/highest-before.ts";
 import type { SearchOptions } from "./wgl.ts";
 
 /** A version; undefined stands for the absence of one. */

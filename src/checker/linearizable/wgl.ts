@@ -1,7 +1,6 @@
 import { Configurations } from "./configurations.ts";
 import type { Operation, Verdict } from "../history.ts";
-import { NOTHING, RegisterModel } from "./register-model.ts";
-import type { RegisterValue } from "./register-model.ts";
+import { NOTHING, RegisterModel, type RegisterValue } from "./register-model.ts";
 import { Timeline } from "./timeline.ts";
 
 /** Step limit for the search of one key, which is exponential at worst; its memory grows with the steps. */

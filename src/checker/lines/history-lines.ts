@@ -1,6 +1,11 @@
 import type { CollectionOperation } from "../collection-operation.ts";
-import { isOfCollection } from "../history.ts";
-import type { History, Operation, ReplicaRecord, ReplicaState } from "../history.ts";
+import {
+  isOfCollection,
+  type History,
+  type Operation,
+  type ReplicaRecord,
+  type ReplicaState,
+} from "../history.ts";
 import { LineReader } from "./line-reader.ts";
 import {
   lineFields,

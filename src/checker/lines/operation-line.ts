@@ -1,7 +1,12 @@
-import { isOfLock } from "../collection-operation.ts";
-import type { CollectionOperation } from "../collection-operation.ts";
-import { isOfCollection } from "../history.ts";
-import type { AnyOperation, Causality, Operation, Present, SeenSibling } from "../history.ts";
+import { isOfLock, type CollectionOperation } from "../collection-operation.ts";
+import {
+  isOfCollection,
+  type AnyOperation,
+  type Causality,
+  type Operation,
+  type Present,
+  type SeenSibling,
+} from "../history.ts";
 import type { LineReader } from "./line-reader.ts";
 
 const TYPES = { ok: "ok", "not-applied": "fail", unknown: "info" } as const;

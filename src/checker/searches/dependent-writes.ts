@@ -2,8 +2,7 @@ import type { Evidence } from "../evidence.ts";
 import type { Operation } from "../history.ts";
 import type { KeyHistory } from "../indexed/key-history.ts";
 import { Peaks } from "./peaks.ts";
-import { isAmbiguous } from "../indexed/version-history.ts";
-import type { VersionHistory } from "../indexed/version-history.ts";
+import { isAmbiguous, type VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /** A version that a process knows of once an operation of its own has ended. */

@@ -1,11 +1,9 @@
 import type { Evidence } from "../evidence.ts";
 import type { Read } from "../indexed/key-history.ts";
 import { Peaks } from "./peaks.ts";
-import { isAmbiguous, isMajority } from "../indexed/version-history.ts";
-import type { VersionHistory } from "../indexed/version-history.ts";
+import { isAmbiguous, isMajority, type VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
-import { conflictsOf, emptyZone, widen } from "../indexed/zones.ts";
-import type { Zone } from "../indexed/zones.ts";
+import { conflictsOf, emptyZone, widen, type Zone } from "../indexed/zones.ts";
 
 /** Gets of one key, by all clients or by a single one. */
 export interface Reads {

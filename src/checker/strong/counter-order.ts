@@ -1,12 +1,16 @@
 import { Evidence } from "../evidence.ts";
 import type { Finding } from "../history.ts";
-import { described } from "../strong-attempt.ts";
-import type { CounterAttempt } from "../strong-attempt.ts";
+import { described, type CounterAttempt } from "../strong-attempt.ts";
 import { highestBefore } from "./highest-before.ts";
-import { byKey, grouped } from "./key-attempts.ts";
-import type { KeyAttempts } from "./key-attempts.ts";
-import { effectsOf, isWithin, NO_EFFECTS, sum, unknownWrites } from "./unknown-writes.ts";
-import type { Effects } from "./unknown-writes.ts";
+import { byKey, grouped, type KeyAttempts } from "./key-attempts.ts";
+import {
+  effectsOf,
+  isWithin,
+  NO_EFFECTS,
+  sum,
+  unknownWrites,
+  type Effects,
+} from "./unknown-writes.ts";
 
 /**
  * Unknown deletes multiply the ways to explain a history. Above this many, they are replaced by their common lower

@@ -1,7 +1,6 @@
 import { Evidence } from "../evidence.ts";
 import type { Finding } from "../history.ts";
-import { described } from "../strong-attempt.ts";
-import type { CounterAttempt, StrongAttempt } from "../strong-attempt.ts";
+import { described, type CounterAttempt, type StrongAttempt } from "../strong-attempt.ts";
 import { counterOrder } from "./counter-order.ts";
 import { fencingTokens } from "./fencing-tokens.ts";
 import { byKey, grouped } from "./key-attempts.ts";

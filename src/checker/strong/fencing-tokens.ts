@@ -1,9 +1,7 @@
 import { Evidence } from "../evidence.ts";
 import type { Finding } from "../history.ts";
-import { described } from "../strong-attempt.ts";
-import type { StrongAttempt } from "../strong-attempt.ts";
-import { byKey, grouped } from "./key-attempts.ts";
-import type { KeyAttempts } from "./key-attempts.ts";
+import { described, type StrongAttempt } from "../strong-attempt.ts";
+import { byKey, grouped, type KeyAttempts } from "./key-attempts.ts";
 
 /**
  * The tokens of a key strictly increase: no two writes share one, and a write gets a higher one than any response

@@ -1,6 +1,5 @@
 import type { StrongAttempt } from "../strong-attempt.ts";
-import { highestBefore } from "./highest-before.ts";
-import type { HighestBefore } from "./highest-before.ts";
+import { highestBefore, type HighestBefore } from "./highest-before.ts";
 
 /** A response proves that the version with this token was the key's current one at some time in the interval. */
 export interface Sighting<A> {

@@ -1,5 +1,4 @@
-import { LEASE_LOST, LOCK_HELD } from "../collection-operation.ts";
-import type { LockOperation } from "../collection-operation.ts";
+import { LEASE_LOST, LOCK_HELD, type LockOperation } from "../collection-operation.ts";
 import { Evidence } from "../evidence.ts";
 import type { Finding } from "../history.ts";
 import { wording } from "../wording.ts";

@@ -1,12 +1,10 @@
 import { Evidence } from "../evidence.ts";
 import type { QuiescentPeriod } from "../guarantees/liveness.ts";
 import type { Finding } from "../history.ts";
-import { described } from "../strong-attempt.ts";
-import type { LockAttempt, StrongAttempt } from "../strong-attempt.ts";
+import { described, type LockAttempt, type StrongAttempt } from "../strong-attempt.ts";
 import { fencingTokens } from "./fencing-tokens.ts";
 import { highestBefore } from "./highest-before.ts";
-import { byKey, grouped } from "./key-attempts.ts";
-import type { KeyAttempts, Sighting } from "./key-attempts.ts";
+import { byKey, grouped, type KeyAttempts, type Sighting } from "./key-attempts.ts";
 
 export interface LeaseMargins {
   /** How much earlier than its length a lease may end. */

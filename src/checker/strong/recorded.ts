@@ -1,5 +1,4 @@
-import { isOfLock } from "../collection-operation.ts";
-import type { CollectionOperation, LockOperation } from "../collection-operation.ts";
+import { isOfLock, type CollectionOperation, type LockOperation } from "../collection-operation.ts";
 import { Evidence } from "../evidence.ts";
 import type { Checker, Finding, History, Violation } from "../history.ts";
 import type { CounterAttempt, LockAttempt, StrongAttempt } from "../strong-attempt.ts";

@@ -1,7 +1,6 @@
 import type { CounterAttempt } from "../strong-attempt.ts";
 import { highestBefore } from "./highest-before.ts";
-import { grouped } from "./key-attempts.ts";
-import type { KeyAttempts } from "./key-attempts.ts";
+import { grouped, type KeyAttempts } from "./key-attempts.ts";
 
 /** What some writes of unknown outcome amount to. */
 export interface Effects {

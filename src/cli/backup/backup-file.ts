@@ -1,11 +1,8 @@
-import { open, stat } from "node:fs/promises";
-import type { FileHandle } from "node:fs/promises";
+import { open, stat, type FileHandle } from "node:fs/promises";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
-import { BEGIN, END_BYTES, manifestPlace } from "./frame.ts";
-import type { Place } from "./frame.ts";
-import { FORMAT, manifestOf } from "./manifest.ts";
-import type { Block, Manifest } from "./manifest.ts";
+import { BEGIN, END_BYTES, manifestPlace, type Place } from "./frame.ts";
+import { FORMAT, manifestOf, type Block, type Manifest } from "./manifest.ts";
 import { sha256Of, decompress } from "./compression.ts";
 
 /** Enough for the manifest of a million blocks. */

@@ -1,8 +1,6 @@
-import { rowText } from "../rows/row.ts";
-import type { Row } from "../rows/row.ts";
+import { rowText, type Row } from "../rows/row.ts";
 import type { Sink } from "../rows/sink.ts";
-import { BEGIN, endOf } from "./frame.ts";
-import type { Place } from "./frame.ts";
+import { BEGIN, endOf, type Place } from "./frame.ts";
 import type { Block, Manifest } from "./manifest.ts";
 import { compress, sha256Of } from "./compression.ts";
 

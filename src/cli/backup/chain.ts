@@ -1,15 +1,13 @@
 import { tmpdir } from "node:os";
-import type { FileHandle } from "node:fs/promises";
-import { open, rm, stat } from "node:fs/promises";
+import { open, rm, stat, type FileHandle } from "node:fs/promises";
 import { randomUUID } from "node:crypto";
 import { dirname, join } from "node:path";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Shell } from "../shell.ts";
-import { BackupFile, Damaged } from "./backup-file.ts";
+import { BackupFile, Damaged, type OpenFile } from "./backup-file.ts";
 import { newestAt } from "./folder.ts";
 import { fileError } from "../files/file-error.ts";
 import { openSource } from "../rows/source.ts";
-import type { OpenFile } from "./backup-file.ts";
 import { BEGIN } from "./frame.ts";
 
 /** A backup and the earlier backups that it depends on, oldest first. */

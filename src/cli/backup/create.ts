@@ -8,10 +8,8 @@ import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
 import type { Sink } from "../rows/sink.ts";
 import { BackupWriter } from "./backup-writer.ts";
 import type { Chain } from "./chain.ts";
-import { BucketCopier } from "./copy-bucket.ts";
-import type { Copied } from "./copy-bucket.ts";
-import { FORMAT } from "./manifest.ts";
-import type { Manifest, Needed, TokenFloor } from "./manifest.ts";
+import { BucketCopier, type Copied } from "./copy-bucket.ts";
+import { FORMAT, type Manifest, type Needed, type TokenFloor } from "./manifest.ts";
 import type { NodeTime } from "./node-time.ts";
 
 export interface CreateModules {

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient } from "../../client/client.ts";
-import { msOfTimestamp, timestampOfMs } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { msOfTimestamp, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import { queryJson } from "../debug/query.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";

@@ -3,14 +3,11 @@ import { checkAll } from "../../checker/check-all.ts";
 import { asIfStrict } from "../../checker/collections/as-if-strict.ts";
 import type { History, Verdict } from "../../checker/history.ts";
 import { findingFields } from "../../checker/lines/finding-fields.ts";
-import { countsByOperation } from "../../harness/report/operation-counts.ts";
-import type { OperationCounts } from "../../harness/report/operation-counts.ts";
-import { verdictOf } from "../../harness/report/report.ts";
-import type { Report } from "../../harness/report/report.ts";
+import { countsByOperation, type OperationCounts } from "../../harness/report/operation-counts.ts";
+import { verdictOf, type Report } from "../../harness/report/report.ts";
 import { shellWord } from "../output/quoting.ts";
 import { chosenCheckers, isOfUnknownMode, valuesChecker } from "./chosen-checkers.ts";
-import { historyOfKey, nameOf, readHistory } from "./history-file.ts";
-import type { CheckModules } from "./history-file.ts";
+import { historyOfKey, nameOf, readHistory, type CheckModules } from "./history-file.ts";
 import type { OutputFiles } from "./outputs.ts";
 
 export interface CheckFlags extends OutputFiles {

@@ -1,13 +1,16 @@
 import type { Finding } from "../../checker/history.ts";
 import { onOneLine } from "../../checker/wording.ts";
-import { verdictOf } from "../../harness/report/report.ts";
-import type { Report } from "../../harness/report/report.ts";
+import { verdictOf, type Report } from "../../harness/report/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
-import { checkFile, commandOf, resultFields } from "./check-file.ts";
-import type { CheckFlags, ResultFields } from "./check-file.ts";
-import { nameOf } from "./history-file.ts";
-import type { CheckModules } from "./history-file.ts";
+import {
+  checkFile,
+  commandOf,
+  resultFields,
+  type CheckFlags,
+  type ResultFields,
+} from "./check-file.ts";
+import { nameOf, type CheckModules } from "./history-file.ts";
 import { writeOutputs } from "./outputs.ts";
 
 const LABELS = { true: "passed", false: "violated", unknown: "undecided" } as const;

@@ -1,11 +1,9 @@
-import { parseHistory } from "../../checker/lines/history-lines.ts";
-import type { MalformedLine } from "../../checker/lines/history-lines.ts";
+import { parseHistory, type MalformedLine } from "../../checker/lines/history-lines.ts";
 import type { History } from "../../checker/history.ts";
 import { onOneLine, quoted } from "../../checker/wording.ts";
 import { utf8Text } from "../../core/encoding/bytes.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { jepsenFormOf } from "../../harness/edn/jepsen-form.ts";
-import type { JepsenForm } from "../../harness/edn/jepsen-form.ts";
+import { jepsenFormOf, type JepsenForm } from "../../harness/edn/jepsen-form.ts";
 import type { Report } from "../../harness/report/report.ts";
 import type { Output } from "../output/output.ts";
 import { linesOf } from "../rows/lines.ts";

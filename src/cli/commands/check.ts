@@ -1,9 +1,7 @@
-import { InvalidArgumentError } from "commander";
-import type { Command } from "commander";
+import { InvalidArgumentError, type Command } from "commander";
 import { summary } from "../../checker/summary.ts";
 import { countsLines } from "../../harness/report/operation-counts.ts";
-import { checkFile, resultFields } from "../check/check-file.ts";
-import type { CheckFlags } from "../check/check-file.ts";
+import { checkFile, resultFields, type CheckFlags } from "../check/check-file.ts";
 import { checkMany } from "../check/check-many.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { CheckModules } from "../check/history-file.ts";

@@ -4,8 +4,7 @@ import { addBucketOptions } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import { settingsOf } from "../settings/apply.ts";
 import type { Effective, Profile } from "../settings/effective.ts";
-import { SETTINGS } from "../settings/table.ts";
-import type { SettingSpec } from "../settings/table.ts";
+import { SETTINGS, type SettingSpec } from "../settings/table.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Shell } from "../shell.ts";
 

@@ -2,8 +2,13 @@ import { join } from "node:path";
 import { InvalidArgumentError } from "commander";
 import { variableOf } from "../../core/config/config.ts";
 import { PEER_PORT_OFFSET } from "../dev/dev-node.ts";
-import { PORT_MAX, SITE_PORT_OFFSET, startSite } from "../dev/dev-site.ts";
-import type { DevSite, SiteOptions } from "../dev/dev-site.ts";
+import {
+  PORT_MAX,
+  SITE_PORT_OFFSET,
+  startSite,
+  type DevSite,
+  type SiteOptions,
+} from "../dev/dev-site.ts";
 import { report, siteDown, twoSitesWelcome, welcome } from "../dev/texts.ts";
 import { EXIT } from "../exit-code.ts";
 import { wholeNumber } from "../key-options.ts";

@@ -1,15 +1,17 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
 import { exitCodeOf, exitCodeOfAll } from "../exit-code.ts";
-import { addBucketOptions, addReadQuorum, concurrencyOption } from "../key-options.ts";
-import type { KeyFlags } from "../key-options.ts";
-import { errorLine } from "../output/output.ts";
-import type { Output } from "../output/output.ts";
+import {
+  addBucketOptions,
+  addReadQuorum,
+  concurrencyOption,
+  type KeyFlags,
+} from "../key-options.ts";
+import { errorLine, type Output } from "../output/output.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
-import { exportRows } from "../rows/export-rows.ts";
-import type { ExportTally } from "../rows/export-rows.ts";
+import { exportRows, type ExportTally } from "../rows/export-rows.ts";
 import { Progress } from "../rows/progress.ts";
 import { RowBuckets } from "../rows/row-buckets.ts";
 import { ROW_TIMEOUT_MS, RowClient } from "../rows/row-client.ts";
@@ -17,8 +19,7 @@ import { RowErrors } from "../rows/row-errors.ts";
 import { openRowFile } from "../rows/row-file.ts";
 import { rowText } from "../rows/row.ts";
 import type { Choice } from "../rows/reading/reading.ts";
-import { openSink } from "../rows/sink.ts";
-import type { Sink } from "../rows/sink.ts";
+import { openSink, type Sink } from "../rows/sink.ts";
 import type { Shell } from "../shell.ts";
 import type { Concurrency } from "../rows/concurrency.ts";
 

@@ -1,14 +1,16 @@
 import type { Command } from "commander";
 import { CliError } from "../exit-code.ts";
-import { addBucketOptions, addWriteOptions, concurrencyOption } from "../key-options.ts";
-import type { WriteFlags } from "../key-options.ts";
-import { errorLine } from "../output/output.ts";
-import type { Output } from "../output/output.ts";
+import {
+  addBucketOptions,
+  addWriteOptions,
+  concurrencyOption,
+  type WriteFlags,
+} from "../key-options.ts";
+import { errorLine, type Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
-import { exitCodeAfter, importRows } from "../rows/import-rows.ts";
-import type { ImportTally } from "../rows/import-rows.ts";
+import { exitCodeAfter, importRows, type ImportTally } from "../rows/import-rows.ts";
 import { Progress } from "../rows/progress.ts";
 import { nameOf } from "../rows/reading/foreign.ts";
 import type { Choice } from "../rows/reading/reading.ts";
@@ -16,11 +18,10 @@ import { RowBuckets } from "../rows/row-buckets.ts";
 import { ROW_TIMEOUT_MS, RowClient } from "../rows/row-client.ts";
 import { RowErrors } from "../rows/row-errors.ts";
 import { openRowFile } from "../rows/row-file.ts";
-import { RowWriter, unexpiredOf } from "../rows/row-writer.ts";
+import { RowWriter, unexpiredOf, type BucketRow, type RowResult } from "../rows/row-writer.ts";
 import type { Shell } from "../shell.ts";
 import type { Concurrency } from "../rows/concurrency.ts";
 import { NodeClock } from "../rows/node-clock.ts";
-import type { BucketRow, RowResult } from "../rows/row-writer.ts";
 import { rowText } from "../rows/row.ts";
 
 /** Enough rows to show whether the file was parsed as intended. */

@@ -1,13 +1,17 @@
-import { Option } from "commander";
-import type { Command } from "commander";
+import { Option, type Command } from "commander";
 import type { QuorumChoice, ListOptions } from "../../client/calls/call-options.ts";
 import type { KeyMetadata, ListPage, MetadataPage } from "../../client/client.ts";
 import { base64url } from "../../core/encoding/bytes.ts";
 import { LIST_LIMIT_MAX } from "../../ports/operations.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
-import { addBucketOptions, addReadQuorum, keyOf, wholeNumber } from "../key-options.ts";
-import type { KeyFlags } from "../key-options.ts";
+import {
+  addBucketOptions,
+  addReadQuorum,
+  keyOf,
+  wholeNumber,
+  type KeyFlags,
+} from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { ListPrinter } from "../listing/list-printer.ts";
 import { PlainNames } from "../listing/plain-names.ts";

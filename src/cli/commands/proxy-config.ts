@@ -1,5 +1,4 @@
-import { Argument } from "commander";
-import type { Command } from "commander";
+import { Argument, type Command } from "commander";
 import { parseEndpoint } from "../../client/endpoints/parse-endpoint.ts";
 import { addressText, parseAddress } from "../../core/address.ts";
 import { OPTIONS } from "../../core/config/config.ts";
@@ -16,8 +15,9 @@ import {
   plainPath,
   settingsOf,
   UPSTREAM_NAME_DEFAULT,
+  type ProxyFlags,
+  type ProxyName,
 } from "../proxy/flags.ts";
-import type { ProxyFlags, ProxyName } from "../proxy/flags.ts";
 import { haproxyConfig } from "../proxy/haproxy.ts";
 import { nginxConfig } from "../proxy/nginx.ts";
 import type { ProxiedNode } from "../proxy/settings.ts";

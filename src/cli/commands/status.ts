@@ -1,8 +1,7 @@
 import type { Command } from "commander";
 import { EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { GlobalFlags } from "../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
 import { wholeNumber } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import { printProblems } from "../output/problems.ts";

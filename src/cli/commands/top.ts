@@ -1,22 +1,17 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
-import { ACTIVITY_SECONDS } from "../../ports/debug.ts";
-import type { Activity } from "../../ports/debug.ts";
-import { queryJson } from "../debug/query.ts";
-import type { Target } from "../debug/query.ts";
+import { ACTIVITY_SECONDS, type Activity } from "../../ports/debug.ts";
+import { queryJson, type Target } from "../debug/query.ts";
 import { seconds } from "../debug/seconds.ts";
 import { EXIT } from "../exit-code.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { openClient } from "../open-client.ts";
 import { canPaint } from "../output/colors.ts";
 import type { Output } from "../output/output.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { GlobalFlags } from "../settings/global-flags.ts";
-import { write } from "../shell.ts";
-import type { Shell } from "../shell.ts";
+import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
+import { write, type Shell } from "../shell.ts";
 import { causeOf } from "../status/examine.ts";
-import { overviewOf } from "../top/overview.ts";
-import type { Missing, Overview } from "../top/overview.ts";
+import { overviewOf, type Missing, type Overview } from "../top/overview.ts";
 import { screenOf } from "../top/screen.ts";
 
 /** How long a node may take beyond the interval. A hung node delays each refresh by this much. */

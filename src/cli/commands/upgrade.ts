@@ -4,16 +4,20 @@ import { SILENT_RELEASE } from "../../core/releases/release.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { GlobalFlags } from "../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
 import { addTimeout } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { queryStatuses } from "../status/wait-for-rebalance.ts";
 import type { Output } from "../output/output.ts";
 import { explicitTimeout } from "../settings/apply.ts";
 import type { Shell } from "../shell.ts";
-import { rollbackTargetOf, timeText, upgradeOf, rollbackAdvice } from "../../health/upgrade.ts";
-import type { Upgrade } from "../../health/upgrade.ts";
+import {
+  rollbackTargetOf,
+  timeText,
+  upgradeOf,
+  rollbackAdvice,
+  type Upgrade,
+} from "../../health/upgrade.ts";
 
 interface FinaliseFlags extends GlobalFlags {
   readonly yes?: boolean;

@@ -1,14 +1,19 @@
 import { createHash, randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { InvalidArgumentError, Option } from "commander";
-import type { Command } from "commander";
+import { InvalidArgumentError, Option, type Command } from "commander";
 import { fileText } from "../../core/encoding/file-text.ts";
 import { variableOf } from "../../core/config/config.ts";
 import { messageOf } from "../../core/errors.ts";
-import { isBucketName } from "../../core/ids.ts";
-import type { BucketName } from "../../core/ids.ts";
-import { isUserName, parseUsers, ROLES, usersText } from "../../core/access/users.ts";
-import type { Role, User, Users } from "../../core/access/users.ts";
+import { isBucketName, type BucketName } from "../../core/ids.ts";
+import {
+  isUserName,
+  parseUsers,
+  ROLES,
+  usersText,
+  type Role,
+  type User,
+  type Users,
+} from "../../core/access/users.ts";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { changeFile } from "../files/change-file.ts";
 import { CliError, EXIT } from "../exit-code.ts";

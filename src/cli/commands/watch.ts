@@ -7,11 +7,13 @@ import { openClient } from "../open-client.ts";
 import { hasSiblings } from "../output/has-siblings.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
 import { addKeyArgument, addReadQuorum, keyOf } from "../key-options.ts";
-import { watchChanges } from "../listing/watch-changes.ts";
-import type { WatchChangesFlags, WatchChangesModules } from "../listing/watch-changes.ts";
+import {
+  watchChanges,
+  type WatchChangesFlags,
+  type WatchChangesModules,
+} from "../listing/watch-changes.ts";
 import type { KvCommand } from "../kv-command.ts";
-import { errorLine } from "../output/output.ts";
-import type { Output } from "../output/output.ts";
+import { errorLine, type Output } from "../output/output.ts";
 import { readingJson } from "../output/reading-json.ts";
 import type { Shell } from "../shell.ts";
 

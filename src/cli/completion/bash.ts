@@ -1,6 +1,5 @@
 import { arm, dispatch, quoted } from "./cases.ts";
-import { allCommands, valuedOptions } from "./spec.ts";
-import type { CommandSpec, Word } from "./spec.ts";
+import { allCommands, valuedOptions, type CommandSpec, type Word } from "./spec.ts";
 
 /** Needs nothing but bash: the package bash-completion may be missing. */
 export function bashScript(spec: CommandSpec): string {

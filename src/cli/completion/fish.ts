@@ -1,5 +1,4 @@
-import { allCommands, valuedOptions } from "./spec.ts";
-import type { CommandSpec, OptionSpec } from "./spec.ts";
+import { allCommands, valuedOptions, type CommandSpec, type OptionSpec } from "./spec.ts";
 
 export function fishScript(spec: CommandSpec): string {
   const commands = allCommands(spec);

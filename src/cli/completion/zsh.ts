@@ -1,6 +1,5 @@
 import { arm, dispatch, quoted } from "./cases.ts";
-import { allCommands, valuedOptions } from "./spec.ts";
-import type { CommandSpec } from "./spec.ts";
+import { allCommands, valuedOptions, type CommandSpec } from "./spec.ts";
 
 interface Offer {
   readonly word: string;

@@ -3,8 +3,7 @@ import { isNodeId } from "../../core/ids.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import type { DebugState } from "../../ports/debug.ts";
 import { causeOf } from "../status/examine.ts";
-import { queryBytes, queryJson } from "./query.ts";
-import type { Target } from "./query.ts";
+import { queryBytes, queryJson, type Target } from "./query.ts";
 
 type Files = ReadonlyMap<string, Uint8Array | string>;
 

@@ -1,5 +1,4 @@
-import { GET_ONCE } from "../../client/calls/call-options.ts";
-import type { RequestOptions } from "../../client/calls/call-options.ts";
+import { GET_ONCE, type RequestOptions } from "../../client/calls/call-options.ts";
 import type { KvClient } from "../../client/client.ts";
 import { jsonObject } from "../../client/responses/response.ts";
 import { hasCode, KvError } from "../../core/errors.ts";

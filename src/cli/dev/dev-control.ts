@@ -2,12 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../core/errors.ts";
 import type { DevAction, DevNodeView } from "../../ports/dev-nodes.ts";
 import { startedByHand } from "./dev-node.ts";
-import { START_NOTICED_MS } from "./messages.ts";
-import type { DevRequest, FromNode } from "./messages.ts";
+import { START_NOTICED_MS, type DevRequest, type FromNode } from "./messages.ts";
 import type { Ending, NodeProcess } from "./node-process.ts";
 import { occupiedOf } from "./occupied.ts";
-import { notifyAll } from "./supervised-node.ts";
-import type { SupervisedNode } from "./supervised-node.ts";
+import { notifyAll, type SupervisedNode } from "./supervised-node.ts";
 
 /** How long a node that requests its own kill or pause may take to respond to its client. */
 const RESPONSE_TIMEOUT_MS = 1_000;

@@ -1,7 +1,6 @@
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { addressText } from "../../core/address.ts";
-import type { Address } from "../../core/address.ts";
+import { addressText, type Address } from "../../core/address.ts";
 import type { OptionName } from "../../core/config/config.ts";
 import type { DevDirectory, DevIdentity } from "./dev-directory.ts";
 import { commandOf } from "./process-command.ts";

@@ -1,13 +1,10 @@
-import { spawn } from "node:child_process";
-import type { ChildProcess, StdioOptions } from "node:child_process";
+import { spawn, type ChildProcess, type StdioOptions } from "node:child_process";
 import { open, readFile } from "node:fs/promises";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { variableOf } from "../../core/config/config.ts";
-import type { OptionName } from "../../core/config/config.ts";
+import { variableOf, type OptionName } from "../../core/config/config.ts";
 import { UNUSED_BY_COORDINATORS } from "../../core/config/parse-config.ts";
-import { removePid, writePid } from "./dev-node.ts";
-import type { DevNode } from "./dev-node.ts";
+import { removePid, writePid, type DevNode } from "./dev-node.ts";
 import type { FromNode, ToNode } from "./messages.ts";
 
 const LAST_LINES = 5;

@@ -6,8 +6,7 @@ import { holderOf } from "../../node/io/listen.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
 import { busyAddresses } from "./busy-addresses.ts";
-import { leftoverOf } from "./dev-node.ts";
-import type { DevNode } from "./dev-node.ts";
+import { leftoverOf, type DevNode } from "./dev-node.ts";
 
 /** Longer than a node takes to drain. */
 export const STOP_TIMEOUT_MS = 15_000;

@@ -1,8 +1,7 @@
 import process from "node:process";
 import { KvError } from "../../core/errors.ts";
 import type { DevAction, DevNodes, DevNodeView } from "../../ports/dev-nodes.ts";
-import { isToNode, START_NOTICED_MS } from "./messages.ts";
-import type { FromNode, ToNode } from "./messages.ts";
+import { isToNode, START_NOTICED_MS, type FromNode, type ToNode } from "./messages.ts";
 
 const TIMEOUT_MS = 5_000;
 

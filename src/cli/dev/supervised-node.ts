@@ -1,7 +1,6 @@
 import type { DevNodeView } from "../../ports/dev-nodes.ts";
 import type { DevNode } from "./dev-node.ts";
-import { NodeProcess } from "./node-process.ts";
-import type { NodeProcessOptions } from "./node-process.ts";
+import { NodeProcess, type NodeProcessOptions } from "./node-process.ts";
 
 /** A node of `kv dev`, across restarts of its process. */
 export class SupervisedNode {

@@ -1,5 +1,4 @@
-import { open, realpath, rename, rm, stat } from "node:fs/promises";
-import type { FileHandle } from "node:fs/promises";
+import { open, realpath, rename, rm, stat, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { makeFolder } from "../../node/io/files/make-folder.ts";

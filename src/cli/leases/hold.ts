@@ -1,6 +1,5 @@
 import { once } from "node:events";
-import { InvalidArgumentError } from "commander";
-import type { Command } from "commander";
+import { InvalidArgumentError, type Command } from "commander";
 import type { KvClient, ReadResult } from "../../client/client.ts";
 import { isTemporary } from "../../client/leases/lease-errors.ts";
 import { LEASE_SECONDS } from "../../client/leases/lease-options.ts";
@@ -8,8 +7,7 @@ import type { Lease } from "../../client/leases/lease.ts";
 import { utf8Text } from "../../core/encoding/bytes.ts";
 import { excerpt, hasCode } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { addBucketOptions, wordBytes } from "../key-options.ts";
-import type { KeyFlags } from "../key-options.ts";
+import { addBucketOptions, wordBytes, type KeyFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";

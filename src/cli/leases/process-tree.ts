@@ -1,8 +1,7 @@
 import { constants } from "node:os";
 import process from "node:process";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
-import { hasInEnvironment, listProcesses } from "./process-table.ts";
-import type { ProcessEntry } from "./process-table.ts";
+import { hasInEnvironment, listProcesses, type ProcessEntry } from "./process-table.ts";
 
 /** A command that kv has started. */
 export interface Root {

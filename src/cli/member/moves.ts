@@ -2,8 +2,7 @@ import type { PlanStatus } from "../../client/client.ts";
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { newBucket } from "../../core/buckets/bucket-properties.ts";
 import { parseBucketName } from "../../core/ids.ts";
-import { changedMembers } from "../../core/layout/member-change.ts";
-import type { MemberChange } from "../../core/layout/member-change.ts";
+import { changedMembers, type MemberChange } from "../../core/layout/member-change.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { layoutOf } from "../../health/placement.ts";
 

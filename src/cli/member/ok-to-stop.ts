@@ -2,14 +2,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient } from "../../client/client.ts";
 import { listed, namesText } from "../../health/names.ts";
 import { layoutOf } from "../../health/placement.ts";
-import { checkStop } from "../../health/restart/ok-to-stop.ts";
-import type { ClusterSnapshot, StopCheck } from "../../health/restart/ok-to-stop.ts";
+import {
+  checkStop,
+  type ClusterSnapshot,
+  type StopCheck,
+} from "../../health/restart/ok-to-stop.ts";
 import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
-import { errorLine } from "../output/output.ts";
-import type { Output } from "../output/output.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { GlobalFlags } from "../settings/global-flags.ts";
+import { errorLine, type Output } from "../output/output.ts";
+import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
 import { peerReports } from "../status/peer-reports.ts";
 
 export const STOP_WAIT_MS = 600_000;

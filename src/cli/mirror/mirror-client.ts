@@ -1,7 +1,5 @@
-import { interpretObject } from "../../client/calls/config-call.ts";
-import type { ConfigCall } from "../../client/calls/config-call.ts";
-import { IDEMPOTENT } from "../../client/calls/call-options.ts";
-import type { RequestOptions } from "../../client/calls/call-options.ts";
+import { interpretObject, type ConfigCall } from "../../client/calls/config-call.ts";
+import { IDEMPOTENT, type RequestOptions } from "../../client/calls/call-options.ts";
 import type { KvClient } from "../../client/client.ts";
 import { refusalOf } from "../../client/responses/response.ts";
 import { hasCode } from "../../core/errors.ts";

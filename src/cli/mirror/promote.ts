@@ -3,8 +3,7 @@ import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { CliError, EXIT, exitCodeOf, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
 import { errorLine } from "../output/output.ts";
-import { waitFor } from "./wait.ts";
-import type { MirrorContext } from "./wait.ts";
+import { waitFor, type MirrorContext } from "./wait.ts";
 
 const CANCELLED = "The promotion is cancelled. The source accepts writes as soon as it sees that.";
 const SPLIT_BRAIN =

@@ -4,10 +4,8 @@ import { removeOnExit } from "../backup/remove-on-exit.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { openSink, PART_SUFFIX } from "../rows/sink.ts";
 import type { ComparedPage } from "./mirror-client.ts";
-import { savedKindOf, savedLine } from "./saved-key.ts";
-import type { SavedKind } from "./saved-key.ts";
-import { isCopying } from "./wait.ts";
-import type { MirrorContext } from "./wait.ts";
+import { savedKindOf, savedLine, type SavedKind } from "./saved-key.ts";
+import { isCopying, type MirrorContext } from "./wait.ts";
 
 interface Saved {
   readonly status: MirrorStatus;

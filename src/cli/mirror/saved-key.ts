@@ -1,8 +1,6 @@
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { rowText } from "../rows/row.ts";
-import type { Content } from "../rows/row.ts";
-import { differenceKey } from "./mirror-client.ts";
-import type { ComparedVersion, Difference } from "./mirror-client.ts";
+import { rowText, type Content } from "../rows/row.ts";
+import { differenceKey, type ComparedVersion, type Difference } from "./mirror-client.ts";
 
 /** See "Reseed" in docs/operate/mirrors.md. */
 export type SavedKind = "unreplicated" | "conflict" | "superseded" | "local-only" | "peer-only";

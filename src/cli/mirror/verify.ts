@@ -2,10 +2,8 @@ import { hash } from "node:crypto";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { EXIT } from "../exit-code.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
-import { differenceKey } from "./mirror-client.ts";
-import type { ComparedVersion, Difference } from "./mirror-client.ts";
-import { checkActive, waitFor } from "./wait.ts";
-import type { MirrorContext } from "./wait.ts";
+import { differenceKey, type ComparedVersion, type Difference } from "./mirror-client.ts";
+import { checkActive, waitFor, type MirrorContext } from "./wait.ts";
 
 /** The scan stops for a re-check when it has collected this many differences. */
 const SUSPECTS_MAX = 20_000;

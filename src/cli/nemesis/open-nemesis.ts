@@ -1,12 +1,14 @@
 import { resolve } from "node:path";
-import { DEV_NEMESIS, loadClusterControl } from "../../harness/nemesis/cluster-control.ts";
-import type { ClusterControl } from "../../harness/nemesis/cluster-control.ts";
+import {
+  DEV_NEMESIS,
+  loadClusterControl,
+  type ClusterControl,
+} from "../../harness/nemesis/cluster-control.ts";
 import { InvalidNemesis, NemesisError } from "../../harness/nemesis/fault-actions.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { credentialsOf } from "../open-client.ts";
 import { shellWord } from "../output/quoting.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { EndpointFlags } from "../settings/global-flags.ts";
+import { endpointsOf, type EndpointFlags } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";
 
 export interface OpenNemesis {

@@ -4,8 +4,7 @@ import { messageOf } from "../../core/errors.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
-import { asCliError, kvCommand } from "./open-nemesis.ts";
-import type { OpenNemesis } from "./open-nemesis.ts";
+import { asCliError, kvCommand, type OpenNemesis } from "./open-nemesis.ts";
 
 const ENDING: ReadonlySet<NodeJS.Signals> = new Set(["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"]);
 

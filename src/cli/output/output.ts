@@ -4,8 +4,7 @@ import { ERRORS, KvError, messageOf } from "../../core/errors.ts";
 import { wantsColors } from "./colors.ts";
 import { CliError, Interrupted } from "../exit-code.ts";
 import type { Format } from "./formats.ts";
-import { report, write } from "../shell.ts";
-import type { Shell } from "../shell.ts";
+import { report, write, type Shell } from "../shell.ts";
 import { escapeControls, escapeKeepingColors, escapeInline } from "./terminal-text.ts";
 
 export interface OutputOptions {

@@ -1,5 +1,4 @@
-import { InvalidArgumentError } from "commander";
-import type { Command } from "commander";
+import { InvalidArgumentError, type Command } from "commander";
 import { hasCode } from "../../core/errors.ts";
 import { isTransferLimit } from "../../core/limits/transfer-limit.ts";
 import { bytesText } from "../../health/usage-text.ts";

@@ -10,8 +10,7 @@ import { waitForRebalance } from "../status/wait-for-rebalance.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { GlobalFlags } from "../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";
 import { showPlan } from "./show.ts";
 

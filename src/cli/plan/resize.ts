@@ -2,8 +2,7 @@ import type { BucketSettings, KvClient } from "../../client/client.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { Output } from "../output/output.ts";
-import { makePlan, warnOfLowerN } from "./make.ts";
-import type { PlanContext } from "./make.ts";
+import { makePlan, warnOfLowerN, type PlanContext } from "./make.ts";
 import { printPlan } from "./show.ts";
 
 interface Resized {

@@ -1,6 +1,11 @@
 import { FAILURE_EVENTS } from "./haproxy-problem.ts";
-import { duration, serverName } from "./settings.ts";
-import type { ProxiedNode, ProxySettings, UpstreamTls } from "./settings.ts";
+import {
+  duration,
+  serverName,
+  type ProxiedNode,
+  type ProxySettings,
+  type UpstreamTls,
+} from "./settings.ts";
 
 /** The side that faces the nodes: health checks and retries. */
 export function haproxyBackends(settings: ProxySettings): string {

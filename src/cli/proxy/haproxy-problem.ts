@@ -1,6 +1,5 @@
 import { ERROR_DOCS } from "../../core/error-docs.ts";
-import { ERRORS } from "../../core/errors.ts";
-import type { ErrorCode } from "../../core/errors.ts";
+import { ERRORS, type ErrorCode } from "../../core/errors.ts";
 
 const REQUEST_ID = "%[var(txn.request_id)]";
 /** HAProxy's status when no node responds, the error that clients see, and what the node did. */

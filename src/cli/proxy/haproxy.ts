@@ -1,8 +1,7 @@
 import { addressText } from "../../core/address.ts";
 import { haproxyBackends } from "./haproxy-backends.ts";
 import { haproxyFrontend } from "./haproxy-frontend.ts";
-import { connectTimeout, duration } from "./settings.ts";
-import type { ProxySettings } from "./settings.ts";
+import { connectTimeout, duration, type ProxySettings } from "./settings.ts";
 
 /** A complete haproxy.cfg: the settings, then the rules, which read them from variables. */
 export function haproxyConfig(settings: ProxySettings): string {

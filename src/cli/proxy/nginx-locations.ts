@@ -1,5 +1,4 @@
-import { duration } from "./settings.ts";
-import type { ProxySettings } from "./settings.ts";
+import { duration, type ProxySettings } from "./settings.ts";
 
 /** Routing, retries and nginx's own errors: the body of the `server` block. */
 export function nginxLocations({ upstreamTls, longReadTimeoutMs }: ProxySettings): string {

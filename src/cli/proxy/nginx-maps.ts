@@ -1,6 +1,5 @@
 import { ERROR_DOCS } from "../../core/error-docs.ts";
-import { ERRORS } from "../../core/errors.ts";
-import type { ErrorCode } from "../../core/errors.ts";
+import { ERRORS, type ErrorCode } from "../../core/errors.ts";
 import { alternatives, KEY_METHODS, WRITE_METHODS } from "../../core/key-operations.ts";
 
 /** The errors that nginx reports itself, with their `detail`. */

@@ -1,6 +1,5 @@
 import { addressText } from "../../core/address.ts";
-import { serverName } from "./settings.ts";
-import type { ProxiedNode } from "./settings.ts";
+import { serverName, type ProxiedNode } from "./settings.ts";
 
 /** Two upstream groups for each node, and the random choice among them. The generated file explains the scheme. */
 export function nginxUpstreams(nodes: readonly ProxiedNode[]): readonly string[] {

@@ -1,8 +1,7 @@
 import { nginxLocations } from "./nginx-locations.ts";
 import { NGINX_MAPS } from "./nginx-maps.ts";
 import { nginxUpstreams } from "./nginx-upstreams.ts";
-import { connectTimeout, duration } from "./settings.ts";
-import type { CertificateFiles, ProxySettings } from "./settings.ts";
+import { connectTimeout, duration, type CertificateFiles, type ProxySettings } from "./settings.ts";
 
 /** A complete nginx.conf: the settings, then the rules. */
 export function nginxConfig(settings: ProxySettings): string {

@@ -4,8 +4,13 @@ import { hasProperty, newBucket } from "../../core/buckets/bucket-properties.ts"
 import { parseBucketName } from "../../core/ids.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { isInMinority } from "../../health/effects.ts";
-import { readObstacle, unwritable, writeObstacle } from "../../core/quorum/availability.ts";
-import type { Conditions, Obstacle } from "../../core/quorum/availability.ts";
+import {
+  readObstacle,
+  unwritable,
+  writeObstacle,
+  type Conditions,
+  type Obstacle,
+} from "../../core/quorum/availability.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { ClusterView } from "./cluster-view.ts";
 

@@ -1,10 +1,8 @@
 import type { ExplainedReplica, KeyExplanation } from "../../client/responses/key-explanation.ts";
 import { assert } from "../../core/assert.ts";
 import type { Conditions } from "../../core/quorum/availability.ts";
-import { obstaclesOf, roleOf, stateOf } from "./bucket-quorums.ts";
-import type { BucketQuorums, Role } from "./bucket-quorums.ts";
-import { verdictOf } from "./verdict.ts";
-import type { Side, Verdict } from "./verdict.ts";
+import { obstaclesOf, roleOf, stateOf, type BucketQuorums, type Role } from "./bucket-quorums.ts";
+import { verdictOf, type Side, type Verdict } from "./verdict.ts";
 
 /** How a replica compares with the newest version. `unknown`: it did not return its record. */
 export type Agreement = "agrees" | "stale" | "missing" | "unknown";

@@ -1,7 +1,5 @@
-import { obstaclesOf, roleOf, stateOf } from "./bucket-quorums.ts";
-import type { BucketQuorums, Role } from "./bucket-quorums.ts";
-import { verdictOf } from "./verdict.ts";
-import type { Side, Verdict } from "./verdict.ts";
+import { obstaclesOf, roleOf, stateOf, type BucketQuorums, type Role } from "./bucket-quorums.ts";
+import { verdictOf, type Side, type Verdict } from "./verdict.ts";
 
 /** Whether R and W can be met in every partition of a bucket. Its JSON form is stable. */
 export interface PartitionsCheck {

@@ -1,8 +1,7 @@
 import type { KeyExplanation } from "../../client/client.ts";
 import { ordered } from "../rows/ordered.ts";
 import type { BucketQuorums } from "./bucket-quorums.ts";
-import { checkKey, differs } from "./check-key.ts";
-import type { Agreement, KeyCheck } from "./check-key.ts";
+import { checkKey, differs, type Agreement, type KeyCheck } from "./check-key.ts";
 
 /** Keys inspected at once. Each inspection transfers the value from every replica to the coordinator. */
 const CONCURRENCY = 16;

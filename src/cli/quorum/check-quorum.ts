@@ -5,18 +5,15 @@ import { queryNode } from "../key-view/query-node.ts";
 import { openClient } from "../open-client.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
 import type { Output } from "../output/output.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { EndpointFlags } from "../settings/global-flags.ts";
-import { bucketQuorums } from "./bucket-quorums.ts";
-import type { BucketQuorums, QuorumRequest } from "./bucket-quorums.ts";
+import { endpointsOf, type EndpointFlags } from "../settings/global-flags.ts";
+import { bucketQuorums, type BucketQuorums, type QuorumRequest } from "./bucket-quorums.ts";
 import { checkKey } from "./check-key.ts";
 import { checkPartitions } from "./check-partitions.ts";
 import { checkPrefix } from "./check-prefix.ts";
 import { viewCluster } from "./cluster-view.ts";
 import { listingQuorum, listKeys } from "./list-keys.ts";
 import { printDifference, printKey, printPartitions, printTitle, printVerdict } from "./print.ts";
-import { EXIT_CODES, verdictOf } from "./verdict.ts";
-import type { Verdict } from "./verdict.ts";
+import { EXIT_CODES, verdictOf, type Verdict } from "./verdict.ts";
 
 /** `-o json` prints one object, which must fit in memory. The other formats stream every difference. */
 const JSON_DIFFERENCES_MAX = 1_000;

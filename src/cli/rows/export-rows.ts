@@ -1,13 +1,11 @@
-import { contentsOf } from "../../client/responses/reading.ts";
-import type { ReadResult } from "../../client/responses/reading.ts";
+import { contentsOf, type ReadResult } from "../../client/responses/reading.ts";
 import { exitCodeOf } from "../exit-code.ts";
 import { ordered } from "./ordered.ts";
 import { Outage } from "./outage.ts";
 import type { Entry } from "./reading/entry.ts";
 import type { RowBuckets } from "./row-buckets.ts";
 import type { RowClient, RowGetOptions } from "./row-client.ts";
-import { parseKeyRow } from "./row.ts";
-import type { Row } from "./row.ts";
+import { parseKeyRow, type Row } from "./row.ts";
 import type { Concurrency } from "./concurrency.ts";
 
 export interface ExportOptions extends Pick<RowGetOptions, "r" | "timeoutMs"> {

@@ -1,13 +1,11 @@
 import type { GetOptions, PutOptions } from "../../client/calls/call-options.ts";
 import type { BatchOperation, BatchResult, KvClient } from "../../client/client.ts";
-import { contentsOf } from "../../client/responses/reading.ts";
-import type { ReadResult } from "../../client/responses/reading.ts";
+import { contentsOf, type ReadResult } from "../../client/responses/reading.ts";
 import type { WriteResult } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import { openClient } from "../open-client.ts";
-import { endpointsOf } from "../settings/global-flags.ts";
-import type { EndpointFlags } from "../settings/global-flags.ts";
+import { endpointsOf, type EndpointFlags } from "../settings/global-flags.ts";
 import { Groups } from "./groups.ts";
 import { NodeClock } from "./node-clock.ts";
 import type { Concurrency } from "./concurrency.ts";

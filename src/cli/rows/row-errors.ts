@@ -1,5 +1,4 @@
-import { errorLine } from "../output/output.ts";
-import type { Output } from "../output/output.ts";
+import { errorLine, type Output } from "../output/output.ts";
 import type { Progress } from "./progress.ts";
 import type { Entry } from "./reading/entry.ts";
 

@@ -1,12 +1,10 @@
-import { open, realpath, rename, rm, stat } from "node:fs/promises";
-import type { FileHandle } from "node:fs/promises";
+import { open, realpath, rename, rm, stat, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
-import { write } from "../shell.ts";
-import type { Shell } from "../shell.ts";
+import { write, type Shell } from "../shell.ts";
 import { escapeControls } from "../output/terminal-text.ts";
 
 /** Where rows go. */

@@ -1,6 +1,5 @@
 import { open, stat } from "node:fs/promises";
-import { addAbortSignal } from "node:stream";
-import type { Readable } from "node:stream";
+import { addAbortSignal, type Readable } from "node:stream";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { CliError } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";

@@ -1,10 +1,8 @@
 import type { Command } from "commander";
 import type { GlobalFlags } from "./global-flags.ts";
-import { effectiveSettings } from "./effective.ts";
-import type { Effective, Env, Profile } from "./effective.ts";
+import { effectiveSettings, type Effective, type Env, type Profile } from "./effective.ts";
 import { chosenProfile } from "./profile-file.ts";
-import { SETTING_NAMES } from "./table.ts";
-import type { SettingName } from "./table.ts";
+import { SETTING_NAMES, type SettingName } from "./table.ts";
 
 /** Top-level commands that load no profile: they contact no node, or are needed to repair the profiles file. */
 const WITHOUT_PROFILE = new Set([

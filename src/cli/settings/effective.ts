@@ -1,6 +1,5 @@
 import { CliError, EXIT } from "../exit-code.ts";
-import { SETTING_NAMES, SETTINGS } from "./table.ts";
-import type { SettingName } from "./table.ts";
+import { SETTING_NAMES, SETTINGS, type SettingName } from "./table.ts";
 
 export type Origin = "flag" | "variable" | "profile" | "default";
 export type Env = Readonly<Record<string, string | undefined>>;

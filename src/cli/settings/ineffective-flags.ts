@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import { CliError, EXIT } from "../exit-code.ts";
-import { endpointsOf } from "./global-flags.ts";
-import type { GlobalFlags } from "./global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "./global-flags.ts";
 import { chainOf } from "./apply.ts";
 
 /** Flags for reaching a node and authenticating to it. */

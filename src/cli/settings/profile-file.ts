@@ -6,8 +6,7 @@ import { changeFile } from "../files/change-file.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Env, Profile } from "./effective.ts";
-import { parseProfiles, profilesText } from "./profiles.ts";
-import type { Profiles } from "./profiles.ts";
+import { parseProfiles, profilesText, type Profiles } from "./profiles.ts";
 
 /** Private to its owner, because the file describes the user's systems. */
 const MODES = { file: 0o600, folder: 0o700 };

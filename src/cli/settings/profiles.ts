@@ -1,7 +1,6 @@
 import { messageOf } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { SETTING_NAMES, SETTINGS } from "./table.ts";
-import type { SettingName } from "./table.ts";
+import { SETTING_NAMES, SETTINGS, type SettingName } from "./table.ts";
 
 /** The content of the profiles file. */
 export interface Profiles {

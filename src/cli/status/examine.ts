@@ -1,7 +1,6 @@
 import type { KvClient } from "../../client/client.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
-import { hasCode, KvError } from "../../core/errors.ts";
-import type { ErrorCode } from "../../core/errors.ts";
+import { hasCode, KvError, type ErrorCode } from "../../core/errors.ts";
 import { errorLine } from "../output/output.ts";
 import type { EndpointReport } from "../../health/report.ts";
 

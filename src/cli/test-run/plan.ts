@@ -8,8 +8,12 @@ import type { RunRecord } from "../../harness/run/check-run.ts";
 import type { TestOptions } from "../../harness/run/run-test.ts";
 import { TEST_WORKLOADS } from "../../harness/workload/workloads.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { connectionArguments, kvCommand, openNemesis } from "../nemesis/open-nemesis.ts";
-import type { OpenNemesis } from "../nemesis/open-nemesis.ts";
+import {
+  connectionArguments,
+  kvCommand,
+  openNemesis,
+  type OpenNemesis,
+} from "../nemesis/open-nemesis.ts";
 import { credentialsOf } from "../open-client.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";

@@ -2,16 +2,14 @@ import { join, resolve } from "node:path";
 import type { Finding, Verdict } from "../../checker/history.ts";
 import { messageOf } from "../../core/errors.ts";
 import { REPORT_FILE, writeReport } from "../../harness/report/write-report.ts";
-import { checkRun, readRun } from "../../harness/run/check-run.ts";
-import type { RunRecord } from "../../harness/run/check-run.ts";
+import { checkRun, readRun, type RunRecord } from "../../harness/run/check-run.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Output } from "../output/output.ts";
 import { onOneLine, quoted } from "../../checker/wording.ts";
 import { clearestFirst, meaningOf } from "../../harness/report/meanings.ts";
 import { countsLines } from "../../harness/report/operation-counts.ts";
-import { countsOf, doubtsOf, verdictOf } from "../../harness/report/report.ts";
-import type { Report } from "../../harness/report/report.ts";
+import { countsOf, doubtsOf, verdictOf, type Report } from "../../harness/report/report.ts";
 
 const ERRORS_SHOWN_MAX = 5;
 

@@ -4,18 +4,15 @@ import process from "node:process";
 import { KvError, messageOf } from "../../core/errors.ts";
 import type { Store } from "../../harness/driver/driver.ts";
 import { saveRun } from "../../harness/run/check-run.ts";
-import { runTest, TIMEOUT_MS } from "../../harness/run/run-test.ts";
-import type { TestEnding } from "../../harness/run/run-test.ts";
+import { runTest, TIMEOUT_MS, type TestEnding } from "../../harness/run/run-test.ts";
 import { requireSupport } from "../../harness/workload/workloads.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { withHealing } from "../nemesis/with-healing.ts";
 import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
-import { planTest } from "./plan.ts";
-import type { Plan } from "./plan.ts";
-import { reportRun } from "./report-run.ts";
-import type { Reported } from "./report-run.ts";
+import { planTest, type Plan } from "./plan.ts";
+import { reportRun, type Reported } from "./report-run.ts";
 import type { RunFlags } from "./run-flags.ts";
 
 /** The time limit for a driver to open its store, or to clean up. */

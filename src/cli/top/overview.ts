@@ -1,5 +1,4 @@
-import { figuresOf } from "../../health/traffic/figures.ts";
-import type { Figures } from "../../health/traffic/figures.ts";
+import { figuresOf, type Figures } from "../../health/traffic/figures.ts";
 import { added, onBounds } from "../../health/traffic/histogram.ts";
 import type { Activity, HotKey, RequestTally } from "../../ports/debug.ts";
 

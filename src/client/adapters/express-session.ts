@@ -1,7 +1,11 @@
-import { hasCode } from "../client.ts";
-import type { Conflict, Found } from "../client.ts";
-import { checkTtlOption, KeySpace, clampedTtlSeconds } from "./key-space.ts";
-import type { AdapterOptions, KeyRequests } from "./key-space.ts";
+import { hasCode, type Conflict, type Found } from "../client.ts";
+import {
+  checkTtlOption,
+  KeySpace,
+  clampedTtlSeconds,
+  type AdapterOptions,
+  type KeyRequests,
+} from "./key-space.ts";
 
 const TTL_SECONDS = 86_400;
 

@@ -1,13 +1,13 @@
 import { TTL_SECONDS_MAX } from "../../core/version/version.ts";
 import { checkNames, shown } from "../arguments.ts";
-import { KvClient } from "../client.ts";
-import type {
-  ClientSettings,
-  KeyValue,
-  PutOptions,
-  ReadResult,
-  Value,
-  WriteResult,
+import {
+  KvClient,
+  type ClientSettings,
+  type KeyValue,
+  type PutOptions,
+  type ReadResult,
+  type Value,
+  type WriteResult,
 } from "../client.ts";
 import { ADAPTER_HOST } from "../adapter-host.ts";
 import { OperationOrder } from "./operation-order.ts";

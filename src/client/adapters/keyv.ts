@@ -1,6 +1,5 @@
 import { shown } from "../arguments.ts";
-import { KeySpace, clampedTtlSeconds } from "./key-space.ts";
-import type { AdapterOptions } from "./key-space.ts";
+import { KeySpace, clampedTtlSeconds, type AdapterOptions } from "./key-space.ts";
 
 export type KeyvQuorateOptions = AdapterOptions;
 

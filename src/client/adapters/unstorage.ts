@@ -1,6 +1,11 @@
 import type { KvClient, Value } from "../client.ts";
-import { checkTtlOption, KeySpace, clampedTtlSeconds } from "./key-space.ts";
-import type { AdapterOptions, KeyRequests } from "./key-space.ts";
+import {
+  checkTtlOption,
+  KeySpace,
+  clampedTtlSeconds,
+  type AdapterOptions,
+  type KeyRequests,
+} from "./key-space.ts";
 
 export interface QuorateDriverOptions extends AdapterOptions {
   /** The TTL of items that are written without a `ttl` of their own. Defaults to the bucket's. */

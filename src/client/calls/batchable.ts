@@ -3,9 +3,7 @@ import { quorumIn, readingOf, writtenOf } from "../responses/batch-results.ts";
 import type { ReadResult } from "../responses/reading.ts";
 import type { JsonObject } from "../responses/response.ts";
 import type { Batchable } from "../sending/call.ts";
-import { SHARED_START } from "./call-options.ts";
-import { isRetryOf } from "./call-options.ts";
-import type { GetOptions, PutOptions } from "./call-options.ts";
+import { SHARED_START, isRetryOf, type GetOptions, type PutOptions } from "./call-options.ts";
 import { textBytes } from "../text-bytes.ts";
 import type { WriteCall } from "./write-call.ts";
 

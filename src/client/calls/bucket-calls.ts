@@ -2,8 +2,7 @@ import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseBucketName } from "../../core/ids.ts";
 import { checkWord, shown } from "../arguments.ts";
 import { refusalOf } from "../responses/response.ts";
-import { interpretObject } from "./config-call.ts";
-import type { ConfigCall } from "./config-call.ts";
+import { interpretObject, type ConfigCall } from "./config-call.ts";
 
 /** A bucket and its properties. */
 export interface Bucket {

@@ -1,12 +1,9 @@
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
 import { parseBucketName } from "../../core/ids.ts";
-import { jsonObject, refusalOf } from "../responses/response.ts";
-import type { HttpResponse, Refusal } from "../responses/response.ts";
-import { readable } from "../responses/readable.ts";
-import type { HasNone } from "../responses/readable.ts";
+import { jsonObject, refusalOf, type HttpResponse, type Refusal } from "../responses/response.ts";
+import { readable, type HasNone } from "../responses/readable.ts";
 import type { Conflict, Found } from "../responses/reading.ts";
-import { contentsIn } from "../responses/value-fields.ts";
-import type { Contents } from "../responses/value-fields.ts";
+import { contentsIn, type Contents } from "../responses/value-fields.ts";
 import { checkOptions, checkWord, LIST_ONLY } from "../arguments.ts";
 import type { Call } from "../sending/call.ts";
 import type { ChangesPageOptions } from "./call-options.ts";

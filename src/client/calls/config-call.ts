@@ -1,5 +1,4 @@
-import { jsonObject, refusalOf } from "../responses/response.ts";
-import type { HttpResponse, Refusal } from "../responses/response.ts";
+import { jsonObject, refusalOf, type HttpResponse, type Refusal } from "../responses/response.ts";
 import type { Call } from "../sending/call.ts";
 
 /** A call that reads or changes the cluster configuration. Such changes are idempotent. */

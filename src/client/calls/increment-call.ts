@@ -1,15 +1,13 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { Call } from "../sending/call.ts";
-import { quorumOf } from "../responses/response.ts";
-import type { HttpResponse, Refusal } from "../responses/response.ts";
+import { quorumOf, type HttpResponse, type Refusal } from "../responses/response.ts";
 import type { Counted, Limited } from "../responses/results.ts";
 import { updateRefusalOf } from "../responses/update-refusal.ts";
 import { checkOptions } from "../arguments.ts";
 import type { IncrementOptions, RefundOptions } from "./call-options.ts";
 import type { EarlierAttempts } from "./increment-history.ts";
-import { writeCall } from "./write-call.ts";
-import type { Identity } from "./write-call.ts";
+import { writeCall, type Identity } from "./write-call.ts";
 
 type Received = Omit<Counted, "writeId" | "attempts"> | Limited;
 

@@ -1,5 +1,4 @@
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import { isRetryOf } from "./call-options.ts";
 import { targetOf } from "./target.ts";
 

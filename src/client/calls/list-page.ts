@@ -1,7 +1,13 @@
 import { fromBase64url } from "../../core/encoding/bytes.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
-import { jsonObject, quorumOf, refusalOf } from "../responses/response.ts";
-import type { HttpResponse, QuorumFacts, Refusal } from "../responses/response.ts";
+import {
+  jsonObject,
+  quorumOf,
+  refusalOf,
+  type HttpResponse,
+  type QuorumFacts,
+  type Refusal,
+} from "../responses/response.ts";
 import type { Conflict, Found } from "../responses/reading.ts";
 import { readingIn } from "../responses/value-fields.ts";
 

@@ -2,8 +2,7 @@ import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseNodeId } from "../../core/ids.ts";
 import { checkWord } from "../arguments.ts";
 import type { UpgradeStatus } from "./cluster-status.ts";
-import { interpretObject } from "./config-call.ts";
-import type { ConfigCall } from "./config-call.ts";
+import { interpretObject, type ConfigCall } from "./config-call.ts";
 
 /** A member of the cluster. */
 export interface Member {

@@ -1,7 +1,6 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { shown } from "../arguments.ts";
-import { interpretObject } from "./config-call.ts";
-import type { ConfigCall } from "./config-call.ts";
+import { interpretObject, type ConfigCall } from "./config-call.ts";
 import type { MemberPlace } from "./member-calls.ts";
 
 /** N, R and W of a bucket. */

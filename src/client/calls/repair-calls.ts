@@ -1,9 +1,7 @@
 import type { RepairStatus } from "../../core/convergence.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
-import { jsonObject, refusalOf } from "../responses/response.ts";
-import type { HttpResponse, Refusal } from "../responses/response.ts";
-import { interpretObject } from "./config-call.ts";
-import type { ConfigCall } from "./config-call.ts";
+import { jsonObject, refusalOf, type HttpResponse, type Refusal } from "../responses/response.ts";
+import { interpretObject, type ConfigCall } from "./config-call.ts";
 
 export const SHOW_REPAIR: ConfigCall<RepairStatus> = {
   method: "GET",

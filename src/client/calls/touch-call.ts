@@ -1,11 +1,9 @@
 import type { Call } from "../sending/call.ts";
-import { quorumOf } from "../responses/response.ts";
-import type { HttpResponse, Refusal } from "../responses/response.ts";
+import { quorumOf, type HttpResponse, type Refusal } from "../responses/response.ts";
 import type { Touched, TouchResult } from "../responses/results.ts";
 import { updateRefusalOf } from "../responses/update-refusal.ts";
 import type { TouchOptions } from "./call-options.ts";
-import { writeCall } from "./write-call.ts";
-import type { Identity } from "./write-call.ts";
+import { writeCall, type Identity } from "./write-call.ts";
 
 type Received = Omit<Touched, "writeId" | "attempts"> | Exclude<TouchResult, Touched>;
 

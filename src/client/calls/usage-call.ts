@@ -1,7 +1,6 @@
 import type { ClusterUsage } from "../../core/usage/cluster-usage.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
-import { interpretObject } from "./config-call.ts";
-import type { ConfigCall } from "./config-call.ts";
+import { interpretObject, type ConfigCall } from "./config-call.ts";
 
 export const SHOW_USAGE: ConfigCall<ClusterUsage> = {
   method: "GET",

@@ -1,10 +1,8 @@
 import type { WriteId } from "../../core/ids.ts";
 import type { Call } from "../sending/call.ts";
-import { isRetryOf, SHARED_START } from "./call-options.ts";
-import type { DeleteOptions, PutOptions } from "./call-options.ts";
+import { isRetryOf, SHARED_START, type DeleteOptions, type PutOptions } from "./call-options.ts";
 import { contentOf } from "./content.ts";
-import { interpretWrite } from "../responses/results.ts";
-import type { WriteResult } from "../responses/results.ts";
+import { interpretWrite, type WriteResult } from "../responses/results.ts";
 import { targetOf } from "./target.ts";
 
 export type WriteCall = Call<Omit<WriteResult, "attempts" | "writeId">> & Identity;

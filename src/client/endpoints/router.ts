@@ -4,8 +4,7 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { ClientLimits } from "../options.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
-import { Topology } from "./topology.ts";
-import type { EndpointRoutes } from "./topology.ts";
+import { Topology, type EndpointRoutes } from "./topology.ts";
 
 /** A table takes one request per endpoint, and is renewed only after this many others. Short programs never fetch one. */
 const REQUESTS_PER_PROBE = 100;

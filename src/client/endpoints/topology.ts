@@ -1,5 +1,4 @@
-import { CLUSTER_HEADER } from "../../core/node-routes.ts";
-import type { NodeRoutes } from "../../core/node-routes.ts";
+import { CLUSTER_HEADER, type NodeRoutes } from "../../core/node-routes.ts";
 import type { ClientLimits } from "../options.ts";
 import { memberUrlsIn, routesIn } from "../responses/routing.ts";
 import type { HttpResponse } from "../responses/response.ts";

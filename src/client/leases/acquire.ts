@@ -3,8 +3,7 @@ import type { WriteId } from "../../core/ids.ts";
 import { timestampOfEtag } from "../../core/version/etag.ts";
 import { isTemporary, withBucketAdvice } from "./lease-errors.ts";
 import type { LeaseKey, LeaseModules, Sending, Version } from "./lease-key.ts";
-import { instant, isFresh } from "./lease.ts";
-import type { Grant, Instant, LastGrant } from "./lease.ts";
+import { instant, isFresh, type Grant, type Instant, type LastGrant } from "./lease.ts";
 import { settleWithin } from "./settle-within.ts";
 
 export interface Attempt {

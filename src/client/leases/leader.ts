@@ -1,6 +1,5 @@
 import { equalBytes } from "../../core/encoding/bytes.ts";
-import { readable } from "../responses/readable.ts";
-import type { HasValue } from "../responses/readable.ts";
+import { readable, type HasValue } from "../responses/readable.ts";
 import type { ReadResult } from "../responses/reading.ts";
 import { tokenOf } from "../../core/version/strong/lease-label.ts";
 

@@ -1,19 +1,16 @@
 import { WAITING_VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
-import { parseWriteId } from "../../core/ids.ts";
-import type { WriteId } from "../../core/ids.ts";
+import { parseWriteId, type WriteId } from "../../core/ids.ts";
 import type { PutOptions } from "../calls/call-options.ts";
-import { contentOf } from "../calls/content.ts";
-import type { Value } from "../calls/content.ts";
+import { contentOf, type Value } from "../calls/content.ts";
 import { targetOf } from "../calls/target.ts";
 import { deleteCall, putCall } from "../calls/write-call.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { interpretReading, UNTYPED } from "../responses/reading.ts";
 import type { Call } from "../sending/call.ts";
 import { labelled } from "../../core/version/strong/lease-label.ts";
-import { LEASE_SECONDS } from "./lease-options.ts";
-import type { LeaseOptions } from "./lease-options.ts";
+import { LEASE_SECONDS, type LeaseOptions } from "./lease-options.ts";
 
 export interface LeaseModules extends ClientModules {
   /** Milliseconds on the wall clock, which also runs while the machine is suspended. */

@@ -1,15 +1,15 @@
 import { hasCode } from "../../core/errors.ts";
 import type { Value } from "../calls/content.ts";
-import { acquire } from "./acquire.ts";
-import type { Attempt } from "./acquire.ts";
-import { LeaseKey } from "./lease-key.ts";
-import type { LeaseModules } from "./lease-key.ts";
-import { checkLeaseOptions, LEASE_OPTIONS } from "./lease-options.ts";
-import type { LeaseOptions, LockOptions } from "./lease-options.ts";
-import { HeldLease } from "./lease.ts";
-import type { Lease } from "./lease.ts";
-import { checkName, servicePrefix } from "./registration.ts";
-import type { Registration } from "./registration.ts";
+import { acquire, type Attempt } from "./acquire.ts";
+import { LeaseKey, type LeaseModules } from "./lease-key.ts";
+import {
+  checkLeaseOptions,
+  LEASE_OPTIONS,
+  type LeaseOptions,
+  type LockOptions,
+} from "./lease-options.ts";
+import { HeldLease, type Lease } from "./lease.ts";
+import { checkName, servicePrefix, type Registration } from "./registration.ts";
 import { Registrations } from "./registrations.ts";
 
 /**

@@ -5,12 +5,10 @@ import type { Bucket } from "../calls/bucket-calls.ts";
 import type { ChangesPageOptions, RequestOptions, WatchOptions } from "../calls/call-options.ts";
 import type { ChangedValue, ChangesPage } from "../calls/changes-page.ts";
 import type { ClientModules } from "../options.ts";
-import { readable } from "../responses/readable.ts";
-import type { HasValue } from "../responses/readable.ts";
+import { readable, type HasValue } from "../responses/readable.ts";
 import type { ReadResult } from "../responses/reading.ts";
 import { isTemporary, notStrong, withBucketAdvice } from "./lease-errors.ts";
-import { isSameLeader, leaderOf } from "./leader.ts";
-import type { Leader } from "./leader.ts";
+import { isSameLeader, leaderOf, type Leader } from "./leader.ts";
 import type { ObserveOptions } from "./lease-options.ts";
 import { checkName, servicePrefix } from "./registration.ts";
 

@@ -3,8 +3,7 @@ import { excerpt, KvError } from "../../core/errors.ts";
 import type { Attempt } from "./acquire.ts";
 import type { LeaseKey, LeaseModules } from "./lease-key.ts";
 import type { HeldLease } from "./lease.ts";
-import { RenewedRegistration } from "./registration.ts";
-import type { Registration } from "./registration.ts";
+import { RenewedRegistration, type Registration } from "./registration.ts";
 import { settleWithin } from "./settle-within.ts";
 
 interface Limits {

@@ -1,9 +1,21 @@
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { readable } from "./readable.ts";
-import { absentIn, siblingsOf, UNTYPED } from "./reading.ts";
-import type { Conflict, Found, ReadResult } from "./reading.ts";
-import { isJsonObject, jsonOf, textOf } from "./response.ts";
-import type { HttpResponse, JsonObject, QuorumFacts } from "./response.ts";
+import {
+  absentIn,
+  siblingsOf,
+  UNTYPED,
+  type Conflict,
+  type Found,
+  type ReadResult,
+} from "./reading.ts";
+import {
+  isJsonObject,
+  jsonOf,
+  textOf,
+  type HttpResponse,
+  type JsonObject,
+  type QuorumFacts,
+} from "./response.ts";
 import type { WriteResult } from "./results.ts";
 
 /** How a value's text and time are presented, which differs between `batch` and `get`. */

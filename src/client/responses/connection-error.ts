@@ -1,5 +1,4 @@
-import { KvError } from "../../core/errors.ts";
-import type { ErrorCode } from "../../core/errors.ts";
+import { KvError, type ErrorCode } from "../../core/errors.ts";
 import { tlsFailureOf } from "../../core/tls-failure.ts";
 
 const TLS_CODES = {

@@ -1,5 +1,4 @@
-import { jsonObject, refusalOf } from "./response.ts";
-import type { HttpResponse, Refusal } from "./response.ts";
+import { jsonObject, refusalOf, type HttpResponse, type Refusal } from "./response.ts";
 
 /** A key's partition and replicas, as seen by the node that responded. */
 export interface KeyPlacement {

@@ -1,10 +1,24 @@
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
-import { jsonOf, problemOf, quorumOf, refusalOf, textOf } from "./response.ts";
-import type { HttpResponse, JsonObject, QuorumFacts, Refusal } from "./response.ts";
-import { readable } from "./readable.ts";
-import type { HasNone, HasSeveral, HasValue, MayHaveValue } from "./readable.ts";
+import {
+  jsonOf,
+  problemOf,
+  quorumOf,
+  refusalOf,
+  textOf,
+  type HttpResponse,
+  type JsonObject,
+  type QuorumFacts,
+  type Refusal,
+} from "./response.ts";
+import {
+  readable,
+  type HasNone,
+  type HasSeveral,
+  type HasValue,
+  type MayHaveValue,
+} from "./readable.ts";
 
 /** The type of a value that was stored without one. */
 export const UNTYPED = "application/octet-stream";

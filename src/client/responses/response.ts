@@ -1,6 +1,13 @@
 import { utf8Text } from "../../core/encoding/bytes.ts";
-import { ERROR_REASONS, ERRORS, KvError, isErrorCode } from "../../core/errors.ts";
-import type { ErrorData, Outcome, Retry } from "../../core/errors.ts";
+import {
+  ERROR_REASONS,
+  ERRORS,
+  KvError,
+  isErrorCode,
+  type ErrorData,
+  type Outcome,
+  type Retry,
+} from "../../core/errors.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 
 export interface HttpResponse {

@@ -1,6 +1,11 @@
 import type { Outcome } from "../../core/errors.ts";
-import { quorumOf, refusalOf } from "./response.ts";
-import type { HttpResponse, QuorumFacts, Refusal } from "./response.ts";
+import {
+  quorumOf,
+  refusalOf,
+  type HttpResponse,
+  type QuorumFacts,
+  type Refusal,
+} from "./response.ts";
 
 export interface WriteResult {
   readonly writeId: string;

@@ -1,7 +1,12 @@
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import type { NodeRoutes } from "../../core/node-routes.ts";
-import { isJsonObject, jsonObject, jsonOf } from "./response.ts";
-import type { HttpResponse, JsonObject } from "./response.ts";
+import {
+  isJsonObject,
+  jsonObject,
+  jsonOf,
+  type HttpResponse,
+  type JsonObject,
+} from "./response.ts";
 
 const WILDCARD = /^(0\.0\.0\.0|\[::\])$/;
 const LOOPBACK = /^(127\.[\d.]+|\[::1\]|localhost)$/;

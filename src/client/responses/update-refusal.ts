@@ -1,6 +1,5 @@
 import { KvError } from "../../core/errors.ts";
-import { refusalOf } from "./response.ts";
-import type { HttpResponse, Refusal } from "./response.ts";
+import { refusalOf, type HttpResponse, type Refusal } from "./response.ts";
 
 /** Like {@link refusalOf}, but explains the 405 with which an older node or proxy rejects a touch or an increment. */
 export function updateRefusalOf(response: HttpResponse, op: "touch" | "increment"): Refusal {

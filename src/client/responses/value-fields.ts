@@ -2,8 +2,7 @@ import { fromBase64, utf8 } from "../../core/encoding/bytes.ts";
 import { textIn } from "../../core/encoding/json-fields.ts";
 import type { QuorumFacts } from "./response.ts";
 import { readable } from "./readable.ts";
-import { siblingsOf, UNTYPED } from "./reading.ts";
-import type { Conflict, Found } from "./reading.ts";
+import { siblingsOf, UNTYPED, type Conflict, type Found } from "./reading.ts";
 
 type Fields = ReadonlyMap<string, unknown>;
 

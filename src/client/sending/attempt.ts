@@ -1,15 +1,12 @@
 import type { Pool } from "undici";
-import { ERRORS, KvError } from "../../core/errors.ts";
-import type { ErrorCode } from "../../core/errors.ts";
+import { ERRORS, KvError, type ErrorCode } from "../../core/errors.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { connectionError, causeText } from "../responses/connection-error.ts";
 import type { Refusal } from "../responses/response.ts";
-import { attemptSignal, changesCluster, isWrite } from "./call.ts";
-import type { Call } from "./call.ts";
+import { attemptSignal, changesCluster, isWrite, type Call } from "./call.ts";
 import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
-import { exchange } from "../endpoints/exchange.ts";
-import type { Exchanged, HttpRequest } from "../endpoints/exchange.ts";
+import { exchange, type Exchanged, type HttpRequest } from "../endpoints/exchange.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 
 export interface CallContext {

@@ -1,16 +1,18 @@
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
-import { KvError } from "../../core/errors.ts";
-import type { ErrorCode } from "../../core/errors.ts";
+import { KvError, type ErrorCode } from "../../core/errors.ts";
 import { textBytes } from "../text-bytes.ts";
 import { resultsOf } from "../responses/batch-results.ts";
 import { isoOf } from "../responses/reading.ts";
-import { isJsonObject, problemOf, refusalOf, refusalOfProblem } from "../responses/response.ts";
-import type { HttpResponse } from "../responses/response.ts";
+import {
+  isJsonObject,
+  problemOf,
+  refusalOf,
+  refusalOfProblem,
+  type HttpResponse,
+} from "../responses/response.ts";
 import { SignalGroups } from "../shared-signal.ts";
-import { attemptAt, attemptMs } from "./attempt.ts";
-import type { CallContext, Failed } from "./attempt.ts";
-import { attemptSignal } from "./call.ts";
-import type { Call } from "./call.ts";
+import { attemptAt, attemptMs, type CallContext, type Failed } from "./attempt.ts";
+import { attemptSignal, type Call } from "./call.ts";
 import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 

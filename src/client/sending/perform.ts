@@ -1,8 +1,12 @@
 import { KvError } from "../../core/errors.ts";
-import { attemptAt, attemptMs, NODE_LOCAL_ERRORS } from "./attempt.ts";
-import type { CallContext, Failed } from "./attempt.ts";
-import { isWrite } from "./call.ts";
-import type { Call, Performed } from "./call.ts";
+import {
+  attemptAt,
+  attemptMs,
+  NODE_LOCAL_ERRORS,
+  type CallContext,
+  type Failed,
+} from "./attempt.ts";
+import { isWrite, type Call, type Performed } from "./call.ts";
 import type { Admission, AdmissionFailure, QueueRequest, Reservation } from "./call-queue.ts";
 import { leadBatch } from "./coalesced-batch.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";

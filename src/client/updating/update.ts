@@ -1,19 +1,18 @@
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { BoundedWaits } from "../sending/bounded-waits.ts";
 import type { SharedStart } from "../sending/call.ts";
-import { SHARED_START } from "../calls/call-options.ts";
-import type {
-  DeleteOptions,
-  GetOptions,
-  Merge,
-  PutOptions,
-  UpdateOptions,
+import {
+  SHARED_START,
+  type DeleteOptions,
+  type GetOptions,
+  type Merge,
+  type PutOptions,
+  type UpdateOptions,
 } from "../calls/call-options.ts";
 import type { Value } from "../calls/content.ts";
 import type { ClientModules } from "../options.ts";
 import type { ContentionBackoff } from "../sending/contention-backoff.ts";
-import { contentsOf, etagOf } from "../responses/reading.ts";
-import type { ReadResult } from "../responses/reading.ts";
+import { contentsOf, etagOf, type ReadResult } from "../responses/reading.ts";
 import type { WriteResult } from "../responses/results.ts";
 
 /** High, so that the timeout normally ends an update first. */

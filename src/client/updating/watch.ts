@@ -1,7 +1,6 @@
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Call } from "../sending/call.ts";
-import { etagOf, interpretReading } from "../responses/reading.ts";
-import type { ReadResult } from "../responses/reading.ts";
+import { etagOf, interpretReading, type ReadResult } from "../responses/reading.ts";
 
 /** The default of a node's `requestTimeoutMaxMs`. One attempt takes half of it. */
 export const WATCH_MS = 30_000;

@@ -1,11 +1,9 @@
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
-import { TenantShares } from "../../core/limits/tenant-shares.ts";
-import type { Tenant } from "../../core/limits/tenant-shares.ts";
+import { TenantShares, type Tenant } from "../../core/limits/tenant-shares.ts";
 
 /** Limit on queued requests, each of which stays in memory. */
 const WAITING_MAX = 4_096;

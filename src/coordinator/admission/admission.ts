@@ -1,6 +1,5 @@
 import type { Mode } from "../../core/buckets/bucket.ts";
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
@@ -9,8 +8,7 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Traced } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { OperationLog } from "./operation-log.ts";
-import type { OperationLogOptions } from "./operation-log.ts";
+import { OperationLog, type OperationLogOptions } from "./operation-log.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import type { RunningOperations } from "./running-operations.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";

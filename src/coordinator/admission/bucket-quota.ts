@@ -1,5 +1,4 @@
-import { sleep } from "../../ports/clock.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import { sleep, type Clock, type Instant } from "../../ports/clock.ts";
 import type { BucketSize } from "../../core/usage/quota.ts";
 
 /** Writes wait for a new measurement once the last is this old. From half this age it is renewed in the background. */

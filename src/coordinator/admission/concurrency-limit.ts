@@ -1,7 +1,6 @@
 import { KvError } from "../../core/errors.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { TenantShares } from "../../core/limits/tenant-shares.ts";
-import type { Tenant } from "../../core/limits/tenant-shares.ts";
+import { TenantShares, type Tenant } from "../../core/limits/tenant-shares.ts";
 
 export const OVERLOAD_RETRY_AFTER_MS = 1_000;
 

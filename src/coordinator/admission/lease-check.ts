@@ -1,5 +1,4 @@
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { AdmissionModules } from "./admission.ts";

@@ -1,7 +1,6 @@
 import { VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import { AdmissionQueue } from "./admission-queue.ts";
-import type { AdmissionQueueModules, Waits } from "./admission-queue.ts";
+import { AdmissionQueue, type AdmissionQueueModules, type Waits } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
 /** Limit on the value bytes in one batch response. Reads in flight when it is reached may exceed it. */

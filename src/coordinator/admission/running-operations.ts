@@ -1,6 +1,5 @@
 import type { Config } from "../../core/config/config.ts";
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 

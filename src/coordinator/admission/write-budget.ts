@@ -1,7 +1,6 @@
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import { AdmissionQueue } from "./admission-queue.ts";
-import type { AdmissionQueueModules, Waits } from "./admission-queue.ts";
+import { AdmissionQueue, type AdmissionQueueModules, type Waits } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
 /** Writes up to this size bypass the budget; only `operationsMax` limits them. */

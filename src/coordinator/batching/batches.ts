@@ -3,8 +3,7 @@ import type { BatchRequest, BatchResult } from "../../ports/operations.ts";
 import { ResponseBudget } from "../admission/response-budget.ts";
 import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { WriteBudget } from "../admission/write-budget.ts";
-import { Batch } from "./batch.ts";
-import type { BatchModules } from "./batch.ts";
+import { Batch, type BatchModules } from "./batch.ts";
 import { Planner } from "./plan.ts";
 
 /** The share of `operationsMax` that the items of batches may use. The rest is left for single requests. */

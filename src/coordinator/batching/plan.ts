@@ -1,15 +1,12 @@
 import type { Durability } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { dependsOnConfig } from "../../core/layout/replica-set.ts";
-import type { ReplicaSet } from "../../core/layout/replica-set.ts";
+import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { GROUP_BYTES_MAX, GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
 import type { BatchItem } from "../../ports/operations.ts";
-import { quorumOf, targetOf } from "../target.ts";
-import type { Target } from "../target.ts";
+import { quorumOf, targetOf, type Target } from "../target.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
-import type { OperationLabel } from "../../core/key-operations.ts";
-import { labelOfWrite } from "../../core/key-operations.ts";
+import { labelOfWrite, type OperationLabel } from "../../core/key-operations.ts";
 
 export type ReadItem = Extract<BatchItem, { kind: "read" }>;
 export type WriteItem = Extract<BatchItem, { kind: "write" }>;

@@ -1,16 +1,13 @@
 import type { NodeId } from "../../core/ids.ts";
 import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
-import { Tally } from "../../core/quorum/tally.ts";
-import type { Verdict } from "../../core/quorum/tally.ts";
+import { Tally, type Verdict } from "../../core/quorum/tally.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { responseAt } from "../../core/response.ts";
-import type { GroupResponse } from "../../core/response.ts";
+import { responseAt, type GroupResponse } from "../../core/response.ts";
 import type { ProtocolModules } from "../protocol.ts";
 import { PROTOCOLS } from "../protocols.ts";
 import { readFailure } from "../rounds/quorum-read.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
-import { GroupRound } from "../rounds/group-round.ts";
-import type { Ended, SubgroupQuorum } from "../rounds/group-round.ts";
+import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun } from "./group-run.ts";
 import type { Group, ReadItem, Subgroup } from "./plan.ts";
 

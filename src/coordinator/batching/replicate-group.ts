@@ -3,16 +3,12 @@ import type { NodeId } from "../../core/ids.ts";
 import type { Verdict } from "../../core/quorum/tally.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { responseAt } from "../../core/response.ts";
-import type { GroupResponse } from "../../core/response.ts";
+import { responseAt, type GroupResponse } from "../../core/response.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { replicationFailure } from "../rounds/replicate.ts";
-import type { WritePlan } from "../rounds/replicate.ts";
-import { endOf } from "../rounds/round.ts";
-import type { RoundEnd, RoundModules } from "../rounds/round.ts";
-import { GroupRound } from "../rounds/group-round.ts";
-import type { Ended, SubgroupQuorum } from "../rounds/group-round.ts";
+import { replicationFailure, type WritePlan } from "../rounds/replicate.ts";
+import { endOf, type RoundEnd, type RoundModules } from "../rounds/round.ts";
+import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
 
 export interface PlannedRecord {
   readonly plan: WritePlan;

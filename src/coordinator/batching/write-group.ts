@@ -5,23 +5,18 @@ import type { TimestampQuery } from "../../core/messages/key-group.ts";
 import type { TimestampQueryResponse } from "../../core/messages/response.ts";
 import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { QuorumSize, Verdict } from "../../core/quorum/tally.ts";
-import { responseAt } from "../../core/response.ts";
-import type { GroupResponse, ReplicaResponse } from "../../core/response.ts";
+import { responseAt, type GroupResponse, type ReplicaResponse } from "../../core/response.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
-import { writePlanOf } from "../protocol.ts";
-import type { ProtocolModules } from "../protocol.ts";
+import { writePlanOf, type ProtocolModules } from "../protocol.ts";
 import { assignPromptly, recordAbove } from "../rounds/assign-timestamp.ts";
 import { queryFailure, querySizeOf } from "../rounds/query-timestamp.ts";
-import { connectionFailure, writeFailure } from "../rounds/replicate.ts";
-import type { WritePlan } from "../rounds/replicate.ts";
+import { connectionFailure, writeFailure, type WritePlan } from "../rounds/replicate.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
-import { GroupRound } from "../rounds/group-round.ts";
-import type { Ended, SubgroupQuorum } from "../rounds/group-round.ts";
+import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun } from "./group-run.ts";
 import type { Group, GroupedKey, WriteItem } from "./plan.ts";
-import { replicateGroup, SubgroupWrite } from "./replicate-group.ts";
-import type { PlannedRecord } from "./replicate-group.ts";
+import { replicateGroup, SubgroupWrite, type PlannedRecord } from "./replicate-group.ts";
 
 interface KeyWrite extends TimestampQuery {
   readonly grouped: GroupedKey<WriteItem>;

@@ -3,8 +3,8 @@ import {
   cursorTooOld,
   isSnapshotCursor,
   parseCursor,
+  type ChangeCursor,
 } from "../../core/changes/change-cursor.ts";
-import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import { KvError } from "../../core/errors.ts";
 import { timestampOfMs } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
@@ -20,8 +20,13 @@ import { propertiesOf } from "../target.ts";
 import { snapshotStart, canSnapshot, snapshotPage } from "./snapshot.ts";
 import { ChangeValues } from "./change-values.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
-import { planOf } from "./plan.ts";
-import type { ChangesModules, ChangesPage, ChangesPlan, PageAttempt } from "./plan.ts";
+import {
+  planOf,
+  type ChangesModules,
+  type ChangesPage,
+  type ChangesPlan,
+  type PageAttempt,
+} from "./plan.ts";
 import { readLogs } from "./read-logs.ts";
 import { SharedResponses } from "./shared-responses.ts";
 import { LogTailers } from "./log-tailers.ts";

@@ -1,7 +1,6 @@
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { Change, ChangesRequest, ReadResult } from "../../ports/operations.ts";
-import { readValues } from "../batching/read-values.ts";
-import type { ReadValuesModules } from "../batching/read-values.ts";
+import { readValues, type ReadValuesModules } from "../batching/read-values.ts";
 
 /** Limit on the value bytes in one page. A page always has at least one value. */
 const VALUES_BYTES_MAX = 2 * 1024 * 1024;

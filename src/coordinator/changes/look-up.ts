@@ -1,10 +1,13 @@
 import { compareBytes, EMPTY_BYTES, latin1Text } from "../../core/encoding/bytes.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Key, NodeId } from "../../core/ids.ts";
 import type { ListResponse } from "../../core/messages/list.ts";
-import { keyOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey, PlacedBucket } from "../../core/record-key.ts";
+import {
+  keyOfRecordKey,
+  partitionOfRecordKey,
+  type RecordKey,
+  type PlacedBucket,
+} from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";

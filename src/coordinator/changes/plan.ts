@@ -1,4 +1,4 @@
-import type { CursorScope } from "../../core/changes/change-cursor.ts";
+import type { CursorScope, ChangeCursor } from "../../core/changes/change-cursor.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
@@ -10,7 +10,6 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Change } from "../../ports/operations.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { propertiesOf } from "../target.ts";
 import type { ResolveModules } from "./resolve-changes.ts";

@@ -1,17 +1,22 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { partitionsMissed } from "../../core/changes/coverage.ts";
-import type { Counts } from "../../core/changes/coverage.ts";
-import { sharesOf, without } from "../../core/changes/share.ts";
+import { partitionsMissed, type Counts } from "../../core/changes/coverage.ts";
+import { sharesOf, without, type LogShare } from "../../core/changes/share.ts";
 import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
-import type { LogShare } from "../../core/changes/share.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
-import type { LogResponse, LogPosition, LogRequest } from "../../core/messages/changes.ts";
-import { keyOfRecordKey, partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import {
+  LOG_ENTRIES_MAX,
+  type LogResponse,
+  type LogPosition,
+  type LogRequest,
+} from "../../core/messages/changes.ts";
+import {
+  keyOfRecordKey,
+  partitionOfRecordKey,
+  recordKey,
+  type RecordKey,
+} from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { queryMembers, isLogStarting } from "./query-members.ts";
 import { lookUp } from "./look-up.ts";

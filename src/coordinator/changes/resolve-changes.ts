@@ -1,11 +1,14 @@
 import { holdersNeeded } from "../../core/changes/coverage.ts";
-import { covers, isSettled, mergedOf } from "../../core/changes/replica-versions.ts";
-import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
+import {
+  covers,
+  isSettled,
+  mergedOf,
+  type ReplicaVersions,
+} from "../../core/changes/replica-versions.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
-import { keyOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { keyOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { withoutValue } from "../../core/version/record-metadata.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { needsValues, viewOf } from "../../core/version/view.ts";

@@ -1,7 +1,6 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import { sleep } from "../../ports/clock.ts";
-import type { Clock } from "../../ports/clock.ts";
+import { sleep, type Clock } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 
 /**

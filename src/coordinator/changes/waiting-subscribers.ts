@@ -1,7 +1,6 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
-import { bucketOfRecordKey, keyOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { bucketOfRecordKey, keyOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { Watch } from "../watching/watches.ts";
 
 interface Waiting {

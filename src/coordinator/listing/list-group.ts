@@ -1,20 +1,21 @@
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Key, NodeId } from "../../core/ids.ts";
-import type { KeyRange } from "../../core/listing/key-range.ts";
-import { isWithin, orderOf } from "../../core/listing/key-range.ts";
+import { isWithin, orderOf, type KeyRange } from "../../core/listing/key-range.ts";
 import type { ListedSizes } from "../../core/listing/listed-metadata.ts";
 import { mergeLive, resolveDoubtful } from "../../core/listing/merge-live.ts";
-import { mergePages } from "../../core/listing/merge-pages.ts";
-import type { MergedPages, OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
+import {
+  mergePages,
+  type MergedPages,
+  type OrderedPage,
+  type PageEntry,
+} from "../../core/listing/merge-pages.ts";
 import type { ReplicaGroup } from "../../core/listing/replica-groups.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import { ListQuorum } from "../../core/quorum/list-quorum.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { queryOrder, Round } from "../rounds/round.ts";
-import type { RoundEnd, RoundModules } from "../rounds/round.ts";
+import { queryOrder, Round, type RoundEnd, type RoundModules } from "../rounds/round.ts";
 
 export interface GroupPlan {
   readonly range: KeyRange;

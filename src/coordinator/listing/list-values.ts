@@ -2,8 +2,7 @@ import { KvError } from "../../core/errors.ts";
 import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import type { ListRequest, ListResult, ReadResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
-import { readValues } from "../batching/read-values.ts";
-import type { ReadValuesModules } from "../batching/read-values.ts";
+import { readValues, type ReadValuesModules } from "../batching/read-values.ts";
 import type { Listings } from "./listings.ts";
 
 /** Limit on the value bytes in one page. A page always includes its first value. */

@@ -5,18 +5,15 @@ import { orderOf } from "../../core/listing/key-range.ts";
 import type { ListedMetadata } from "../../core/listing/listed-metadata.ts";
 import { agreedRecord } from "../../core/listing/listed-values.ts";
 import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
-import { replicaGroups } from "../../core/listing/replica-groups.ts";
-import type { ReplicaGroup } from "../../core/listing/replica-groups.ts";
+import { replicaGroups, type ReplicaGroup } from "../../core/listing/replica-groups.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { isLive, viewOf } from "../../core/version/view.ts";
-import type { RecordView } from "../../core/version/view.ts";
+import { isLive, viewOf, type RecordView } from "../../core/version/view.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { Hedging } from "../rounds/hedging.ts";
-import { ListGroup } from "./list-group.ts";
-import type { GroupPlan } from "./list-group.ts";
+import { ListGroup, type GroupPlan } from "./list-group.ts";
 import type { RoundModules } from "../rounds/round.ts";
 
 /** Longer than the hedging delay of reads, because a replica reads from each of its partitions for one page. */

@@ -2,13 +2,15 @@ import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
 import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
-import { partitionKeyOfSelection, remainingRange } from "../../core/listing/key-range.ts";
-import type { KeyRange } from "../../core/listing/key-range.ts";
+import {
+  partitionKeyOfSelection,
+  remainingRange,
+  type KeyRange,
+} from "../../core/listing/key-range.ts";
 import { ListedSizes } from "../../core/listing/listed-metadata.ts";
 import { partitionOfPartitionKey } from "../../core/record-key.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import type { SessionTokens } from "../../core/session/session-tokens.ts";
-import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import type { RecordView } from "../../core/version/view.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ListRequest, ListResult, QuorumFacts, ReadResult } from "../../ports/operations.ts";
@@ -16,10 +18,9 @@ import type { Admission, AdmissionModules } from "../admission/admission.ts";
 import { checkLease } from "../admission/lease-check.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Deadline } from "../rounds/deadline.ts";
-import { dependsOnConfig } from "../../core/layout/replica-set.ts";
+import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { bucketFor, quorumOf } from "../target.ts";
-import { list, listHedging } from "./list.ts";
-import type { ListModules } from "./list.ts";
+import { list, listHedging, type ListModules } from "./list.ts";
 
 /** Limit on listing pages built concurrently, since each needs much memory and many reads. */
 const LISTS_MAX = 16;

@@ -1,7 +1,6 @@
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Protocol } from "../protocol.ts";
-import { read } from "../rounds/quorum-read.ts";
-import type { ReadModules } from "../rounds/quorum-read.ts";
+import { read, type ReadModules } from "../rounds/quorum-read.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
 import { readForClient, readFrom } from "../sessions/client-read.ts";
 import { write } from "./write.ts";

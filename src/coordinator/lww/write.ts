@@ -1,17 +1,13 @@
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { writePlanOf } from "../protocol.ts";
-import type { ProtocolModules, WriteOperation } from "../protocol.ts";
+import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
 import { queryTimestamp } from "../rounds/query-timestamp.ts";
-import { assignPromptly, recordAbove } from "../rounds/assign-timestamp.ts";
-import type { WriteModules } from "../rounds/assign-timestamp.ts";
-import { checkConnected, replicate } from "../rounds/replicate.ts";
-import type { WritePlan, Written } from "../rounds/replicate.ts";
+import { assignPromptly, recordAbove, type WriteModules } from "../rounds/assign-timestamp.ts";
+import { checkConnected, replicate, type WritePlan, type Written } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 

@@ -1,20 +1,17 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import { partitionsMissed } from "../../core/changes/coverage.ts";
-import { without } from "../../core/changes/share.ts";
-import type { LogShare } from "../../core/changes/share.ts";
+import { without, type LogShare } from "../../core/changes/share.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { LOG_NAMES_MAX } from "../../core/messages/changes.ts";
+import { LOG_NAMES_MAX, type LogResponse } from "../../core/messages/changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
-import { keyOfRecordKey, recordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { keyOfRecordKey, recordKey, type RecordKey } from "../../core/record-key.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { countsIn, positionsAfter, requestLogs } from "../changes/read-logs.ts";
 import { snapshotStart } from "../changes/snapshot.ts";
 import { readRecords } from "./read-records.ts";
-import type { LogResponse } from "../../core/messages/changes.ts";
 
 /** A member that is skipped falls behind the others, and its keys are then sent a second time. */
 const STRAGGLER_MS = 1_000;

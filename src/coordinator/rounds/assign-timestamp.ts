@@ -1,19 +1,15 @@
-import { msOfTimestamp, timestampAfter } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { msOfTimestamp, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
-import { encodeRecord } from "../../core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
+import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
 import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { Dot } from "../../core/version/dot.ts";
 import { leaseOf } from "../../core/version/strong/lease.ts";
-import { ttlMsOf } from "../../core/version/version.ts";
+import { ttlMsOf, type Version } from "../../core/version/version.ts";
 import type { Ballot } from "../../core/version/strong/ballot.ts";
-import type { Version } from "../../core/version/version.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { StorageError } from "../../ports/storage.ts";
-import { writeFailure } from "./replicate.ts";
-import type { WritePlan } from "./replicate.ts";
+import { writeFailure, type WritePlan } from "./replicate.ts";
 import type { RoundModules } from "./round.ts";
 
 export interface WriteModules extends RoundModules {

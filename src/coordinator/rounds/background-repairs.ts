@@ -2,8 +2,7 @@ import { KvError } from "../../core/errors.ts";
 import { traceFields } from "../../core/trace-context.ts";
 import { Deadline } from "./deadline.ts";
 import type { RoundModules } from "./round.ts";
-import { writeBack } from "./write-back.ts";
-import type { WriteBack, WriteBackPlan } from "./write-back.ts";
+import { writeBack, type WriteBack, type WriteBackPlan } from "./write-back.ts";
 
 /** Runs read repairs that their reads do not wait for. Above the limit, they are skipped and left to later reads. */
 export class BackgroundRepairs {

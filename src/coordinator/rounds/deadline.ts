@@ -1,6 +1,5 @@
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
-import { spanNameOf } from "../../ports/tracing.ts";
-import type { Span } from "../../ports/tracing.ts";
+import { spanNameOf, type Span } from "../../ports/tracing.ts";
 
 /** One phase of an operation, for the log. */
 export interface Phase {

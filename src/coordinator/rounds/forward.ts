@@ -1,16 +1,17 @@
 import type { CausalContext } from "../../core/causal/causal-context.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { USUAL_W } from "../../core/messages/sequencer.ts";
-import type { SequencerResponse, SequencerRequest } from "../../core/messages/sequencer.ts";
+import {
+  USUAL_W,
+  type SequencerResponse,
+  type SequencerRequest,
+} from "../../core/messages/sequencer.ts";
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
 import type { WriteEffects } from "../../core/version/strong/update.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
-import { when, writeFailure } from "./replicate.ts";
-import type { WritePlan, Written } from "./replicate.ts";
-import { Round } from "./round.ts";
-import type { RoundEnd, RoundModules } from "./round.ts";
+import { when, writeFailure, type WritePlan, type Written } from "./replicate.ts";
+import { Round, type RoundEnd, type RoundModules } from "./round.ts";
 
 export interface ForwardModules extends RoundModules {
   readonly sequencers: Sequencers;

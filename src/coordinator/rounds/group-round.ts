@@ -4,10 +4,8 @@ import type { Instant, Timer } from "../../ports/clock.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { Deadline } from "./deadline.ts";
-import { ReplicaSelector } from "./replica-selector.ts";
-import type { ReplicaOrder, SentRequest } from "./replica-selector.ts";
-import { endOf } from "./round.ts";
-import type { Quorum, RoundEnd, RoundModules } from "./round.ts";
+import { ReplicaSelector, type ReplicaOrder, type SentRequest } from "./replica-selector.ts";
+import { endOf, type Quorum, type RoundEnd, type RoundModules } from "./round.ts";
 import { RoundMonitor } from "./round-monitor.ts";
 
 /** Subgroups that have ended wait for the others for at most this share of the remaining time. */

@@ -6,10 +6,8 @@ import type { ReadResponse } from "../../core/messages/response.ts";
 import type { Witness } from "../../core/quorum/query-quorum.ts";
 import { Tally } from "../../core/quorum/tally.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { replicate, writeFailure } from "./replicate.ts";
-import type { WritePlan, Written } from "./replicate.ts";
-import { Round } from "./round.ts";
-import type { RoundModules } from "./round.ts";
+import { replicate, writeFailure, type WritePlan, type Written } from "./replicate.ts";
+import { Round, type RoundModules } from "./round.ts";
 
 /**
  * Acknowledges a retry of a write that a replica has already merged, even if it has since been superseded. The record

@@ -4,10 +4,8 @@ import type { TimestampQueryResponse } from "../../core/messages/response.ts";
 import { queryQuorumMin, queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
 import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { QuorumSize } from "../../core/quorum/tally.ts";
-import { writeFailure } from "./replicate.ts";
-import type { WritePlan } from "./replicate.ts";
-import { Round } from "./round.ts";
-import type { RoundEnd, RoundModules } from "./round.ts";
+import { writeFailure, type WritePlan } from "./replicate.ts";
+import { Round, type RoundEnd, type RoundModules } from "./round.ts";
 
 /**
  * The timestamp query phase of a write, which queries replicas in the given order. No timestamp is assigned until a

@@ -7,10 +7,8 @@ import type { DigestResponse, ReadResponse } from "../../core/messages/response.
 import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { BackgroundRepairs } from "./background-repairs.ts";
-import { queryOrder, Round } from "./round.ts";
-import type { RoundEnd, RoundModules } from "./round.ts";
-import { writeBack } from "./write-back.ts";
-import type { WriteBackPlan } from "./write-back.ts";
+import { queryOrder, Round, type RoundEnd, type RoundModules } from "./round.ts";
+import { writeBack, type WriteBackPlan } from "./write-back.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 
 export interface ReadPlan extends WriteBackPlan {

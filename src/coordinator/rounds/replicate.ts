@@ -13,8 +13,7 @@ import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Deadline } from "./deadline.ts";
 import type { ReplicaFailure } from "./replica-selector.ts";
-import { Round } from "./round.ts";
-import type { RoundEnd, RoundModules } from "./round.ts";
+import { Round, type RoundEnd, type RoundModules } from "./round.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 
 export interface WritePlan {

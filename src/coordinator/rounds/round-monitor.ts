@@ -3,10 +3,8 @@ import type { ReplicaResponse } from "../../core/response.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { spanNameOf } from "../../ports/tracing.ts";
-import type { Span } from "../../ports/tracing.ts";
-import { TIMER_GRAIN_MS } from "./deadline.ts";
-import type { Deadline, Phase } from "./deadline.ts";
+import { spanNameOf, type Span } from "../../ports/tracing.ts";
+import { TIMER_GRAIN_MS, type Deadline, type Phase } from "./deadline.ts";
 import type { Hedging } from "./hedging.ts";
 import type { SentRequest } from "./replica-selector.ts";
 

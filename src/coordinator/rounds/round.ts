@@ -7,10 +7,13 @@ import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Purpose, Replicas } from "../../ports/replicas.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { Deadline } from "./deadline.ts";
-import { ReplicaSelector } from "./replica-selector.ts";
-import type { ReplicaOrder, SentRequest } from "./replica-selector.ts";
-import { RoundMonitor } from "./round-monitor.ts";
-import type { MonitorModules, RoundEnd, RoundName } from "./round-monitor.ts";
+import { ReplicaSelector, type ReplicaOrder, type SentRequest } from "./replica-selector.ts";
+import {
+  RoundMonitor,
+  type MonitorModules,
+  type RoundEnd,
+  type RoundName,
+} from "./round-monitor.ts";
 
 export type { RoundEnd };
 

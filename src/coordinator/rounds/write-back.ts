@@ -1,14 +1,12 @@
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { writeBackQuorumSize } from "../../core/quorum/read-quorum.ts";
-import type { ReadAction } from "../../core/quorum/read-quorum.ts";
+import { writeBackQuorumSize, type ReadAction } from "../../core/quorum/read-quorum.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Deadline } from "./deadline.ts";
-import { Round } from "./round.ts";
-import type { RoundModules } from "./round.ts";
+import { Round, type RoundModules } from "./round.ts";
 
 export interface WriteBackPlan {
   readonly key: RecordKey;

@@ -1,34 +1,32 @@
 import type { OnGroupResponse, OnResponse } from "../../core/response.ts";
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
-import type { Bucket, ReplicaSet } from "../../core/layout/replica-set.ts";
-import { USUAL_W } from "../../core/messages/sequencer.ts";
-import type { SequencerResponse, SequencerRequest } from "../../core/messages/sequencer.ts";
+import {
+  USUAL_W,
+  type SequencerResponse,
+  type SequencerRequest,
+} from "../../core/messages/sequencer.ts";
 import type { TurnRequest } from "../../core/messages/turn.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import { FEATURES } from "../../core/releases/features.ts";
-import { sleep } from "../../ports/clock.ts";
-import type { Instant } from "../../ports/clock.ts";
+import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
-import { OperationLog } from "../admission/operation-log.ts";
-import type { OperationLogOptions } from "../admission/operation-log.ts";
+import { OperationLog, type OperationLogOptions } from "../admission/operation-log.ts";
 import type { RunningOperations } from "../admission/running-operations.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { SiblingsSequencer } from "../siblings/siblings-sequencer.ts";
-import type { SiblingsSequencerModules } from "../siblings/siblings-sequencer.ts";
+import {
+  SiblingsSequencer,
+  type SiblingsSequencerModules,
+} from "../siblings/siblings-sequencer.ts";
 import { Combiner } from "../strong/combiner.ts";
 import { leaseKindFor } from "../strong/next-version.ts";
-import { Proposer } from "../strong/proposer.ts";
-import type { ProposerModules } from "../strong/proposer.ts";
-import { notSequenced } from "../key-sequencer.ts";
-import { dependsOnConfig } from "../../core/layout/replica-set.ts";
+import { Proposer, type ProposerModules } from "../strong/proposer.ts";
+import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
+import { dependsOnConfig, type Bucket, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { traceFields } from "../../core/trace-context.ts";
-import type { SequencerPlan } from "../key-sequencer.ts";
-import { WaitQueues } from "../waiting/wait-queues.ts";
-import type { WaitQueuesModules } from "../waiting/wait-queues.ts";
+import { WaitQueues, type WaitQueuesModules } from "../waiting/wait-queues.ts";
 import { KeyLocks } from "./key-locks.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { sequenceEach } from "./sequence-each.ts";

@@ -1,6 +1,5 @@
 import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
-import { gather } from "../../core/response.ts";
-import type { OnGroupResponse, OnResponse } from "../../core/response.ts";
+import { gather, type OnGroupResponse, type OnResponse } from "../../core/response.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";

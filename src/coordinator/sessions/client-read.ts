@@ -1,12 +1,10 @@
 import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { viewOf } from "../../core/version/view.ts";
-import type { RecordView } from "../../core/version/view.ts";
+import { viewOf, type RecordView } from "../../core/version/view.ts";
 import type { ReadResult } from "../../ports/operations.ts";
 import type { ProtocolModules, ReadOperation, ReadReply } from "../protocol.ts";
-import { read } from "../rounds/quorum-read.ts";
-import type { Read } from "../rounds/quorum-read.ts";
+import { read, type Read } from "../rounds/quorum-read.ts";
 import type { Target } from "../target.ts";
 import { KeySession } from "./key-session.ts";
 

@@ -1,12 +1,10 @@
 import { majority } from "../../core/buckets/bucket.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { SessionTokens } from "../../core/session/session-tokens.ts";
-import { fingerprintOf } from "../../core/session/session.ts";
-import type { Fingerprint, Session } from "../../core/session/session.ts";
+import { fingerprintOf, type Fingerprint, type Session } from "../../core/session/session.ts";
 import type { VersionIdentity } from "../../core/version/version.ts";
 import type { RecordView } from "../../core/version/view.ts";
-import { read } from "../rounds/quorum-read.ts";
-import type { Read, ReadModules, ReadPlan } from "../rounds/quorum-read.ts";
+import { read, type Read, type ReadModules, type ReadPlan } from "../rounds/quorum-read.ts";
 import type { Target } from "../target.ts";
 
 /** The client's session, applied to the key of one operation. */

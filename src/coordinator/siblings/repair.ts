@@ -1,8 +1,7 @@
 import { hasExpired, withoutExpired } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
-import { read } from "../rounds/quorum-read.ts";
-import type { ReadModules } from "../rounds/quorum-read.ts";
+import { read, type ReadModules } from "../rounds/quorum-read.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
 
 /** Repairs by reading with blocking read repair, then removes long-expired siblings from all replicas. */

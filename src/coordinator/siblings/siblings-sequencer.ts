@@ -1,5 +1,4 @@
-import { reasonText } from "../../core/response.ts";
-import type { ReplicaResponse, Refusal } from "../../core/response.ts";
+import { reasonText, type ReplicaResponse, type Refusal } from "../../core/response.ts";
 import { assert } from "../../core/assert.ts";
 import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
 import { timestampAfter } from "../../core/hlc.ts";
@@ -15,13 +14,16 @@ import {
 } from "../../core/version/siblings/successor.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
-import { notSequenced } from "../key-sequencer.ts";
-import type { SequencerPlan } from "../key-sequencer.ts";
+import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import type { Forwarded } from "../rounds/forward.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
 import { queryTimestamp } from "../rounds/query-timestamp.ts";
-import { beforeAssigning, assignTimestamp, versionOf } from "../rounds/assign-timestamp.ts";
-import type { WriteModules } from "../rounds/assign-timestamp.ts";
+import {
+  beforeAssigning,
+  assignTimestamp,
+  versionOf,
+  type WriteModules,
+} from "../rounds/assign-timestamp.ts";
 import { checkConnected, replicate } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
 import { ActorTrust } from "./actor-trust.ts";

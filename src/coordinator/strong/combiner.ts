@@ -3,10 +3,8 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { RECENT_MAX } from "../../core/version/recent-writes.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { notSequenced } from "../key-sequencer.ts";
-import type { SequencerPlan } from "../key-sequencer.ts";
-import { IncrementBatch } from "./increment-batch.ts";
-import type { IncrementModules, IncrementPlan } from "./increment-batch.ts";
+import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
+import { IncrementBatch, type IncrementModules, type IncrementPlan } from "./increment-batch.ts";
 import type { Proposer } from "./proposer.ts";
 import { WriteBatch } from "./write-batch.ts";
 

@@ -4,23 +4,28 @@ import type { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { encodeRecord } from "../../core/version/lww/lww-record.ts";
-import { findRecent } from "../../core/version/recent-writes.ts";
-import type { RecentWrites } from "../../core/version/recent-writes.ts";
+import { findRecent, type RecentWrites } from "../../core/version/recent-writes.ts";
 import { isMet } from "../../core/version/strong/condition.ts";
 import { contentOfCounter, counterOf, lookUp, sumOf } from "../../core/version/strong/counter.ts";
-import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
-import type { WindowLimits } from "../../core/version/strong/increment-window.ts";
+import { IncrementWindow, type WindowLimits } from "../../core/version/strong/increment-window.ts";
 import type { RegisterState, StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Increment } from "../../core/version/strong/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import { versionOf } from "../rounds/assign-timestamp.ts";
-import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
-import { incrementError } from "./increment-errors.ts";
-import type { Rejection } from "./increment-errors.ts";
-import { failureOf, markUnknown } from "./operation-batch.ts";
-import type { Applied, BatchMember, OperationBatch } from "./operation-batch.ts";
+import {
+  versionOf,
+  type AssignedTimestamp,
+  type WriteModules,
+} from "../rounds/assign-timestamp.ts";
+import { incrementError, type Rejection } from "./increment-errors.ts";
+import {
+  failureOf,
+  markUnknown,
+  type Applied,
+  type BatchMember,
+  type OperationBatch,
+} from "./operation-batch.ts";
 
 export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;

@@ -1,5 +1,4 @@
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Prepared } from "./prepared.ts";
 import type { Applied, OperationBatch } from "./operation-batch.ts";

@@ -1,5 +1,4 @@
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";

@@ -1,11 +1,8 @@
-import { timestampAfter } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { isExpiredEverywhere } from "../../core/version/gc-eligibility.ts";
-import { encodeRecord } from "../../core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
-import { timestampOfBallot } from "../../core/version/strong/ballot.ts";
-import type { Ballot } from "../../core/version/strong/ballot.ts";
+import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
+import { timestampOfBallot, type Ballot } from "../../core/version/strong/ballot.ts";
 
 /** The result of the prepare phase: a majority has promised this ballot and has accepted nothing newer than `held`. */
 export interface Prepared {

@@ -1,26 +1,31 @@
 import type { KvError } from "../../core/errors.ts";
-import { timestampAfter } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { VoteRequest } from "../../core/messages/request.ts";
 import { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
-import { ballotAfter, ballotOf, dotOfBallot, NO_BALLOT } from "../../core/version/strong/ballot.ts";
-import type { Ballot } from "../../core/version/strong/ballot.ts";
+import {
+  ballotAfter,
+  ballotOf,
+  dotOfBallot,
+  NO_BALLOT,
+  type Ballot,
+} from "../../core/version/strong/ballot.ts";
 import { withoutAged } from "../../core/version/strong/increment-window.ts";
 import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
 import { expiresInMs } from "../../core/version/strong/lease.ts";
-import { encodeStrong } from "../../core/version/strong/strong-record.ts";
-import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Version } from "../../core/version/version.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { awakeNow, sleep } from "../../ports/clock.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
-import { assignTimestamp } from "../rounds/assign-timestamp.ts";
-import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
+import {
+  assignTimestamp,
+  type AssignedTimestamp,
+  type WriteModules,
+} from "../rounds/assign-timestamp.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
-import { expiryOf, timestampOn, withoutCollectable } from "./prepared.ts";
-import type { Prepared } from "./prepared.ts";
+import { expiryOf, timestampOn, withoutCollectable, type Prepared } from "./prepared.ts";
 import type { IncrementModules } from "./increment-batch.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import type { VoteRounds } from "./vote-rounds.ts";

@@ -14,8 +14,7 @@ import type { WriteModules } from "../rounds/assign-timestamp.ts";
 import { checkConnected } from "../rounds/replicate.ts";
 import type { Prepared } from "./prepared.ts";
 import { queryRegister } from "./query-register.ts";
-import { Proposal } from "./proposal.ts";
-import type { Decided, ProposalModules } from "./proposal.ts";
+import { Proposal, type Decided, type ProposalModules } from "./proposal.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import { VoteRounds } from "./vote-rounds.ts";
 

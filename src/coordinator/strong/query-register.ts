@@ -4,8 +4,7 @@ import type { DigestResponse, ReadResponse } from "../../core/messages/response.
 import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Deadline } from "../rounds/deadline.ts";
-import { queryOrder, Round } from "../rounds/round.ts";
-import type { RoundEnd, RoundModules } from "../rounds/round.ts";
+import { queryOrder, Round, type RoundEnd, type RoundModules } from "../rounds/round.ts";
 
 export interface RegisterPlan {
   readonly key: RecordKey;

@@ -9,10 +9,8 @@ import type { Timestamps } from "../../ports/timestamps.ts";
 import type { ProtocolModules, ReadOperation, ReadReply } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import type { Target } from "../target.ts";
-import { confirmRegister } from "./confirm.ts";
-import type { RegisterRead, RegisterReadModules } from "./confirm.ts";
-import { queryRegister } from "./query-register.ts";
-import type { RegisterPlan } from "./query-register.ts";
+import { confirmRegister, type RegisterRead, type RegisterReadModules } from "./confirm.ts";
+import { queryRegister, type RegisterPlan } from "./query-register.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 
 /**

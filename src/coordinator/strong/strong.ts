@@ -1,8 +1,7 @@
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Protocol } from "../protocol.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
-import { confirmRegister } from "./confirm.ts";
-import type { RegisterReadModules } from "./confirm.ts";
+import { confirmRegister, type RegisterReadModules } from "./confirm.ts";
 import { read, readFrom } from "./read.ts";
 import { forwardPlanOf, write, writeResultOf } from "./write.ts";
 

@@ -8,16 +8,13 @@ import type { VoteRequest } from "../../core/messages/request.ts";
 import type { Vote } from "../../core/messages/vote.ts";
 import type { Verdict } from "../../core/quorum/tally.ts";
 import type { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
-import { responseAt } from "../../core/response.ts";
-import type { GroupResponse } from "../../core/response.ts";
+import { responseAt, type GroupResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { requestVote } from "../../ports/peer-handler.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { GroupRound } from "../rounds/group-round.ts";
-import type { Ended, SubgroupQuorum } from "../rounds/group-round.ts";
+import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { ReplicaFailure, ReplicaSelector } from "../rounds/replica-selector.ts";
-import { Round } from "../rounds/round.ts";
-import type { RoundEnd, RoundModules } from "../rounds/round.ts";
+import { Round, type RoundEnd, type RoundModules } from "../rounds/round.ts";
 
 /** A group has the earliest deadline of its keys. They are within this share of the first key's remaining time. */
 const DEADLINE_SPREAD_MAX = 1 / 16;

@@ -5,24 +5,35 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { encodeRecord } from "../../core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
-import { findRecent, hasEvicted, mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
-import type { KnownWrite } from "../../core/version/recent-writes.ts";
+import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
+import {
+  findRecent,
+  hasEvicted,
+  mergeRecent,
+  recentOf,
+  type KnownWrite,
+} from "../../core/version/recent-writes.ts";
 import { isMet } from "../../core/version/strong/condition.ts";
-import { encodeStrong } from "../../core/version/strong/strong-record.ts";
-import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteEffects } from "../../core/version/strong/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import { versionOf } from "../rounds/assign-timestamp.ts";
-import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
+import {
+  versionOf,
+  type AssignedTimestamp,
+  type WriteModules,
+} from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import type { Prepared } from "./prepared.ts";
 import { effectsOf, planOver } from "./next-version.ts";
-import { failureOf, markUnknown } from "./operation-batch.ts";
-import type { Applied, BatchMember, OperationBatch } from "./operation-batch.ts";
+import {
+  failureOf,
+  markUnknown,
+  type Applied,
+  type BatchMember,
+  type OperationBatch,
+} from "./operation-batch.ts";
 
 type Outcome =
   | {

@@ -6,10 +6,8 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { etagOf } from "../../core/version/etag.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { writePlanOf } from "../protocol.ts";
-import type { ProtocolModules, WriteOperation } from "../protocol.ts";
-import { forward } from "../rounds/forward.ts";
-import type { Ended, ForwardPlan } from "../rounds/forward.ts";
+import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
+import { forward, type Ended, type ForwardPlan } from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 

@@ -2,8 +2,7 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { TurnRequest } from "../../core/messages/turn.ts";
-import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import type { OnResponse } from "../../core/response.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { expiresInMs } from "../../core/version/strong/lease.ts";
@@ -11,8 +10,7 @@ import type { Version } from "../../core/version/version.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { WaitQueue } from "./wait-queue.ts";
-import type { KeyState } from "./wait-queue.ts";
+import { WaitQueue, type KeyState } from "./wait-queue.ts";
 
 /** Limit on the waiters in all queues of one node, and on the waiting writes that one node coordinates. */
 export const WAITERS_MAX = 10_000;

@@ -1,6 +1,6 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { recordKey } from "../../core/record-key.ts";
+import { recordKey, type RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Operations, ReadRequest, ReadResult } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -8,7 +8,6 @@ import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Watches } from "./watches.ts";
 import { KvError } from "../../core/errors.ts";
-import type { RecordKey } from "../../core/record-key.ts";
 import { Deadline } from "../rounds/deadline.ts";
 
 /** Polling interval. A node is not notified of a change if it is not a replica of the key, or missed the write. */

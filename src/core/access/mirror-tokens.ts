@@ -1,8 +1,7 @@
 import { parseFileJson } from "../encoding/file-json.ts";
 import { fieldsOf, textIn } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
-import { isBucketName } from "../ids.ts";
-import type { BucketName } from "../ids.ts";
+import { isBucketName, type BucketName } from "../ids.ts";
 
 /** A token for another site, and where it may be sent. */
 export interface MirrorToken {

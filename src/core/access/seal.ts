@@ -1,8 +1,7 @@
 import { assert } from "../assert.ts";
 import { base64url, concatBytes, fromBase64url, hex, utf8 } from "../encoding/bytes.ts";
 import { ByteWriter } from "../encoding/codec.ts";
-import { KvError } from "../errors.ts";
-import type { ErrorCode } from "../errors.ts";
+import { KvError, type ErrorCode } from "../errors.ts";
 import { equalMacs, Mac } from "../encoding/hash.ts";
 import { IDENTITY_BYTES } from "../ids.ts";
 

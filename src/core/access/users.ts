@@ -2,8 +2,7 @@ import { hex, utf8 } from "../encoding/bytes.ts";
 import { KvError, excerpt } from "../errors.ts";
 import { parseFileJson, withoutExcerpt } from "../encoding/file-json.ts";
 import { Mac } from "../encoding/hash.ts";
-import { isBucketName } from "../ids.ts";
-import type { BucketName, Key } from "../ids.ts";
+import { isBucketName, type BucketName, type Key } from "../ids.ts";
 
 /** What a user may do. Each role includes those before it. */
 export const ROLES = ["reader", "writer", "operator"] as const;

@@ -1,5 +1,10 @@
-import { majority, SIBLINGS_MAX, VALUE_BYTES_MAX } from "./bucket.ts";
-import type { BucketProperties, Mode } from "./bucket.ts";
+import {
+  majority,
+  SIBLINGS_MAX,
+  VALUE_BYTES_MAX,
+  type BucketProperties,
+  type Mode,
+} from "./bucket.ts";
 import { KvError, excerpt } from "../errors.ts";
 import { integer, oneOf } from "../config/option-values.ts";
 import { TTL_SECONDS_MAX } from "../version/version.ts";

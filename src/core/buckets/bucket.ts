@@ -1,6 +1,5 @@
 import { KvError } from "../errors.ts";
-import { parseBucketName } from "../ids.ts";
-import type { BucketName } from "../ids.ts";
+import { parseBucketName, type BucketName } from "../ids.ts";
 
 /** How versions of one key become one record; fixed when the bucket is created. */
 export type Mode = "lww" | "siblings" | "strong";

@@ -1,9 +1,12 @@
 import { DecodeError } from "../encoding/codec.ts";
-import { bodyBytesMax, Seal } from "../access/seal.ts";
-import type { SealOptions } from "../access/seal.ts";
+import { bodyBytesMax, Seal, type SealOptions } from "../access/seal.ts";
 import type { RecordKey } from "../record-key.ts";
-import { CONTEXT_ENTRY_BYTES, decodeContext, encodeContext } from "./causal-context.ts";
-import type { CausalContext } from "./causal-context.ts";
+import {
+  CONTEXT_ENTRY_BYTES,
+  decodeContext,
+  encodeContext,
+  type CausalContext,
+} from "./causal-context.ts";
 
 /** Maximum token length in characters, chosen to fit proxies' header limits together with all other headers. */
 const TOKEN_LENGTH_MAX = 4 * 1024;

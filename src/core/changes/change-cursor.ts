@@ -2,10 +2,8 @@ import { base64url, concatBytes, fromBase64url, utf8 } from "../encoding/bytes.t
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
 import { crc32, hash64 } from "../encoding/hash.ts";
 import { KvError } from "../errors.ts";
-import { isTimestamp } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
-import { IDENTITY_BYTES, isNodeId } from "../ids.ts";
-import type { BucketName, Key, NodeId } from "../ids.ts";
+import { isTimestamp, type HlcTimestamp } from "../hlc.ts";
+import { IDENTITY_BYTES, isNodeId, type BucketName, type Key, type NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import { tokenIdentityOf } from "../layout/finalisation.ts";
 import type { LogPosition } from "../messages/changes.ts";

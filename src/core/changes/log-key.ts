@@ -1,10 +1,8 @@
 import { allocateBytes, latin1Text, concatBytes } from "../encoding/bytes.ts";
 import { CHECKSUM_BYTES, isSound, writeChecksum } from "../encoding/checksum.ts";
 import { ByteWriter } from "../encoding/codec.ts";
-import { isBucketName } from "../ids.ts";
-import type { BucketName, Key } from "../ids.ts";
-import { parseRecordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
+import { isBucketName, type BucketName, type Key } from "../ids.ts";
+import { parseRecordKey, type RecordKey } from "../record-key.ts";
 
 /**
  * The storage keys of a replica's change log and expiry index:

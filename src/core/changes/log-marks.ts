@@ -1,5 +1,4 @@
-import { NO_TIMESTAMP } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 
 /** No log entry up to `number` has a timestamp above `timestamp`. */
 export type LogMark = readonly [number: number, timestamp: HlcTimestamp];

@@ -1,12 +1,16 @@
-import { addressText, parseAddress } from "../address.ts";
-import type { Address } from "../address.ts";
+import { addressText, parseAddress, type Address } from "../address.ts";
 import { KvError, excerpt } from "../errors.ts";
-import { parseClusterId, parseNodeId, parseZone } from "../ids.ts";
+import {
+  parseClusterId,
+  parseNodeId,
+  parseZone,
+  type ClusterId,
+  type NodeId,
+  type Zone,
+} from "../ids.ts";
 import { divideStorageMemory, STORAGE_MEMORY_BYTES } from "../limits/storage-memory.ts";
-import type { ClusterId, NodeId, Zone } from "../ids.ts";
 import { TRANSFER_LIMITS } from "../limits/transfer-limit.ts";
-import { flag, integer, nonEmpty, oneOf, orZero } from "./option-values.ts";
-import type { Limits } from "./option-values.ts";
+import { flag, integer, nonEmpty, oneOf, orZero, type Limits } from "./option-values.ts";
 import { parseHostNames, parseOrigins } from "../access/origins.ts";
 
 /** One entry of the static peer list. */

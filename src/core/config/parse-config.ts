@@ -1,7 +1,13 @@
-import { addressText } from "../address.ts";
-import { flagOf, NO_SECRET, OPTION_NAMES, OPTIONS, variableOf } from "./config.ts";
-import type { Address } from "../address.ts";
-import type { Config, OptionName } from "./config.ts";
+import { addressText, type Address } from "../address.ts";
+import {
+  flagOf,
+  NO_SECRET,
+  OPTION_NAMES,
+  OPTIONS,
+  variableOf,
+  type Config,
+  type OptionName,
+} from "./config.ts";
 import { KvError } from "../errors.ts";
 import { parseNodeId } from "../ids.ts";
 import { divideStorageMemory } from "../limits/storage-memory.ts";

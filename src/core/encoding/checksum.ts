@@ -1,5 +1,4 @@
-import { u32At } from "./codec.ts";
-import type { ByteWriter } from "./codec.ts";
+import { u32At, type ByteWriter } from "./codec.ts";
 import { crc32 } from "./hash.ts";
 
 /**

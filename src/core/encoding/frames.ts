@@ -1,6 +1,5 @@
 import { concatBytes, EMPTY_BYTES } from "./bytes.ts";
-import { DecodeError, u32At } from "./codec.ts";
-import type { ByteWriter } from "./codec.ts";
+import { DecodeError, u32At, type ByteWriter } from "./codec.ts";
 import { crc32 } from "./hash.ts";
 
 /**

@@ -5,15 +5,11 @@ import type { HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { ReadResponse } from "../messages/response.ts";
 import type { RecordKey } from "../record-key.ts";
-import type { Dot } from "../version/dot.ts";
 import { merge } from "../version/merge.ts";
-import { digestOf } from "../version/record.ts";
-import { readForecasts } from "./read-forecast.ts";
-import type { ReadForecast } from "./read-forecast.ts";
-import { dotsOf, recordFacts } from "./record-facts.ts";
-import type { RecordFacts } from "./record-facts.ts";
-import { dotText } from "../version/dot.ts";
-import type { KvRecord } from "../version/record.ts";
+import { digestOf, type KvRecord } from "../version/record.ts";
+import { readForecasts, type ReadForecast } from "./read-forecast.ts";
+import { dotsOf, recordFacts, type RecordFacts } from "./record-facts.ts";
+import { dotText, type Dot } from "../version/dot.ts";
 
 /** What each replica stores for a key, how the replicas compare, and what reads would return. */
 export interface Explanation {

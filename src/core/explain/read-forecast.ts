@@ -5,8 +5,7 @@ import type { NodeId } from "../ids.ts";
 import type { ReadResponse } from "../messages/response.ts";
 import { ReadQuorum, writeBackQuorumSize } from "../quorum/read-quorum.ts";
 import type { RecordKey } from "../record-key.ts";
-import { dotOf, dotText } from "../version/dot.ts";
-import type { Dot } from "../version/dot.ts";
+import { dotOf, dotText, type Dot } from "../version/dot.ts";
 import type { KvRecord } from "../version/record.ts";
 import { viewOf } from "../version/view.ts";
 

@@ -1,11 +1,9 @@
 import { hash64 } from "../encoding/hash.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { WriteId } from "../ids.ts";
-import { dotOf } from "../version/dot.ts";
-import type { Dot } from "../version/dot.ts";
+import { dotOf, type Dot } from "../version/dot.ts";
 import { RECENT_ENTRY_BYTES } from "../version/recent-writes.ts";
-import { digestOf } from "../version/record.ts";
-import type { KvRecord } from "../version/record.ts";
+import { digestOf, type KvRecord } from "../version/record.ts";
 import { isHidden } from "../version/view.ts";
 import type { Content, Version } from "../version/version.ts";
 

@@ -1,15 +1,12 @@
 import { changedBucket, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
-import { bucketNotFound, DEFAULT_BUCKET } from "../buckets/bucket.ts";
-import type { BucketProperties } from "../buckets/bucket.ts";
+import { bucketNotFound, DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
 import { KvError } from "../errors.ts";
-import { parseBucketName } from "../ids.ts";
+import { parseBucketName, type BucketName } from "../ids.ts";
 import { FEATURES } from "../releases/features.ts";
-import type { BucketName } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
-import { mirrorOf } from "../mirror/mirror.ts";
-import type { Mirror } from "../mirror/mirror.ts";
+import { mirrorOf, type Mirror } from "../mirror/mirror.ts";
 
 /** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;

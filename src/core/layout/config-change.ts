@@ -1,18 +1,33 @@
-import { parseNodeId } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
-import { transferLimitChange } from "../limits/transfer-limit.ts";
-import type { TransferLimitChange } from "../limits/transfer-limit.ts";
+import { parseNodeId, type NodeId } from "../ids.ts";
+import { transferLimitChange, type TransferLimitChange } from "../limits/transfer-limit.ts";
 import { FEATURES } from "../releases/features.ts";
-import { changedBuckets, parseBucketChange, withoutNames, changedMirror } from "./bucket-change.ts";
-import type { BucketChange, NamesChange, MirrorChange } from "./bucket-change.ts";
+import {
+  changedBuckets,
+  parseBucketChange,
+  withoutNames,
+  changedMirror,
+  type BucketChange,
+  type NamesChange,
+  type MirrorChange,
+} from "./bucket-change.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { propertiesJson } from "./config-json.ts";
-import { finalised, isFinal, notFinal, parseFinalisation } from "./finalisation.ts";
-import type { FinaliseChange } from "./finalisation.ts";
-import { changedMembers, memberJson, parseMember } from "./member-change.ts";
-import type { MemberChange } from "./member-change.ts";
-import { advanced, NO_PLAN, planned, planCancelled } from "./plan.ts";
-import type { PlanChange, CancelPlanChange } from "./plan.ts";
+import {
+  finalised,
+  isFinal,
+  notFinal,
+  parseFinalisation,
+  type FinaliseChange,
+} from "./finalisation.ts";
+import { changedMembers, memberJson, parseMember, type MemberChange } from "./member-change.ts";
+import {
+  advanced,
+  NO_PLAN,
+  planned,
+  planCancelled,
+  type PlanChange,
+  type CancelPlanChange,
+} from "./plan.ts";
 import { parsePlan, planJson } from "./plan-json.ts";
 import {
   changedVoters,
@@ -21,8 +36,8 @@ import {
   parseVoterChange,
   parseVoters,
   voterChangeJson,
+  type VoterChange,
 } from "./voters.ts";
-import type { VoterChange } from "./voters.ts";
 
 /** Changes that require majority voting, because release 0.2.0 does not support them. */
 type LaterChange = PlanChange | CancelPlanChange | VoterChange;

@@ -1,15 +1,13 @@
 import { isLeftOut, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
-import { DEFAULT_BUCKET } from "../buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
 import { KvError } from "../errors.ts";
-import type { BucketProperties } from "../buckets/bucket.ts";
 import { parseBucketName, parseNodeId } from "../ids.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { addressText } from "../address.ts";
 import { isTransferLimit } from "../limits/transfer-limit.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { parseFinalisation } from "./finalisation.ts";
-import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
-import type { Member, Transfer } from "./layout.ts";
+import { FIRST_EPOCH_NUMBER, Layout, type Member, type Transfer } from "./layout.ts";
 import { memberJson, parseMember } from "./member-change.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import type { KeptOrders } from "./preference-lists.ts";

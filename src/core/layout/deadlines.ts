@@ -1,7 +1,6 @@
 import type { Zone } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { leastOf } from "./fair-shares.ts";
-import type { Weighted } from "./fair-shares.ts";
+import { leastOf, type Weighted } from "./fair-shares.ts";
 
 /**
  * Look-ahead for weighted placement. A member whose fair share is all partitions at some N must appear within the first

@@ -1,8 +1,7 @@
 import type { TokenIdentity } from "../access/seal.ts";
 import { hex } from "../encoding/bytes.ts";
 import { KvError } from "../errors.ts";
-import { FEATURES, FORMAT_RELEASE } from "../releases/features.ts";
-import type { Feature } from "../releases/features.ts";
+import { FEATURES, FORMAT_RELEASE, type Feature } from "../releases/features.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { isEarlier, isRelease, withoutPatch } from "../releases/release.ts";
 import type { ClusterConfig, Finalisation } from "./cluster-config.ts";

@@ -4,10 +4,14 @@ import type { Address } from "../address.ts";
 import { hash32 } from "../encoding/hash.ts";
 import type { NodeId, Zone } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { byId, keptOrders, NOTHING_KEPT, PreferenceLists } from "./preference-lists.ts";
-import type { KeptOrders } from "./preference-lists.ts";
-import { movingReplicaSet, replicaSet } from "./replica-set.ts";
-import type { Bucket, ReplicaSet } from "./replica-set.ts";
+import {
+  byId,
+  keptOrders,
+  NOTHING_KEPT,
+  PreferenceLists,
+  type KeptOrders,
+} from "./preference-lists.ts";
+import { movingReplicaSet, replicaSet, type Bucket, type ReplicaSet } from "./replica-set.ts";
 
 export interface Member {
   readonly id: NodeId;

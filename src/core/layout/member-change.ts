@@ -1,11 +1,9 @@
 import { parseAddress, addressText } from "../address.ts";
 import { KvError } from "../errors.ts";
-import { parseNodeId, parseZone } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
+import { parseNodeId, parseZone, type NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { notFinal } from "./finalisation.ts";
-import { Layout } from "./layout.ts";
-import type { Member, Transfer } from "./layout.ts";
+import { Layout, type Member, type Transfer } from "./layout.ts";
 
 /** Members are limited because each keeps a connection to every other one, with several heartbeats a second. */
 export const MEMBERS_MAX = 64;

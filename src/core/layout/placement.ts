@@ -4,10 +4,8 @@ import { hash32 } from "../encoding/hash.ts";
 import type { NodeId } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 import { Deadlines } from "./deadlines.ts";
-import { fairShares, hasWeights, leastOf, mostOf } from "./fair-shares.ts";
-import type { Weighted } from "./fair-shares.ts";
-import { balanceLoad } from "./load-balancing.ts";
-import type { Place } from "./load-balancing.ts";
+import { fairShares, hasWeights, leastOf, mostOf, type Weighted } from "./fair-shares.ts";
+import { balanceLoad, type Place } from "./load-balancing.ts";
 
 interface Placeable extends Weighted {
   readonly id: NodeId;

@@ -1,9 +1,7 @@
 import { fieldsOf } from "../encoding/json-fields.ts";
-import { parseBucketName, parseNodeId, parseZone } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
+import { parseBucketName, parseNodeId, parseZone, type NodeId } from "../ids.ts";
 import { memberJson, parseMember, parseWeight } from "./member-change.ts";
-import { NO_PLAN } from "./plan.ts";
-import type { Adjustment, PlanChange } from "./plan.ts";
+import { NO_PLAN, type Adjustment, type PlanChange } from "./plan.ts";
 import type { WantedSizes } from "./quorum-resize.ts";
 
 const REPLICAS_MAX = 999;

@@ -12,13 +12,11 @@ import {
   memberNotFound,
   refusedMembers,
   withLayout,
+  type AdvanceChange,
 } from "./member-change.ts";
-import type { AdvanceChange } from "./member-change.ts";
-import { NOTHING_KEPT } from "./preference-lists.ts";
-import type { SizeChange } from "./preference-lists.ts";
+import { NOTHING_KEPT, type SizeChange } from "./preference-lists.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
-import { sizesAfter } from "./quorum-resize.ts";
-import type { WantedSizes } from "./quorum-resize.ts";
+import { sizesAfter, type WantedSizes } from "./quorum-resize.ts";
 import { withGone } from "./voters.ts";
 
 /** From this many members on the bucket `default` has three replicas, unless an operator chose otherwise. */

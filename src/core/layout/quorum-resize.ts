@@ -1,8 +1,7 @@
 import { majority } from "../buckets/bucket.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
-import { parseBucketName } from "../ids.ts";
-import type { BucketName } from "../ids.ts";
+import { parseBucketName, type BucketName } from "../ids.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 
 /** N is required. R and W are derived from it unless given. */

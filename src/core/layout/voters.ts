@@ -1,13 +1,10 @@
-import { addressText, parseAddress } from "../address.ts";
-import type { Address } from "../address.ts";
+import { addressText, parseAddress, type Address } from "../address.ts";
 import { majority } from "../buckets/bucket.ts";
 import { fieldsOf, textIn } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
-import { parseNodeId } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
+import { parseNodeId, type NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
-import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
-import type { Member } from "./layout.ts";
+import { FIRST_EPOCH_NUMBER, Layout, type Member } from "./layout.ts";
 
 /** Limit on the recorded data directories of removed members. The oldest are evicted. */
 const GONE_MAX = 4_096;

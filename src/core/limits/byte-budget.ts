@@ -1,5 +1,4 @@
-import { TenantShares } from "./tenant-shares.ts";
-import type { Tenant } from "./tenant-shares.ts";
+import { TenantShares, type Tenant } from "./tenant-shares.ts";
 
 interface Waiting {
   readonly bytes: number;

@@ -1,8 +1,6 @@
 import { concatBytes, utf8 } from "../encoding/bytes.ts";
-import { KEY_BYTES_MAX } from "../ids.ts";
-import type { BucketName, Key } from "../ids.ts";
-import { Seal } from "../access/seal.ts";
-import type { SealOptions } from "../access/seal.ts";
+import { KEY_BYTES_MAX, type BucketName, type Key } from "../ids.ts";
+import { Seal, type SealOptions } from "../access/seal.ts";
 
 /** What a listing covers. */
 export interface Listing {

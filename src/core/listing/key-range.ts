@@ -6,10 +6,8 @@ import {
   equalBytes,
   EMPTY_BYTES,
 } from "../encoding/bytes.ts";
-import { KEY_BYTES_MAX } from "../ids.ts";
-import type { Key } from "../ids.ts";
-import { recordKeyIn } from "../record-key.ts";
-import type { PlacedBucket } from "../record-key.ts";
+import { KEY_BYTES_MAX, type Key } from "../ids.ts";
+import { recordKeyIn, type PlacedBucket } from "../record-key.ts";
 
 /** Keys of one bucket. "After", "before" and "through" always refer to the order in which they are listed. */
 export interface KeyRange extends PlacedBucket {

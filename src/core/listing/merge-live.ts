@@ -1,8 +1,7 @@
 import { compareBytes, latin1Text } from "../encoding/bytes.ts";
 import type { Key } from "../ids.ts";
 import type { KeyOrder } from "./key-range.ts";
-import { LIST_ENTRIES_MAX, mergePages } from "./merge-pages.ts";
-import type { MergedPages, OrderedPage } from "./merge-pages.ts";
+import { LIST_ENTRIES_MAX, mergePages, type MergedPages, type OrderedPage } from "./merge-pages.ts";
 
 export interface MergedLive<T> extends MergedPages<T> {
   /** Keys that only some replicas list as live. The others may be missing the key, or may have a tombstone for it. */

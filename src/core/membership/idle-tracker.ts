@@ -1,6 +1,5 @@
 import type { NodeId } from "../ids.ts";
-import { isSameState } from "../messages/heartbeat.ts";
-import type { HeartbeatResponse } from "../messages/heartbeat.ts";
+import { isSameState, type HeartbeatResponse } from "../messages/heartbeat.ts";
 
 /** In idle mode, a node sends all of its peers together half as many heartbeats as it normally sends to one. */
 const PAUSES_PER_PEER = 2;

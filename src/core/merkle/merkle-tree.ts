@@ -1,5 +1,4 @@
-import { DecodeError } from "../encoding/codec.ts";
-import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
+import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import { hash32 } from "../encoding/hash.ts";
 import type { RecordKey } from "../record-key.ts";
 

@@ -1,6 +1,12 @@
 import { allocateBytes, concatBytes } from "../encoding/bytes.ts";
-import { parseRecordKey, recordKeyIn, recordKeyPrefix, bucketNameEnd } from "../record-key.ts";
-import type { RecordKey, PlacedBucket } from "../record-key.ts";
+import {
+  parseRecordKey,
+  recordKeyIn,
+  recordKeyPrefix,
+  bucketNameEnd,
+  type RecordKey,
+  type PlacedBucket,
+} from "../record-key.ts";
 import type { Segment } from "./merkle-tree.ts";
 
 const KIND_INDEX = 0x69;

@@ -1,14 +1,10 @@
 import { copyBytes } from "../encoding/bytes.ts";
-import { DecodeError } from "../encoding/codec.ts";
-import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
+import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { isBucketName, KEY_BYTES_MAX } from "../ids.ts";
-import type { Key } from "../ids.ts";
+import { isBucketName, KEY_BYTES_MAX, type Key } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { recordKey } from "../record-key.ts";
-import type { PlacedBucket } from "../record-key.ts";
-import { recordOf } from "../version/record.ts";
-import type { KvRecord } from "../version/record.ts";
+import { recordKey, type PlacedBucket } from "../record-key.ts";
+import { recordOf, type KvRecord } from "../version/record.ts";
 import { readPartitionSegments } from "./list.ts";
 
 /** A position in the change log of one data directory. */

@@ -1,16 +1,13 @@
 import type { ReplicaResponse, Failure } from "../response.ts";
 import { utf8 } from "../encoding/bytes.ts";
-import { ByteReader, DecodeError } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
+import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import { KvError } from "../errors.ts";
 import { crc32 } from "../encoding/hash.ts";
-import { changeJson, parseChange } from "../layout/config-change.ts";
-import type { ConfigChange } from "../layout/config-change.ts";
+import { changeJson, parseChange, type ConfigChange } from "../layout/config-change.ts";
 import { clusterConfigJson, parseClusterConfig } from "../layout/config-json.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Layout } from "../layout/layout.ts";
-import { parseVote, parseVoteRequest } from "./config-vote.ts";
-import type { ConfigVote, VoteRequest } from "./config-vote.ts";
+import { parseVote, parseVoteRequest, type ConfigVote, type VoteRequest } from "./config-vote.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 
 /** Requests between members about the cluster configuration. All except votes return a configuration. */

@@ -1,6 +1,5 @@
 import { fieldsOf, textIn } from "../encoding/json-fields.ts";
-import { isNodeId } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
+import { isNodeId, type NodeId } from "../ids.ts";
 
 /**
  * The Paxos ballot of one attempt to decide the next cluster configuration. It is unique because `run` distinguishes

@@ -1,8 +1,7 @@
 import { utf8, utf8Text } from "../encoding/bytes.ts";
 import { DecodeError } from "../encoding/codec.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
-import { isErrorCode, KvError } from "../errors.ts";
-import type { ErrorData } from "../errors.ts";
+import { isErrorCode, KvError, type ErrorData } from "../errors.ts";
 
 /** Encodes an error for the peer that relays it to a client. `reason` is not part of the peer wire format. */
 export function errorBytes({ code, message, data }: KvError): Uint8Array {

@@ -1,8 +1,6 @@
-import { ByteReader, DecodeError } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
+import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { isNodeId } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
+import { isNodeId, type NodeId } from "../ids.ts";
 
 /**
  * Identifies a node's data directory and its progress. A node that reports less progress than its peers have recorded

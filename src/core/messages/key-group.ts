@@ -1,13 +1,10 @@
 import type { Durability } from "../buckets/bucket.ts";
 import { copyBytes } from "../encoding/bytes.ts";
-import { ByteReader, DecodeError } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
+import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import { BATCH_ITEMS_MAX } from "../limits/batch-limits.ts";
-import { parseRecordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
+import { parseRecordKey, type RecordKey } from "../record-key.ts";
 import type { GroupResponse, ReplicaResponse } from "../response.ts";
-import { recordOf } from "../version/record.ts";
-import type { KvRecord } from "../version/record.ts";
+import { recordOf, type KvRecord } from "../version/record.ts";
 import type { WriteIdHash } from "../version/write-identity.ts";
 import {
   decodeDigestResponse,
@@ -17,8 +14,9 @@ import {
   encodeFailure,
   encodeReadResponse,
   RESPONSE_OK,
+  type DigestResponse,
+  type ReadResponse,
 } from "./response.ts";
-import type { DigestResponse, ReadResponse } from "./response.ts";
 
 export interface TimestampQuery {
   readonly key: RecordKey;

@@ -1,19 +1,13 @@
 import { PARTITION_SEGMENTS_MAX } from "../partition-key.ts";
 import { copyBytes, EMPTY_BYTES } from "../encoding/bytes.ts";
-import { DecodeError } from "../encoding/codec.ts";
-import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
+import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { isBucketName, KEY_BYTES_MAX } from "../ids.ts";
-import type { Key } from "../ids.ts";
+import { isBucketName, KEY_BYTES_MAX, type Key } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { isWithin, orderOf } from "../listing/key-range.ts";
-import type { KeyRange } from "../listing/key-range.ts";
-import { LIST_ENTRIES_MAX } from "../listing/merge-pages.ts";
-import type { OrderedPage, PageEntry } from "../listing/merge-pages.ts";
-import { partitionOfRecordKey, recordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
-import { recordOf } from "../version/record.ts";
-import type { KvRecord } from "../version/record.ts";
+import { isWithin, orderOf, type KeyRange } from "../listing/key-range.ts";
+import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/merge-pages.ts";
+import { partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
+import { recordOf, type KvRecord } from "../version/record.ts";
 
 /** Requests a replica's records for a key range in some of its partitions. */
 export interface ListRequest {

@@ -1,7 +1,5 @@
-import { DecodeError } from "../encoding/codec.ts";
-import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
-import { isNodeId } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
+import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
+import { isNodeId, type NodeId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
 

@@ -1,8 +1,6 @@
 import { copyBytes } from "../encoding/bytes.ts";
-import { DecodeError } from "../encoding/codec.ts";
-import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
-import { isNodeId } from "../ids.ts";
-import type { NodeId } from "../ids.ts";
+import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
+import { isNodeId, type NodeId } from "../ids.ts";
 
 /**
  * A node's status report for operators, as UTF-8 JSON. Nodes only relay it, so fields added by later releases pass

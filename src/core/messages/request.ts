@@ -1,35 +1,31 @@
 import type { Durability } from "../buckets/bucket.ts";
 import type { ConvergenceAction } from "../convergence.ts";
 import { copyBytes } from "../encoding/bytes.ts";
-import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
-import { isBucketName, KEY_BYTES_MAX } from "../ids.ts";
-import type { BucketName } from "../ids.ts";
+import { ByteReader, DecodeError, NewerFormatError, type ByteWriter } from "../encoding/codec.ts";
+import { isBucketName, KEY_BYTES_MAX, type BucketName } from "../ids.ts";
 import type { WritePurpose } from "../limits/free-space.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Epoch } from "../layout/layout.ts";
 import type { RecordKey } from "../record-key.ts";
-import { TRACE_STATE_BYTES_MAX } from "../trace-context.ts";
-import type { TraceContext } from "../trace-context.ts";
-import { readBallot, writeBallot } from "../version/strong/ballot.ts";
-import type { Ballot } from "../version/strong/ballot.ts";
-import { RECORD_OVERHEAD_BYTES_MAX, recordOf } from "../version/record.ts";
-import type { KvRecord } from "../version/record.ts";
+import { TRACE_STATE_BYTES_MAX, type TraceContext } from "../trace-context.ts";
+import { readBallot, writeBallot, type Ballot } from "../version/strong/ballot.ts";
+import { RECORD_OVERHEAD_BYTES_MAX, recordOf, type KvRecord } from "../version/record.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { WriteIdHash } from "../version/write-identity.ts";
-import { decodeLogRequest, encodeLogRequest } from "./changes.ts";
-import type { LogRequest } from "./changes.ts";
+import { decodeLogRequest, encodeLogRequest, type LogRequest } from "./changes.ts";
 import {
   decodeConfigRequest,
   encodeConfigRequest,
   readSealed,
   writeSealed,
+  type ConfigRequest,
 } from "./cluster-config.ts";
-import type { ConfigRequest } from "./cluster-config.ts";
-import { decodeCoordinatorHeartbeat, encodeCoordinatorHeartbeat } from "./coordinator-heartbeat.ts";
-import type { CoordinatorHeartbeatMessage } from "./coordinator-heartbeat.ts";
-import { decodeHeartbeat, encodeHeartbeat } from "./heartbeat.ts";
-import type { Heartbeat } from "./heartbeat.ts";
+import {
+  decodeCoordinatorHeartbeat,
+  encodeCoordinatorHeartbeat,
+  type CoordinatorHeartbeatMessage,
+} from "./coordinator-heartbeat.ts";
+import { decodeHeartbeat, encodeHeartbeat, type Heartbeat } from "./heartbeat.ts";
 import {
   decodeEach,
   decodeGroupKeys,
@@ -40,22 +36,25 @@ import {
   encodeKey,
   encodeSized,
   ID_HASH_BYTES,
+  type GroupRequest,
 } from "./key-group.ts";
-import type { GroupRequest } from "./key-group.ts";
-import { decodeList, encodeList, selectionOf } from "./list.ts";
-import type { ListRequest, ListSelection } from "./list.ts";
-import { decodeSequencerRequest, encodeSequencerRequest } from "./sequencer.ts";
-import type { SequencerRequest } from "./sequencer.ts";
-import { decodeMissed, encodeMissed } from "./missed-writes.ts";
-import type { MissedWrites } from "./missed-writes.ts";
-import { decodePeerReport, encodePeerReport } from "./report.ts";
-import type { PeerReportMessage } from "./report.ts";
-import { decodeScan, encodeScan } from "./scan.ts";
-import type { ScanRequest } from "./scan.ts";
-import { decodeTreeRequest, encodeTreeRequest } from "./tree.ts";
-import type { TreeRequest } from "./tree.ts";
-import { decodeTurnRequest, encodeTurnRequest } from "./turn.ts";
-import type { TurnRequest } from "./turn.ts";
+import {
+  decodeList,
+  encodeList,
+  selectionOf,
+  type ListRequest,
+  type ListSelection,
+} from "./list.ts";
+import {
+  decodeSequencerRequest,
+  encodeSequencerRequest,
+  type SequencerRequest,
+} from "./sequencer.ts";
+import { decodeMissed, encodeMissed, type MissedWrites } from "./missed-writes.ts";
+import { decodePeerReport, encodePeerReport, type PeerReportMessage } from "./report.ts";
+import { decodeScan, encodeScan, type ScanRequest } from "./scan.ts";
+import { decodeTreeRequest, encodeTreeRequest, type TreeRequest } from "./tree.ts";
+import { decodeTurnRequest, encodeTurnRequest, type TurnRequest } from "./turn.ts";
 
 /** A request from a coordinator to a replica. */
 export type ReplicaRequest =

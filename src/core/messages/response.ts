@@ -1,28 +1,22 @@
-import { DOUBTS, REFUSALS } from "../response.ts";
-import type { ReplicaResponse, Failure } from "../response.ts";
+import { DOUBTS, REFUSALS, type ReplicaResponse, type Failure } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
-import { decodeContext, encodeContext } from "../causal/causal-context.ts";
-import type { CausalContext } from "../causal/causal-context.ts";
-import { ByteReader, DecodeError } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
+import { decodeContext, encodeContext, type CausalContext } from "../causal/causal-context.ts";
+import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";
-import { recordOf } from "../version/record.ts";
-import type { Digest, KvRecord } from "../version/record.ts";
+import { recordOf, type Digest, type KvRecord } from "../version/record.ts";
 import type { KnownWrite, RecentWrites } from "../version/recent-writes.ts";
-import { decodeLogPage, encodeLogPage } from "./changes.ts";
-import type { LogResponse, LogRequest } from "./changes.ts";
-import { decodeConfigResponse } from "./cluster-config.ts";
-import type { ConfigResponse } from "./cluster-config.ts";
-import { decodeListPage, encodeListPage } from "./list.ts";
-import type { ListResponse, ListRequest } from "./list.ts";
-import { decodeSequencerResult, encodeSequencerResult } from "./sequencer.ts";
-import type { SequencerResponse } from "./sequencer.ts";
+import { decodeLogPage, encodeLogPage, type LogResponse, type LogRequest } from "./changes.ts";
+import { decodeConfigResponse, type ConfigResponse } from "./cluster-config.ts";
+import { decodeListPage, encodeListPage, type ListResponse, type ListRequest } from "./list.ts";
+import {
+  decodeSequencerResult,
+  encodeSequencerResult,
+  type SequencerResponse,
+} from "./sequencer.ts";
 import type { Report } from "./report.ts";
-import { decodeScanned, encodeScanned } from "./scan.ts";
-import type { ScanResponse } from "./scan.ts";
-import { decodeVote, encodeVote } from "./vote.ts";
-import type { Vote } from "./vote.ts";
+import { decodeScanned, encodeScanned, type ScanResponse } from "./scan.ts";
+import { decodeVote, encodeVote, type Vote } from "./vote.ts";
 
 /** A replica's record of a key, and its clock for checking expiry. */
 export interface ReadResponse {

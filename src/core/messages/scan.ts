@@ -1,13 +1,9 @@
 import { copyBytes, EMPTY_BYTES } from "../encoding/bytes.ts";
-import { ByteWriter, DecodeError } from "../encoding/codec.ts";
-import type { ByteReader } from "../encoding/codec.ts";
+import { ByteWriter, DecodeError, type ByteReader } from "../encoding/codec.ts";
 import { digestOfBytes } from "../encoding/hash.ts";
-import { isBucketName } from "../ids.ts";
-import type { BucketName } from "../ids.ts";
-import { parseRecordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
-import { recordOf } from "../version/record.ts";
-import type { KvRecord } from "../version/record.ts";
+import { isBucketName, type BucketName } from "../ids.ts";
+import { parseRecordKey, type RecordKey } from "../record-key.ts";
+import { recordOf, type KvRecord } from "../version/record.ts";
 
 /** Requests the records of one partition in key order, starting after the key `after`. */
 export interface ScanRequest {

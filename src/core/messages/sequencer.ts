@@ -1,23 +1,23 @@
 import type { ReplicaResponse, Failure } from "../response.ts";
 import type { Durability } from "../buckets/bucket.ts";
 import { copyBytes, EMPTY_BYTES, utf8 } from "../encoding/bytes.ts";
-import { CONTEXT_ENTRY_BYTES, decodeContext, encodeContext } from "../causal/causal-context.ts";
-import type { CausalContext } from "../causal/causal-context.ts";
+import {
+  CONTEXT_ENTRY_BYTES,
+  decodeContext,
+  encodeContext,
+  type CausalContext,
+} from "../causal/causal-context.ts";
 import { CHECKSUM_BYTES, isSound, writeChecksum } from "../encoding/checksum.ts";
-import { ByteReader, DecodeError } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
+import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { KvError } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { WriteId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
-import { isRepair, REPAIR } from "../version/strong/condition.ts";
-import type { Condition } from "../version/strong/condition.ts";
+import { isRepair, REPAIR, type Condition } from "../version/strong/condition.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { Update, WriteEffects } from "../version/strong/update.ts";
-import { ttlMsOf } from "../version/version.ts";
-import type { Content } from "../version/version.ts";
-import { writeIdentity } from "../version/write-identity.ts";
-import type { WriteIdentity } from "../version/write-identity.ts";
+import { ttlMsOf, type Content } from "../version/version.ts";
+import { writeIdentity, type WriteIdentity } from "../version/write-identity.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 import { lastRegister } from "./vote.ts";
 

@@ -1,11 +1,8 @@
 import { copyBytes, copyUnpooled, EMPTY_BYTES } from "../encoding/bytes.ts";
-import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
+import { ByteReader, DecodeError, NewerFormatError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { isBucketName, isNodeId } from "../ids.ts";
-import type { BucketName, NodeId } from "../ids.ts";
-import { MerkleTree, SLOT_COUNT } from "../merkle/merkle-tree.ts";
-import type { Segment } from "../merkle/merkle-tree.ts";
+import { isBucketName, isNodeId, type BucketName, type NodeId } from "../ids.ts";
+import { MerkleTree, SLOT_COUNT, type Segment } from "../merkle/merkle-tree.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { ReplicaResponse } from "../response.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";

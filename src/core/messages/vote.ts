@@ -1,10 +1,8 @@
 import type { ReplicaResponse, Failure } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
-import { ByteReader } from "../encoding/codec.ts";
-import type { ByteWriter } from "../encoding/codec.ts";
+import { ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
-import { readBallot, writeBallot } from "../version/strong/ballot.ts";
-import type { Ballot } from "../version/strong/ballot.ts";
+import { readBallot, writeBallot, type Ballot } from "../version/strong/ballot.ts";
 import { recordOf } from "../version/record.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import { asRegister } from "../version/strong/strong.ts";

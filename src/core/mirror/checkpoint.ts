@@ -1,5 +1,4 @@
-import { NO_TIMESTAMP } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { Mirror } from "./mirror.ts";
 
 /** A mirror's progress within one epoch. It is stored after its data, so a worker may resume from any checkpoint. */

@@ -1,14 +1,12 @@
 import { compareBytes, EMPTY_BYTES, equalBytes, latin1Text } from "../encoding/bytes.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { Key } from "../ids.ts";
-import { keyOfRecordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
+import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { encodeRecord } from "../version/lww/lww-record.ts";
 import { merge } from "../version/merge.ts";
 import { mergeLww } from "../version/lww/lww.ts";
 import type { KvRecord } from "../version/record.ts";
-import { isExpired } from "../version/version.ts";
-import type { Version } from "../version/version.ts";
+import { isExpired, type Version } from "../version/version.ts";
 import type { KeyedRecord } from "./site-messages.ts";
 import type { CollectedDeletes } from "./mirror.ts";
 

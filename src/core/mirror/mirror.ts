@@ -1,9 +1,7 @@
-import { KvError } from "../errors.ts";
-import type { Outcome } from "../errors.ts";
+import { KvError, type Outcome } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { BucketName } from "../ids.ts";
-import { bucketOfRecordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
+import { bucketOfRecordKey, type RecordKey } from "../record-key.ts";
 
 export type MirrorRole = "source" | "target" | "two-way";
 

@@ -1,8 +1,13 @@
-import { NO_TIMESTAMP } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { Checkpoint } from "./checkpoint.ts";
-import { isReceiving, isSending, isWritable } from "./mirror.ts";
-import type { InboundFence, Mirror, MirrorPhase } from "./mirror.ts";
+import {
+  isReceiving,
+  isSending,
+  isWritable,
+  type InboundFence,
+  type Mirror,
+  type MirrorPhase,
+} from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
 
 // The state machine of one site. Each site changes only its own state, in response to an operator or to the peer's.

@@ -1,6 +1,5 @@
 import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
-import { dependsOnConfig } from "../layout/replica-set.ts";
-import type { ReplicaSet } from "../layout/replica-set.ts";
+import { dependsOnConfig, type ReplicaSet } from "../layout/replica-set.ts";
 
 /** Members that are fully or partly unavailable, grouped by what they cannot do. */
 export interface Absent {

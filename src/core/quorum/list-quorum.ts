@@ -1,10 +1,8 @@
 import type { ReplicaResponse } from "../response.ts";
-import { NO_TIMESTAMP } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { ListResponse } from "../messages/list.ts";
-import { Tally } from "./tally.ts";
-import type { QuorumSize, Verdict } from "./tally.ts";
+import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
 /** Collects pages from R replicas of the same partitions. */
 export class ListQuorum {

@@ -1,15 +1,12 @@
 import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
-import { joinContexts, NOTHING_SEEN } from "../causal/causal-context.ts";
-import type { CausalContext } from "../causal/causal-context.ts";
-import { NO_TIMESTAMP } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { joinContexts, NOTHING_SEEN, type CausalContext } from "../causal/causal-context.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { TimestampQueryResponse } from "../messages/response.ts";
 import { EMPTY_BYTES } from "../encoding/bytes.ts";
 import type { KnownWrite, RecentWrites } from "../version/recent-writes.ts";
-import { Tally } from "./tally.ts";
-import type { QuorumSize, Verdict } from "./tally.ts";
+import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
 /** A replica that has already merged the write that is being attempted. */
 export interface Witness {

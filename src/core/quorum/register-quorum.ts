@@ -1,13 +1,10 @@
 import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
-import { NO_TIMESTAMP } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { DigestResponse, ReadResponse } from "../messages/response.ts";
-import { digestOf } from "../version/record.ts";
-import type { Digest, KvRecord } from "../version/record.ts";
-import { Tally } from "./tally.ts";
-import type { QuorumSize, Verdict } from "./tally.ts";
+import { digestOf, type Digest, type KvRecord } from "../version/record.ts";
+import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
 /** Replicas that have accepted the same proposal. */
 interface Group {

@@ -1,8 +1,7 @@
 import type { ReplicaResponse } from "../response.ts";
 import type { NodeId } from "../ids.ts";
 import type { Vote } from "../messages/vote.ts";
-import { NO_BALLOT } from "../version/strong/ballot.ts";
-import type { Ballot } from "../version/strong/ballot.ts";
+import { NO_BALLOT, type Ballot } from "../version/strong/ballot.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { Verdict } from "./tally.ts";
 import { WriteQuorum } from "./write-quorum.ts";

@@ -1,8 +1,7 @@
 import type { ReplicaResponse } from "../response.ts";
 import type { Outcome } from "../errors.ts";
 import type { NodeId } from "../ids.ts";
-import { Tally } from "./tally.ts";
-import type { QuorumSize, Verdict } from "./tally.ts";
+import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
 /** Counts the durable acknowledgements of a client write or a read repair. */
 export class WriteQuorum {

@@ -1,5 +1,8 @@
-import { SUCCEEDED_MAX } from "../messages/heartbeat.ts";
-import type { DirectoryState, RememberedDirectory } from "../messages/heartbeat.ts";
+import {
+  SUCCEEDED_MAX,
+  type DirectoryState,
+  type RememberedDirectory,
+} from "../messages/heartbeat.ts";
 
 /**
  * Updates a member's directory history with the state that it reported. For the same data directory, the maximum of

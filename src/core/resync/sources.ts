@@ -2,8 +2,7 @@ import { othersThatHoldAll } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Bucket } from "../layout/replica-set.ts";
-import { bucketOfRecordKey, partitionOfRecordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
+import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../record-key.ts";
 
 /** The partitions that a node owns for at least one bucket. */
 export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {

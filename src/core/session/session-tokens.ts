@@ -1,9 +1,7 @@
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { Seal } from "../access/seal.ts";
-import type { SealOptions } from "../access/seal.ts";
-import { FRESH_SESSION, SEEN_MAX, Session } from "./session.ts";
-import type { Fingerprint, Seen } from "./session.ts";
+import { Seal, type SealOptions } from "../access/seal.ts";
+import { FRESH_SESSION, SEEN_MAX, Session, type Fingerprint, type Seen } from "./session.ts";
 
 /** Sent in place of a token to begin a session. */
 export const NEW_SESSION = "new";

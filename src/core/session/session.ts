@@ -1,7 +1,6 @@
 import { latin1Text, utf8 } from "../encoding/bytes.ts";
 import { hash32, hash64 } from "../encoding/hash.ts";
-import { NO_TIMESTAMP } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { WriteId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { KvRecord } from "../version/record.ts";

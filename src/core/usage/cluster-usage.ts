@@ -1,5 +1,12 @@
-import { logicalUsage, quotaUsedBytes, totalUsage } from "./usage.ts";
-import type { MemberUsage, QuotaUsage, ReplicaUsage, Usage } from "./usage.ts";
+import {
+  logicalUsage,
+  quotaUsedBytes,
+  totalUsage,
+  type MemberUsage,
+  type QuotaUsage,
+  type ReplicaUsage,
+  type Usage,
+} from "./usage.ts";
 
 /** A member's figures, or the reason why there are none. */
 export type UsageResponse = { readonly node: string } & (

@@ -1,6 +1,5 @@
 import { PARTITION_COUNT } from "../partition.ts";
-import { keyOfRecordKey } from "../record-key.ts";
-import type { RecordKey } from "../record-key.ts";
+import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { MetadataRecord } from "../version/metadata-record.ts";
 import type { KvRecord } from "../version/record.ts";
 import { valueBytesOf } from "../version/value-bytes.ts";

@@ -1,10 +1,8 @@
-import { msOfTimestamp } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { msOfTimestamp, type HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";
 import { withoutDead } from "./siblings/dead-siblings.ts";
 import type { KvRecord } from "./record.ts";
-import { encodeSiblings } from "./siblings/siblings-record.ts";
-import type { SiblingsRecord } from "./siblings/siblings-record.ts";
+import { encodeSiblings, type SiblingsRecord } from "./siblings/siblings-record.ts";
 import { timestampOfBallot } from "./strong/ballot.ts";
 import type { Version } from "./version.ts";
 

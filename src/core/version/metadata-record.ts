@@ -3,10 +3,15 @@ import { CHECKSUM_BYTES, checksumOf, isSound, writeChecksum } from "../encoding/
 import { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
 import { metadataOf } from "./record-metadata.ts";
-import { decodeRecord, digestOf } from "./record.ts";
-import type { DamagedRecord, Digest, KvRecord, NewerRecord } from "./record.ts";
-import { decodeStored } from "./unconfirmed.ts";
-import type { UnconfirmedRecord } from "./unconfirmed.ts";
+import {
+  decodeRecord,
+  digestOf,
+  type DamagedRecord,
+  type Digest,
+  type KvRecord,
+  type NewerRecord,
+} from "./record.ts";
+import { decodeStored, type UnconfirmedRecord } from "./unconfirmed.ts";
 
 /** The first byte of a metadata entry, distinct from that of records and unconfirmed records. */
 const MARK = 0xfe;

@@ -1,7 +1,6 @@
 import { allocateBytes, EMPTY_BYTES, equalBytes, hex } from "../encoding/bytes.ts";
 import { ByteReader, ByteWriter } from "../encoding/codec.ts";
-import { TIMESTAMPS_PER_MS } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { TIMESTAMPS_PER_MS, type HlcTimestamp } from "../hlc.ts";
 import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
 
 /**

@@ -1,13 +1,15 @@
 import { CHECKSUM_BYTES, isSound } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
-import { decodeLww, isTombstone, LWW_OVERHEAD_BYTES_MAX } from "./lww/lww-record.ts";
-import type { LwwRecord } from "./lww/lww-record.ts";
-import { decodeSiblings, siblingsDigest } from "./siblings/siblings-record.ts";
-import type { SiblingsRecord } from "./siblings/siblings-record.ts";
+import {
+  decodeLww,
+  isTombstone,
+  LWW_OVERHEAD_BYTES_MAX,
+  type LwwRecord,
+} from "./lww/lww-record.ts";
+import { decodeSiblings, siblingsDigest, type SiblingsRecord } from "./siblings/siblings-record.ts";
 import { INCREMENT_WINDOW_BYTES_MAX } from "./strong/increment-window.ts";
-import { decodeStrong, STRONG_OVERHEAD_BYTES } from "./strong/strong-record.ts";
-import type { StrongRecord } from "./strong/strong-record.ts";
+import { decodeStrong, STRONG_OVERHEAD_BYTES, type StrongRecord } from "./strong/strong-record.ts";
 import {
   FORMAT,
   FORMAT_WITHOUT_RECENT,

@@ -1,7 +1,6 @@
 import { concatBytes } from "../encoding/bytes.ts";
 import type { RecordKey } from "../record-key.ts";
-import { decodeRecord } from "./record.ts";
-import type { DamagedRecord, KvRecord, NewerRecord } from "./record.ts";
+import { decodeRecord, type DamagedRecord, type KvRecord, type NewerRecord } from "./record.ts";
 
 /**
  * A write to a key whose stored record is corrupt. It is durable, but the replica serves no reads from it until it has

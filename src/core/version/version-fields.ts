@@ -1,7 +1,6 @@
 import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import type { WriteId } from "../ids.ts";
-import { LEASE_BYTES, readLease, writeLease } from "./strong/lease.ts";
-import type { Lease } from "./strong/lease.ts";
+import { LEASE_BYTES, readLease, writeLease, type Lease } from "./strong/lease.ts";
 import type { Version } from "./version.ts";
 
 /**

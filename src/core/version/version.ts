@@ -1,5 +1,4 @@
-import { timestampOfMs } from "../hlc.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../hlc.ts";
 import type { ActorId, WriteId } from "../ids.ts";
 import type { Lease } from "./strong/lease.ts";
 

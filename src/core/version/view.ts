@@ -1,8 +1,7 @@
 import type { HlcTimestamp } from "../hlc.ts";
 import type { KvRecord } from "./record.ts";
 import { kindOfLease } from "./strong/lease.ts";
-import { isExpired } from "./version.ts";
-import type { Version } from "./version.ts";
+import { isExpired, type Version } from "./version.ts";
 import { writeIdentity } from "./write-identity.ts";
 
 export interface RecordView {

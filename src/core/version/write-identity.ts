@@ -2,8 +2,7 @@ import { latin1 } from "../encoding/bytes.ts";
 import { hash32, hash64 } from "../encoding/hash.ts";
 import type { WriteId } from "../ids.ts";
 import type { Update } from "./strong/update.ts";
-import { ttlMsOf } from "./version.ts";
-import type { Content } from "./version.ts";
+import { ttlMsOf, type Content } from "./version.ts";
 
 /** 64 bits of a write id's hash, 16 hex digits. */
 export type WriteIdHash = string & { readonly __brand: "WriteIdHash" };

@@ -1,7 +1,14 @@
 import type { SeenSibling } from "../../checker/history.ts";
-import { hasCode, KvError } from "../../client/client.ts";
-import type { DeleteOptions, GetOptions, KvClient, ReadResult } from "../../client/client.ts";
-import type { SiblingContent, WriteResult } from "../../client/client.ts";
+import {
+  hasCode,
+  KvError,
+  type DeleteOptions,
+  type GetOptions,
+  type KvClient,
+  type ReadResult,
+  type SiblingContent,
+  type WriteResult,
+} from "../../client/client.ts";
 import { contentsOf } from "../../client/responses/reading.ts";
 import { latin1 } from "../../core/encoding/bytes.ts";
 import { hash32 } from "../../core/encoding/hash.ts";
@@ -10,8 +17,14 @@ import { etagOf, timestampOfEtag } from "../../core/version/etag.ts";
 import { labelled } from "../../core/version/strong/lease-label.ts";
 import type { VersionIdentity } from "../../core/version/version.ts";
 import type { Connection } from "../driver/driver.ts";
-import { OperationError } from "../driver/versioned.ts";
-import type { BucketSettings, Observed, Request, Versioned, Write } from "../driver/versioned.ts";
+import {
+  OperationError,
+  type BucketSettings,
+  type Observed,
+  type Request,
+  type Versioned,
+  type Write,
+} from "../driver/versioned.ts";
 import type { Etags } from "../workload/etags.ts";
 import { deletedBy } from "../workload/identity.ts";
 import { valueOf, versionOf } from "../workload/value.ts";

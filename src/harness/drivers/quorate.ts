@@ -4,8 +4,7 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import type { Driver, Store, Target } from "../driver/driver.ts";
 import { Etags } from "../workload/etags.ts";
 import { TEST_WORKLOADS } from "../workload/workloads.ts";
-import { quorateConnection } from "./quorate-connection.ts";
-import type { Endpoint, TestBucket } from "./quorate-connection.ts";
+import { quorateConnection, type Endpoint, type TestBucket } from "./quorate-connection.ts";
 
 const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 } as const;
 const VALUE_BYTES = 100;

@@ -1,5 +1,4 @@
-import { parseEDNString, toEDNString } from "edn-data";
-import type { EDNVal } from "edn-data";
+import { parseEDNString, toEDNString, type EDNVal } from "edn-data";
 
 /** The text is not a Jepsen history of registers. The message says why. */
 export class EdnError extends Error {}

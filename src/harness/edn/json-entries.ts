@@ -1,8 +1,7 @@
 import type { EDNVal } from "edn-data";
 import { withoutExcerpt } from "../../core/encoding/file-json.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
-import { EdnError } from "./edn-entries.ts";
-import type { Entry } from "./edn-entries.ts";
+import { EdnError, type Entry } from "./edn-entries.ts";
 
 /** JSON has no keywords, so these fields arrive as strings. */
 const KEYWORD_FIELDS: ReadonlySet<string> = new Set(["process", "type", "f"]);

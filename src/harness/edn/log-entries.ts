@@ -1,6 +1,5 @@
 import type { EDNVal } from "edn-data";
-import { EdnError, formsOf } from "./edn-entries.ts";
-import type { Entry } from "./edn-entries.ts";
+import { EdnError, formsOf, type Entry } from "./edn-entries.ts";
 import { LOGGED_OPERATION } from "./jepsen-form.ts";
 
 /** The layout before the logger's name differs between versions, and between the console and jepsen.log. */

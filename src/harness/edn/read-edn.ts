@@ -1,9 +1,7 @@
-import { toEDNString } from "edn-data";
-import type { EDNVal } from "edn-data";
+import { toEDNString, type EDNVal } from "edn-data";
 import type { History, Operation } from "../../checker/history.ts";
 import type { ReportedFault } from "../report/report.ts";
-import { EdnError, elementsOf, entriesOf, keywordOf, labelOf } from "./edn-entries.ts";
-import type { Entry } from "./edn-entries.ts";
+import { EdnError, elementsOf, entriesOf, keywordOf, labelOf, type Entry } from "./edn-entries.ts";
 import type { JepsenForm } from "./jepsen-form.ts";
 import { jsonEntriesOf } from "./json-entries.ts";
 import { logEntriesOf } from "./log-entries.ts";

@@ -1,5 +1,4 @@
-import { toEDNString } from "edn-data";
-import type { EDNVal } from "edn-data";
+import { toEDNString, type EDNVal } from "edn-data";
 import type { History, Operation } from "../../checker/history.ts";
 
 const TYPES = { ok: "ok", "not-applied": "fail", unknown: "info" } as const;

@@ -1,8 +1,6 @@
 import { once } from "node:events";
-import { connect, createServer } from "node:net";
-import type { AddressInfo, Server, Socket } from "node:net";
-import { Flow, sever } from "./flow.ts";
-import type { Way } from "./flow.ts";
+import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
+import { Flow, sever, type Way } from "./flow.ts";
 import type { Cut, Link, Links } from "./links.ts";
 
 /** The dialler identifies itself in its first packet. */

@@ -2,8 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../core/errors.ts";
 import { commandActions } from "./command-actions.ts";
 import { devActions } from "./dev-actions.ts";
-import { INVERSES, NemesisError } from "./fault-actions.ts";
-import type { FaultActions, FaultKind } from "./fault-actions.ts";
+import { INVERSES, NemesisError, type FaultActions, type FaultKind } from "./fault-actions.ts";
 
 /** The value of `--nemesis` that selects `kv dev`. */
 export const DEV_NEMESIS = "dev";

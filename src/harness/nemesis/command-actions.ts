@@ -3,10 +3,15 @@ import { dirname, resolve } from "node:path";
 import { fileText } from "../../core/encoding/file-text.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import { messageOf } from "../../core/errors.ts";
-import { FAULT_KINDS, InvalidNemesis, INVERSES, NemesisError } from "./fault-actions.ts";
-import type { Action, FaultActions } from "./fault-actions.ts";
-import { runShellCommand } from "./shell-command.ts";
-import type { CommandOptions } from "./shell-command.ts";
+import {
+  FAULT_KINDS,
+  InvalidNemesis,
+  INVERSES,
+  NemesisError,
+  type Action,
+  type FaultActions,
+} from "./fault-actions.ts";
+import { runShellCommand, type CommandOptions } from "./shell-command.ts";
 
 const TIMEOUT_SECONDS = 30;
 const TIMEOUT_SECONDS_MAX = 3_600;

@@ -1,6 +1,5 @@
 import { messageOf } from "../../core/errors.ts";
-import { InvalidNemesis, NemesisError } from "./fault-actions.ts";
-import type { FaultActions } from "./fault-actions.ts";
+import { InvalidNemesis, NemesisError, type FaultActions } from "./fault-actions.ts";
 
 /** A node responds to a status request within a second, unless it is paused. */
 const STATUS_TIMEOUT_MS = 5_000;

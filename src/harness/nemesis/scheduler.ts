@@ -2,8 +2,7 @@ import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SeededRng } from "../../testing/seeded-rng.ts";
-import { FAULTS_FILE } from "../workload/recorder.ts";
-import type { FaultSpan, Recorder } from "../workload/recorder.ts";
+import { FAULTS_FILE, type FaultSpan, type Recorder } from "../workload/recorder.ts";
 import { shuffled } from "./shuffled.ts";
 
 export interface Timing {

@@ -1,13 +1,17 @@
 import { isOfLock } from "../../checker/collection-operation.ts";
-import { isOfCollection } from "../../checker/history.ts";
-import type { AnyOperation, Operation, ReplicaState, Violation } from "../../checker/history.ts";
+import {
+  isOfCollection,
+  type AnyOperation,
+  type Operation,
+  type ReplicaState,
+  type Violation,
+} from "../../checker/history.ts";
 import { lastObserver } from "../../checker/linearizable/linearizable-register.ts";
 import { observedBy } from "../../checker/linearizable/subhistories.ts";
 import { operationLine } from "../../checker/lines/operation-line.ts";
 import { paragraph, table } from "./markup.ts";
 import type { Report, ReportedFault } from "./report.ts";
-import { timeline } from "./timeline.ts";
-import type { Row } from "./timeline.ts";
+import { timeline, type Row } from "./timeline.ts";
 
 const VALUE_LETTERS_MAX = 24;
 

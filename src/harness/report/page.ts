@@ -4,8 +4,7 @@ import { evidence, instantText } from "./evidence.ts";
 import { htmlPage, escapeMarkup, paragraph, table } from "./markup.ts";
 import { clearestFirst, meaningOf } from "./meanings.ts";
 import { COUNTS_HEAD, countsRows } from "./operation-counts.ts";
-import { countsOf, doubtsOf, verdictOf } from "./report.ts";
-import type { Report } from "./report.ts";
+import { countsOf, doubtsOf, verdictOf, type Report } from "./report.ts";
 import { TIMELINE_STYLE } from "./timeline.ts";
 
 /** Keeps a checker with many violations from burying the others. */

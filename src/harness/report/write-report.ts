@@ -3,11 +3,9 @@ import { join } from "node:path";
 import type { Verdict } from "../../checker/history.ts";
 import { findingFields } from "../../checker/lines/finding-fields.ts";
 import { junitXml } from "./junit.ts";
-import { countsByOperation } from "./operation-counts.ts";
-import type { OperationCounts } from "./operation-counts.ts";
+import { countsByOperation, type OperationCounts } from "./operation-counts.ts";
 import { reportPage } from "./page.ts";
-import { countsOf, verdictOf } from "./report.ts";
-import type { Counts, Report } from "./report.ts";
+import { countsOf, verdictOf, type Counts, type Report } from "./report.ts";
 
 export const RESULTS_FILE = "results.json";
 export const REPORT_FILE = "report.html";

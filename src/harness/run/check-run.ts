@@ -4,14 +4,12 @@ import { checkAll } from "../../checker/check-all.ts";
 import { checkersFor } from "../../checker/checkers-for.ts";
 import { asIfStrict } from "../../checker/collections/as-if-strict.ts";
 import { countsByOperation } from "../report/operation-counts.ts";
-import { anomaliesOf } from "../report/report.ts";
-import type { Report } from "../report/report.ts";
+import { anomaliesOf, type Report } from "../report/report.ts";
 import { faultEffects } from "./fault-effects.ts";
 import type { TestEnding } from "./run-test.ts";
 import type { AnyOperation, History } from "../../checker/history.ts";
 import { parseHistory } from "../../checker/lines/history-lines.ts";
-import { FAULTS_FILE, HISTORY_FILE } from "../workload/recorder.ts";
-import type { FaultSpan } from "../workload/recorder.ts";
+import { FAULTS_FILE, HISTORY_FILE, type FaultSpan } from "../workload/recorder.ts";
 
 /** The longest time for which a write is in flight: its timeout, and an allowance for a busy machine. */
 const IN_FLIGHT_NS_MAX = 4e9;

@@ -1,6 +1,5 @@
 import type { AnyOperation } from "../../checker/history.ts";
-import { operationName } from "../report/operation-counts.ts";
-import type { OperationName } from "../report/operation-counts.ts";
+import { operationName, type OperationName } from "../report/operation-counts.ts";
 
 /** More than there are hot keys, so that succeeding only on a new key is not enough. */
 const SUCCESSES_MIN = 10;

@@ -1,5 +1,9 @@
-import { ClientProcess, invalidResult } from "./client-process.ts";
-import type { ClientModules, ClientOptions } from "./client-process.ts";
+import {
+  ClientProcess,
+  invalidResult,
+  type ClientModules,
+  type ClientOptions,
+} from "./client-process.ts";
 import { observedOf } from "./plain-registers.ts";
 
 /** One client of counters that the store increments atomically. Its methods return whether they succeeded. */

@@ -3,8 +3,13 @@ import type { CollectionOperation, CollectionSizes } from "../../checker/collect
 import { KvError, messageOf } from "../../core/errors.ts";
 import type { SeededRng } from "../../testing/seeded-rng.ts";
 import type { Connection, Store } from "../driver/driver.ts";
-import { OperationError } from "../driver/versioned.ts";
-import type { BucketSettings, Failure, Request, Versioned } from "../driver/versioned.ts";
+import {
+  OperationError,
+  type BucketSettings,
+  type Failure,
+  type Request,
+  type Versioned,
+} from "../driver/versioned.ts";
 import type { Recorder } from "./recorder.ts";
 
 /** A driver gets this long beyond the timeout to report its own, more precise error. */

@@ -1,7 +1,11 @@
 import { LEASE_LOST, LOCK_HELD, NOT_HOLDER } from "../../checker/collection-operation.ts";
 import { OperationError } from "../driver/versioned.ts";
-import { ClientProcess, invalidResult } from "./client-process.ts";
-import type { ClientModules, ClientOptions } from "./client-process.ts";
+import {
+  ClientProcess,
+  invalidResult,
+  type ClientModules,
+  type ClientOptions,
+} from "./client-process.ts";
 
 /** Long enough for stores that count leases in seconds, and short enough for some to expire during a run. */
 const LEASE_MS = 4_000;

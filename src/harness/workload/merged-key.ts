@@ -1,5 +1,9 @@
-import { ClientProcess, versionedOf } from "./client-process.ts";
-import type { ClientModules, ClientOptions } from "./client-process.ts";
+import {
+  ClientProcess,
+  versionedOf,
+  type ClientModules,
+  type ClientOptions,
+} from "./client-process.ts";
 
 /** A set or a counter that clients keep in the value of one key. */
 export interface Merging {

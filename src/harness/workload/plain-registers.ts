@@ -1,6 +1,5 @@
 import type { Connection, Entry } from "../driver/driver.ts";
-import { OperationError } from "../driver/versioned.ts";
-import type { Observed, Registers } from "../driver/versioned.ts";
+import { OperationError, type Observed, type Registers } from "../driver/versioned.ts";
 import { invalidResult } from "./client-process.ts";
 
 /** The registers of a store without timestamps. Every value is unique, so it identifies its write. */

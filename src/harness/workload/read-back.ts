@@ -2,12 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SeededRng } from "../../testing/seeded-rng.ts";
 import type { Connection } from "../driver/driver.ts";
 import { AtomicCounter } from "./atomic-counter.ts";
-import { ClientProcess } from "./client-process.ts";
-import type { ClientModules, ClientOptions } from "./client-process.ts";
+import { ClientProcess, type ClientModules, type ClientOptions } from "./client-process.ts";
 import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
-import { SET } from "./workloads.ts";
-import type { Workload } from "./workloads.ts";
+import { SET, type Workload } from "./workloads.ts";
 
 const TIMEOUT_MS = 5_000;
 const TRIES_MAX = 20;

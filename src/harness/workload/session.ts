@@ -1,8 +1,12 @@
 import type { Operation, Present } from "../../checker/history.ts";
 import type { Connection } from "../driver/driver.ts";
 import type { Observed, Registers } from "../driver/versioned.ts";
-import { ClientProcess, versionedOf } from "./client-process.ts";
-import type { ClientModules, ClientOptions } from "./client-process.ts";
+import {
+  ClientProcess,
+  versionedOf,
+  type ClientModules,
+  type ClientOptions,
+} from "./client-process.ts";
 import { NO_VERSION } from "./etags.ts";
 import { deletedBy } from "./identity.ts";
 import { plainRegisters } from "./plain-registers.ts";

@@ -4,8 +4,7 @@ import type { Store } from "../driver/driver.ts";
 import type { OperationName } from "../report/operation-counts.ts";
 import { AtomicCounter } from "./atomic-counter.ts";
 import type { ClientModules, ClientOptions } from "./client-process.ts";
-import { LockHolder } from "./lock-holder.ts";
-import type { Lease } from "./lock-holder.ts";
+import { LockHolder, type Lease } from "./lock-holder.ts";
 import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
 

@@ -1,5 +1,4 @@
-import { quantile, total } from "./histogram.ts";
-import type { Counts } from "./histogram.ts";
+import { quantile, total, type Counts } from "./histogram.ts";
 
 /** The combined traffic of several nodes in one interval. */
 export interface Slot {

@@ -13,10 +13,8 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ScanRange } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
-import { Expiries } from "./expiries.ts";
-import type { ExpiriesModules } from "./expiries.ts";
-import { holdsOnly } from "../store/change-log.ts";
-import type { Logged } from "../store/change-log.ts";
+import { Expiries, type ExpiriesModules } from "./expiries.ts";
+import { holdsOnly, type Logged } from "../store/change-log.ts";
 
 /** The interval between checks for expired values. */
 const POLL_MS = 1_000;

@@ -1,10 +1,12 @@
 import { clusterConfigJson } from "../../core/layout/config-json.ts";
-import { isLater, parseAccepted, parseBallot } from "../../core/messages/config-vote.ts";
-import type {
-  AcceptedConfig,
-  ConfigBallot,
-  ConfigVote,
-  VoteRequest,
+import {
+  isLater,
+  parseAccepted,
+  parseBallot,
+  type AcceptedConfig,
+  type ConfigBallot,
+  type ConfigVote,
+  type VoteRequest,
 } from "../../core/messages/config-vote.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import { KvError } from "../../core/errors.ts";

@@ -4,16 +4,15 @@ import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { decodeConfigReply } from "../../core/messages/response.ts";
-import { readClusterConfig } from "../../core/messages/cluster-config.ts";
-import type {
-  ConfigResponse,
-  ConfigQuery,
-  ConfigRequest,
+import {
+  readClusterConfig,
+  type ConfigResponse,
+  type ConfigQuery,
+  type ConfigRequest,
 } from "../../core/messages/cluster-config.ts";
 import type { ConfigVote, VoteRequest } from "../../core/messages/config-vote.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { requestPeer } from "../request-peer.ts";
-import type { PeerRequestModules } from "../request-peer.ts";
+import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 
 /** Sends requests about the cluster configuration to members. */
 export class ConfigClient {

@@ -1,5 +1,4 @@
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { canSucceed } from "../../core/layout/finalisation.ts";

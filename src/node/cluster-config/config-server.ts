@@ -2,11 +2,11 @@ import { DecodeError } from "../../core/encoding/codec.ts";
 import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { clusterConfigJson } from "../../core/layout/config-json.ts";
-import { readClusterConfig } from "../../core/messages/cluster-config.ts";
-import type {
-  ConfigResponse,
-  ConfigQuery,
-  ConfigRequest,
+import {
+  readClusterConfig,
+  type ConfigResponse,
+  type ConfigQuery,
+  type ConfigRequest,
 } from "../../core/messages/cluster-config.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Ballots } from "./ballots.ts";

@@ -2,8 +2,11 @@ import { messageOf } from "../../core/errors.ts";
 import { IDENTITY_BYTES } from "../../core/ids.ts";
 import { FORMAT_RELEASE } from "../../core/releases/features.ts";
 import { finaliseChange, isFinal } from "../../core/layout/finalisation.ts";
-import { finalAtMs, finalisationBlocker } from "../../core/layout/member-releases.ts";
-import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
+import {
+  finalAtMs,
+  finalisationBlocker,
+  type MemberReleaseInfo,
+} from "../../core/layout/member-releases.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { UpgradeView } from "../../ports/node-view.ts";
 import type { Rng } from "../../ports/rng.ts";

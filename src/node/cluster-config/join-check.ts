@@ -6,8 +6,7 @@ import type { ConfigChange } from "../../core/layout/config-change.ts";
 import type { Layout, Member } from "../../core/layout/layout.ts";
 import { NO_PLAN } from "../../core/layout/plan.ts";
 import { refusalKindOf } from "../../core/membership/refusal-kind.ts";
-import { sleep } from "../../ports/clock.ts";
-import type { Clock } from "../../ports/clock.ts";
+import { sleep, type Clock } from "../../ports/clock.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 

@@ -2,20 +2,18 @@ import { reasonText } from "../../core/response.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { changedConfig } from "../../core/layout/config-change.ts";
-import type { ConfigChange } from "../../core/layout/config-change.ts";
+import { changedConfig, type ConfigChange } from "../../core/layout/config-change.ts";
 import { clusterConfigJson } from "../../core/layout/config-json.ts";
 import { isVoter, votesNeeded } from "../../core/layout/voters.ts";
 import { readClusterConfig } from "../../core/messages/cluster-config.ts";
-import { isLater } from "../../core/messages/config-vote.ts";
-import type {
-  AcceptedConfig,
-  ConfigBallot,
-  ConfigVote,
-  VoteRequest,
+import {
+  isLater,
+  type AcceptedConfig,
+  type ConfigBallot,
+  type ConfigVote,
+  type VoteRequest,
 } from "../../core/messages/config-vote.ts";
-import { sleep } from "../../ports/clock.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import { sleep, type Clock, type Instant } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { LEASE_EXPIRY_MS } from "../membership/config-lease.ts";

@@ -1,8 +1,7 @@
 import { addressText } from "../../core/address.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { nextToRetire, stays } from "../../core/layout/voters.ts";
-import type { VoterChange } from "../../core/layout/voters.ts";
+import { nextToRetire, stays, type VoterChange } from "../../core/layout/voters.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Membership } from "../membership/membership.ts";

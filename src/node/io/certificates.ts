@@ -1,7 +1,6 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { createServer } from "node:https";
-import type { Server, ServerOptions } from "node:https";
+import { createServer, type Server, type ServerOptions } from "node:https";
 import type { Socket } from "node:net";
 import { checkServerIdentity, createSecureContext, TLSSocket } from "node:tls";
 import { fileText } from "../../core/encoding/file-text.ts";

@@ -1,7 +1,5 @@
-import { connect } from "node:net";
-import type { Server } from "node:net";
-import { addressText } from "../../core/address.ts";
-import type { Address } from "../../core/address.ts";
+import { connect, type Server } from "node:net";
+import { addressText, type Address } from "../../core/address.ts";
 import { KvError } from "../../core/errors.ts";
 import { hasErrno } from "./files/has-errno.ts";
 

@@ -1,6 +1,5 @@
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { METRICS } from "../../ports/metrics.ts";
-import type { MetricName } from "../../ports/metrics.ts";
+import { METRICS, type MetricName } from "../../ports/metrics.ts";
 import type { SystemTelemetry } from "./telemetry.ts";
 
 /** An unknown value has no series, because 0 would look healthy. */

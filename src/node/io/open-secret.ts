@@ -1,7 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { ClusterSecret } from "../../core/access/cluster-secret.ts";
-import { flagOf, NO_SECRET } from "../../core/config/config.ts";
-import type { Config } from "../../core/config/config.ts";
+import { flagOf, NO_SECRET, type Config } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
 
 type Options = Pick<Config, "secret" | "secretFile" | "secretFormer" | "secretFormerFile">;

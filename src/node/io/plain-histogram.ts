@@ -1,9 +1,9 @@
-import { Histogram } from "prom-client";
-import type {
-  HistogramConfiguration,
-  MetricObjectWithValues,
-  MetricType,
-  MetricValueWithName,
+import {
+  Histogram,
+  type HistogramConfiguration,
+  type MetricObjectWithValues,
+  type MetricType,
+  type MetricValueWithName,
 } from "prom-client";
 
 interface Series {

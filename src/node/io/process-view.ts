@@ -1,6 +1,5 @@
 import process from "node:process";
-import { addressText } from "../../core/address.ts";
-import type { Address } from "../../core/address.ts";
+import { addressText, type Address } from "../../core/address.ts";
 import type { ProcessView } from "../../ports/node-view.ts";
 import type { StorageSpace } from "../../ports/storage.ts";
 

@@ -2,10 +2,8 @@ import { openSync, writeSync } from "node:fs";
 import process from "node:process";
 import { pino, stdSerializers } from "pino";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
-import { METRICS } from "../../ports/metrics.ts";
-import type { MetricName } from "../../ports/metrics.ts";
-import { UNLOGGED } from "../../ports/telemetry.ts";
-import type { Metrics, Telemetry } from "../../ports/telemetry.ts";
+import { METRICS, type MetricName } from "../../ports/metrics.ts";
+import { UNLOGGED, type Metrics, type Telemetry } from "../../ports/telemetry.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
 import { RequestCounts } from "./traffic/request-counts.ts";
 

@@ -1,8 +1,12 @@
-import { isMonitoringUser } from "../../core/access/users.ts";
-import type { User } from "../../core/access/users.ts";
+import { isMonitoringUser, type User } from "../../core/access/users.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { logicalUsage, quotaUsedBytes, totalUsage } from "../../core/usage/usage.ts";
-import type { MemberUsage, Usage } from "../../core/usage/usage.ts";
+import {
+  logicalUsage,
+  quotaUsedBytes,
+  totalUsage,
+  type MemberUsage,
+  type Usage,
+} from "../../core/usage/usage.ts";
 import { METRICS } from "../../ports/metrics.ts";
 import { MIRROR_METRIC_NAMES } from "./mirror-metrics.ts";
 import type { SystemTelemetry } from "./telemetry.ts";

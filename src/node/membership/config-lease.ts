@@ -1,9 +1,7 @@
-import { KvError } from "../../core/errors.ts";
-import type { Outcome } from "../../core/errors.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isVoter, votesNeeded } from "../../core/layout/voters.ts";
-import type { Voter } from "../../core/layout/voters.ts";
+import { isVoter, votesNeeded, type Voter } from "../../core/layout/voters.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { KnownMember, Moment } from "./known-member.ts";
 

@@ -4,8 +4,7 @@ import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinato
 import type { PeerRequest } from "../../core/messages/request.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
 import { requestPeer } from "../request-peer.ts";
-import { HeartbeatSender } from "./heartbeat-sender.ts";
-import type { HeartbeatSenderModules } from "./heartbeat-sender.ts";
+import { HeartbeatSender, type HeartbeatSenderModules } from "./heartbeat-sender.ts";
 
 /** How long a stopping node waits for the members to acknowledge that it is leaving. */
 const LEAVE_MS_MAX = 500;

@@ -1,10 +1,8 @@
 import { DecodeError } from "../../core/encoding/codec.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { decodeHeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import { encodeRequest, envelopeOf } from "../../core/messages/request.ts";
-import type { PeerRequest } from "../../core/messages/request.ts";
+import { decodeHeartbeatResponse, type HeartbeatResponse } from "../../core/messages/heartbeat.ts";
+import { encodeRequest, envelopeOf, type PeerRequest } from "../../core/messages/request.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Reply } from "../../ports/transport.ts";

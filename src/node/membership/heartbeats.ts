@@ -9,10 +9,8 @@ import type {
 } from "../../core/messages/heartbeat.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { HeartbeatSender } from "./heartbeat-sender.ts";
-import type { HeartbeatSenderModules } from "./heartbeat-sender.ts";
-import { IdleMode } from "./idle-mode.ts";
-import type { IdleModeOptions } from "./idle-mode.ts";
+import { HeartbeatSender, type HeartbeatSenderModules } from "./heartbeat-sender.ts";
+import { IdleMode, type IdleModeOptions } from "./idle-mode.ts";
 
 /** How long a stopping node waits for its peers to learn of the shutdown. */
 const STOP_MS_MAX = 1_000;

@@ -1,6 +1,5 @@
 import type { NodeId } from "../../core/ids.ts";
-import { IdleTracker } from "../../core/membership/idle-tracker.ts";
-import type { IdleTrackerOptions } from "../../core/membership/idle-tracker.ts";
+import { IdleTracker, type IdleTrackerOptions } from "../../core/membership/idle-tracker.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

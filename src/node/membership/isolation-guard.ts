@@ -1,8 +1,7 @@
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isInMinority } from "../../core/membership/minority.ts";
+import { isInMinority, type Reachability } from "../../core/membership/minority.ts";
 import { isRemovalOf } from "../../core/membership/peer-rejection.ts";
-import type { Reachability } from "../../core/membership/minority.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MemberState } from "../../ports/node-view.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

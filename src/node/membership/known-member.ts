@@ -1,7 +1,10 @@
 import { PeerClock } from "../../core/membership/peer-clock.ts";
 import type { LivenessSignals } from "../../core/membership/liveness.ts";
-import { FailureDetector } from "../../core/membership/failure-detector.ts";
-import type { PeerStatus, FailureDetectorOptions } from "../../core/membership/failure-detector.ts";
+import {
+  FailureDetector,
+  type PeerStatus,
+  type FailureDetectorOptions,
+} from "../../core/membership/failure-detector.ts";
 import type { DirectoryState, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 

@@ -1,8 +1,12 @@
 import { addressText } from "../../core/address.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isAtLeast, livenessOf } from "../../core/membership/liveness.ts";
-import type { Liveness, LivenessSignals } from "../../core/membership/liveness.ts";
+import {
+  isAtLeast,
+  livenessOf,
+  type Liveness,
+  type LivenessSignals,
+} from "../../core/membership/liveness.ts";
 import { LATE_PEER, SILENT_PEER } from "../../core/membership/failure-detector.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";

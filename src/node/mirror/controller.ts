@@ -1,11 +1,9 @@
-import { timestampOfMs } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { reconciled } from "../../core/mirror/differences.ts";
-import { isReceiving, isSending, isPurging } from "../../core/mirror/mirror.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
+import { isReceiving, isSending, isPurging, type Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import {
   accepted,

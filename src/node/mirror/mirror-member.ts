@@ -4,18 +4,20 @@ import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { parseJson } from "../../core/messages/error.ts";
 import type { Report } from "../../core/messages/report.ts";
-import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
-import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
+import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { parseRecordKey, recordKeysOf, partitionOfRecordKey } from "../../core/record-key.ts";
+import {
+  parseRecordKey,
+  recordKeysOf,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../../core/record-key.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { Store } from "../store/store.ts";
-import type { RecordKey } from "../../core/record-key.ts";
-import { isPurging } from "../../core/mirror/mirror.ts";
+import { isPurging, type Mirror } from "../../core/mirror/mirror.ts";
 
 /** The checkpoint of an idle mirror is written only this often. */
 const IDLE_STORE_MS = 30_000;

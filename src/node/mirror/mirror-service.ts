@@ -4,11 +4,9 @@ import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
 import { propertiesOf } from "../../coordinator/target.ts";
 import { EMPTY_BYTES, fromBase64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
-import { parseKey } from "../../core/ids.ts";
-import type { BucketName, Key } from "../../core/ids.ts";
+import { parseKey, type BucketName, type Key } from "../../core/ids.ts";
 import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
-import { checkReadable, isSending, isWritable } from "../../core/mirror/mirror.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
+import { checkReadable, isSending, isWritable, type Mirror } from "../../core/mirror/mirror.ts";
 import { decodeSiteRequest, encodeSiteResponse } from "../../core/messages/mirror.ts";
 import type { RecordPage, SiteRequest } from "../../core/mirror/site-messages.ts";
 import type { MirrorAction, MirrorStatus } from "../../core/mirror/status.ts";
@@ -17,8 +15,7 @@ import { keyOfRecordKey } from "../../core/record-key.ts";
 import type { MirrorComparison, Mirrors } from "../../ports/mirrors.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { SiteSummary } from "./local-site.ts";
-import { applyAction, removeMirror } from "./operator-actions.ts";
-import type { ActionModules } from "./operator-actions.ts";
+import { applyAction, removeMirror, type ActionModules } from "./operator-actions.ts";
 
 /** Limit on the pages of records that a node builds concurrently. */
 const PAGES_MAX = 64;

@@ -2,11 +2,10 @@ import { propertiesOf } from "../../coordinator/target.ts";
 import type { BucketProperties } from "../../core/buckets/bucket.ts";
 import { EMPTY_BYTES, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isWritable, mirrorOf, isPurging } from "../../core/mirror/mirror.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
+import { isWritable, mirrorOf, isPurging, type Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import type { MirrorAction } from "../../core/mirror/status.ts";
 import {
@@ -22,7 +21,6 @@ import type { Operations } from "../../ports/operations.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { LocalSite } from "./local-site.ts";
 import type { PeerSite } from "./peer-site.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
 
 const RETAINED_BYTES_MAX = 1024 ** 3;

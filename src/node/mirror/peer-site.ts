@@ -6,8 +6,12 @@ import { KvError } from "../../core/errors.ts";
 import { timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { haveSameValues, liveVersions, pairRecords } from "../../core/mirror/differences.ts";
-import type { RecordPair } from "../../core/mirror/differences.ts";
+import {
+  haveSameValues,
+  liveVersions,
+  pairRecords,
+  type RecordPair,
+} from "../../core/mirror/differences.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import { decodeSiteResponse, encodeSiteRequest } from "../../core/messages/mirror.ts";
 import type { SiteRequest, SiteResponse } from "../../core/mirror/site-messages.ts";

@@ -1,6 +1,5 @@
 import { VERSION } from "../../core/releases/build.ts";
-import { FEATURES } from "../../core/releases/features.ts";
-import type { NodeInfo } from "../../core/releases/features.ts";
+import { FEATURES, type NodeInfo } from "../../core/releases/features.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";

@@ -1,5 +1,4 @@
-import { isKnownTo } from "../../core/releases/features.ts";
-import type { KnownFeature } from "../../core/releases/features.ts";
+import { isKnownTo, type KnownFeature } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";

@@ -1,9 +1,7 @@
 import type { OnGroupResponse, ReplicaResponse, Refusal } from "../../core/response.ts";
-import { DecodeError, NewerFormatError } from "../../core/encoding/codec.ts";
-import type { ByteWriter } from "../../core/encoding/codec.ts";
+import { DecodeError, NewerFormatError, type ByteWriter } from "../../core/encoding/codec.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
-import { isKnownTo } from "../../core/releases/features.ts";
-import type { NodeInfo } from "../../core/releases/features.ts";
+import { isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { areCompatible, isFarFrom } from "../../core/layout/layout.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
@@ -20,30 +18,41 @@ import {
   encodeWriteResponse,
 } from "../../core/messages/response.ts";
 import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
-import { encodeConfigResponse } from "../../core/messages/cluster-config.ts";
-import type { ConfigResponse, ConfigRequest } from "../../core/messages/cluster-config.ts";
-import { encodeHeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import type { Heartbeat, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import { encodeGroupResponse, encodeRecordOrDigest } from "../../core/messages/key-group.ts";
-import type { GroupRequest } from "../../core/messages/key-group.ts";
+import {
+  encodeConfigResponse,
+  type ConfigResponse,
+  type ConfigRequest,
+} from "../../core/messages/cluster-config.ts";
+import {
+  encodeHeartbeatResponse,
+  type Heartbeat,
+  type HeartbeatResponse,
+} from "../../core/messages/heartbeat.ts";
+import {
+  encodeGroupResponse,
+  encodeRecordOrDigest,
+  type GroupRequest,
+} from "../../core/messages/key-group.ts";
 import type { MissedWrites } from "../../core/messages/missed-writes.ts";
 import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
-import { decodeRequest } from "../../core/messages/request.ts";
-import type {
-  Envelope,
-  PeerRequest,
-  ReplicaRequest,
-  StrongGroupRequest,
+import {
+  decodeRequest,
+  type Envelope,
+  type PeerRequest,
+  type ReplicaRequest,
+  type StrongGroupRequest,
 } from "../../core/messages/request.ts";
-import { encodeTreeResponse } from "../../core/messages/tree.ts";
-import type { TreeRequest, TreeResponse } from "../../core/messages/tree.ts";
+import {
+  encodeTreeResponse,
+  type TreeRequest,
+  type TreeResponse,
+} from "../../core/messages/tree.ts";
 import type { ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { spanNameOf } from "../../ports/tracing.ts";
-import type { Span } from "../../ports/tracing.ts";
+import { spanNameOf, type Span } from "../../ports/tracing.ts";
 import type { FutureTimestamps } from "../membership/future-timestamps.ts";
 import type { ConvergenceAction } from "../../core/convergence.ts";
 import type { BucketName } from "../../core/ids.ts";

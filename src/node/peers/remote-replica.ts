@@ -1,8 +1,18 @@
 import { sequenceEach } from "../../coordinator/sequencing/sequence-each.ts";
-import { gather, responseAt } from "../../core/response.ts";
-import type { ReplicaResponse, OnGroupResponse, OnResponse, Refusal } from "../../core/response.ts";
-import { decodeGroupResponse, decodeRecordOrDigest } from "../../core/messages/key-group.ts";
-import type { GroupWrite, TimestampQuery } from "../../core/messages/key-group.ts";
+import {
+  gather,
+  responseAt,
+  type ReplicaResponse,
+  type OnGroupResponse,
+  type OnResponse,
+  type Refusal,
+} from "../../core/response.ts";
+import {
+  decodeGroupResponse,
+  decodeRecordOrDigest,
+  type GroupWrite,
+  type TimestampQuery,
+} from "../../core/messages/key-group.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import {
@@ -14,30 +24,28 @@ import {
   decodeReadResponse,
   decodeVoteResponse,
   decodeWriteResponse,
-} from "../../core/messages/response.ts";
-import type {
-  DigestResponse,
-  TimestampQueryResponse,
-  ReadResponse,
+  type DigestResponse,
+  type TimestampQueryResponse,
+  type ReadResponse,
 } from "../../core/messages/response.ts";
 import type { LogResponse, LogRequest } from "../../core/messages/changes.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import type { SequencerResponse, SequencerRequest } from "../../core/messages/sequencer.ts";
 import type { DetectorThresholds } from "../../core/membership/failure-detector.ts";
-import { encodeRequest, envelopeOf } from "../../core/messages/request.ts";
-import type {
-  AcceptRequest,
-  PromiseRequest,
-  ReplicaRequest,
-  VoteRequest,
+import {
+  encodeRequest,
+  envelopeOf,
+  type AcceptRequest,
+  type PromiseRequest,
+  type ReplicaRequest,
+  type VoteRequest,
 } from "../../core/messages/request.ts";
 import type { TurnRequest } from "../../core/messages/turn.ts";
 import type { Vote } from "../../core/messages/vote.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
-import { requestVote } from "../../ports/peer-handler.ts";
-import type { PeerHandler, ReplicaWrite } from "../../ports/peer-handler.ts";
+import { requestVote, type PeerHandler, type ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { TraceContext } from "../../core/trace-context.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { responseOf } from "../request-peer.ts";

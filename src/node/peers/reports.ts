@@ -1,5 +1,4 @@
-import { reasonText } from "../../core/response.ts";
-import type { ReplicaResponse, Failure } from "../../core/response.ts";
+import { reasonText, type ReplicaResponse, type Failure } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { decodeReportResponse, decodeWriteResponse } from "../../core/messages/response.ts";

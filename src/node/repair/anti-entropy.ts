@@ -6,8 +6,12 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups } from "../../core/listing/replica-groups.ts";
 import type { ListResponse } from "../../core/messages/list.ts";
-import { bucketOfRecordKey, recordKey } from "../../core/record-key.ts";
-import type { RecordKey, PlacedBucket } from "../../core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  recordKey,
+  type RecordKey,
+  type PlacedBucket,
+} from "../../core/record-key.ts";
 import { hasExpired, isCollectable } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";

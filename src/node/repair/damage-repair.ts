@@ -1,8 +1,7 @@
 import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ActorId } from "../../core/ids.ts";
-import { bucketOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

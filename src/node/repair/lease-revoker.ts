@@ -1,6 +1,5 @@
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { bucketOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { leasedIn } from "../../core/version/strong/lease.ts";
 import { awakeNow, type Clock } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";

@@ -5,8 +5,7 @@ import { decodeWriteResponse } from "../../core/messages/response.ts";
 import { MISSED_KEYS_MAX } from "../../core/messages/missed-writes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { requestPeer } from "../request-peer.ts";
-import type { PeerRequestModules } from "../request-peer.ts";
+import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 
 /** The keys buffered until a member accepts them. Anti-entropy finds any further missed writes. */

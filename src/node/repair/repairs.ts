@@ -1,7 +1,6 @@
 import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 

@@ -1,7 +1,6 @@
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { slotOf } from "../../core/merkle/merkle-tree.ts";
-import type { MerkleTree } from "../../core/merkle/merkle-tree.ts";
+import { slotOf, type MerkleTree } from "../../core/merkle/merkle-tree.ts";
 import { indexKey, indexRange } from "../../core/merkle/segment-index.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ScanRange, StorageWrite } from "../../ports/storage.ts";

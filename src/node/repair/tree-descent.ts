@@ -1,7 +1,6 @@
 import type { NodeId } from "../../core/ids.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
-import { MerkleTree, SLOT_COUNT } from "../../core/merkle/merkle-tree.ts";
-import type { Segment } from "../../core/merkle/merkle-tree.ts";
+import { MerkleTree, SLOT_COUNT, type Segment } from "../../core/merkle/merkle-tree.ts";
 import type {
   TreeId,
   TreeKeysRequest,

@@ -1,7 +1,11 @@
 import { msOfTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { decodeTreeResponse } from "../../core/messages/tree.ts";
-import type { TreeRequest, TreeResponse, TreeResponseTo } from "../../core/messages/tree.ts";
+import {
+  decodeTreeResponse,
+  type TreeRequest,
+  type TreeResponse,
+  type TreeResponseTo,
+} from "../../core/messages/tree.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { ConvergenceView, PeerConvergence } from "../../ports/convergence.ts";
@@ -9,10 +13,8 @@ import type { WatchedTransport } from "../membership/watched-transport.ts";
 import { Pauses } from "../pauses.ts";
 import { requestPeer } from "../request-peer.ts";
 import type { AntiEntropyOptions } from "./anti-entropy.ts";
-import { RecordPuller } from "./record-puller.ts";
-import type { Difference, RecordPullerModules } from "./record-puller.ts";
-import { TreeDescent } from "./tree-descent.ts";
-import type { KnownDifferences } from "./tree-descent.ts";
+import { RecordPuller, type Difference, type RecordPullerModules } from "./record-puller.ts";
+import { TreeDescent, type KnownDifferences } from "./tree-descent.ts";
 import { TreeReader } from "./tree-reader.ts";
 
 const REQUEST_MS_MAX = 10_000;

@@ -1,6 +1,5 @@
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { parseRecordKey, recordKeyPrefix } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { parseRecordKey, recordKeyPrefix, type RecordKey } from "../../core/record-key.ts";
 import { VALUE_RANGE } from "../../core/value-key.ts";
 import { isMetadataEntry } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";

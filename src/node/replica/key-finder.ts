@@ -1,10 +1,7 @@
 import type { Failure } from "../../core/response.ts";
-import { boundsIn, orderOf } from "../../core/listing/key-range.ts";
-import type { KeyRange, KeyOrder } from "../../core/listing/key-range.ts";
-import { mergePages } from "../../core/listing/merge-pages.ts";
-import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
-import { keyOfRecordKey, parseRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { boundsIn, orderOf, type KeyRange, type KeyOrder } from "../../core/listing/key-range.ts";
+import { mergePages, type OrderedPage, type PageEntry } from "../../core/listing/merge-pages.ts";
+import { keyOfRecordKey, parseRecordKey, type RecordKey } from "../../core/record-key.ts";
 import type { Storage } from "../../ports/storage.ts";
 
 /** Partitions scanned concurrently for one listing. */

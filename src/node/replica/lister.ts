@@ -3,8 +3,7 @@ import type { BucketName, Key } from "../../core/ids.ts";
 import { isWithin, orderOf } from "../../core/listing/key-range.ts";
 import { LISTED_RECORD_BYTES_MAX } from "../../core/listing/listed-values.ts";
 import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
-import { listEntryBytes } from "../../core/messages/list.ts";
-import type { ListRequest } from "../../core/messages/list.ts";
+import { listEntryBytes, type ListRequest } from "../../core/messages/list.ts";
 import {
   bucketOfRecordKey,
   keyOfRecordKey,
@@ -16,15 +15,13 @@ import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { DAMAGED, KeyFinder } from "./key-finder.ts";
-import type { FoundKeys } from "./key-finder.ts";
+import { DAMAGED, KeyFinder, type FoundKeys } from "./key-finder.ts";
 import { isHeavy, LiveFinder } from "./live-finder.ts";
 import { MetadataCache } from "./metadata-cache.ts";
 import { MetadataReader } from "./metadata-reader.ts";
 import type { Quarantine } from "../store/quarantine.ts";
 import type { RecordCache } from "../store/record-cache.ts";
-import { NEWER } from "../store/stored-records.ts";
-import type { StoredRecords } from "../store/stored-records.ts";
+import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 
 /** The concurrency limit for listings across all callers, and how many more may be queued. */
 const LISTS_MAX = 4;

@@ -4,28 +4,32 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key } from "../../core/ids.ts";
 import { boundsIn, orderOf } from "../../core/listing/key-range.ts";
 import { isListedInFull } from "../../core/listing/listed-values.ts";
-import { LiveKeys } from "../../core/listing/live-keys.ts";
-import type { LiveRun } from "../../core/listing/live-keys.ts";
+import { LiveKeys, type LiveRun } from "../../core/listing/live-keys.ts";
 import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
 import { listEntryBytes } from "../../core/messages/list.ts";
-import { keyOfRecordKey, parseRecordKey, recordKeyIn } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import {
+  keyOfRecordKey,
+  parseRecordKey,
+  recordKeyIn,
+  type RecordKey,
+} from "../../core/record-key.ts";
 import { metadataOf } from "../../core/version/record-metadata.ts";
-import { isSoundTombstone } from "../../core/version/record.ts";
-import type { KvRecord } from "../../core/version/record.ts";
+import { isSoundTombstone, type KvRecord } from "../../core/version/record.ts";
 import { decodeMetadataRecord, MetadataRecord } from "../../core/version/metadata-record.ts";
 import { valueBytesOf } from "../../core/version/value-bytes.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storage.ts";
-import { restOfRange } from "../../ports/storage.ts";
+import {
+  restOfRange,
+  type MetadataStorage,
+  type ScanRange,
+  type StoragePage,
+} from "../../ports/storage.ts";
 import { DeadRuns } from "./dead-runs.ts";
-import { DAMAGED } from "./key-finder.ts";
-import type { KeyQuery } from "./key-finder.ts";
+import { DAMAGED, type KeyQuery } from "./key-finder.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { RecordCache } from "../store/record-cache.ts";
-import { NEWER } from "../store/stored-records.ts";
-import type { StoredRecords } from "../store/stored-records.ts";
+import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 
 /** The records that one page may scan across all partitions, most of them dead. */
 const PASSED_MAX = 32 * 1024;

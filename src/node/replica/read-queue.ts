@@ -4,8 +4,12 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { KnownRecord, ReadTicket, RecordCache } from "../store/record-cache.ts";
-import { KEYS_AT_A_TIME, NEWER } from "../store/stored-records.ts";
-import type { StoredMetadata, StoredRecords } from "../store/stored-records.ts";
+import {
+  KEYS_AT_A_TIME,
+  NEWER,
+  type StoredMetadata,
+  type StoredRecords,
+} from "../store/stored-records.ts";
 
 export interface Reading {
   readonly key: RecordKey;

@@ -1,11 +1,14 @@
 import { assert } from "../../core/assert.ts";
-import { gather } from "../../core/response.ts";
-import type { Failure, OnGroupResponse, OnResponse } from "../../core/response.ts";
+import {
+  gather,
+  type Failure,
+  type OnGroupResponse,
+  type OnResponse,
+} from "../../core/response.ts";
 import { GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
 import type { GroupWrite, TimestampQuery } from "../../core/messages/key-group.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
-import { timestampOfMs } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { LogResponse, LogRequest } from "../../core/messages/changes.ts";
 import type {
   DigestResponse,
@@ -15,20 +18,16 @@ import type {
 import type { AcceptRequest, PromiseRequest, VoteRequest } from "../../core/messages/request.ts";
 import type { Vote } from "../../core/messages/vote.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
-import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
-import { lastBallotAt, NO_BALLOT } from "../../core/version/strong/ballot.ts";
-import type { Ballot } from "../../core/version/strong/ballot.ts";
+import { partitionOfRecordKey, recordKey, type RecordKey } from "../../core/record-key.ts";
+import { lastBallotAt, NO_BALLOT, type Ballot } from "../../core/version/strong/ballot.ts";
 import { findRecent } from "../../core/version/recent-writes.ts";
-import { digestOf } from "../../core/version/record.ts";
-import type { KvRecord } from "../../core/version/record.ts";
+import { digestOf, type KvRecord } from "../../core/version/record.ts";
 import { accept, asRegister, promise } from "../../core/version/strong/strong.ts";
 import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import { requestVote } from "../../ports/peer-handler.ts";
-import type { PeerHandler, ReplicaWrite } from "../../ports/peer-handler.ts";
+import { requestVote, type PeerHandler, type ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { LogReader } from "./log-reader.ts";
@@ -36,8 +35,7 @@ import type { Directory } from "../store/directory.ts";
 import type { LeaseTimers } from "../store/leases/lease-timers.ts";
 import type { StoreRecords } from "../store/store.ts";
 import { Lister } from "./lister.ts";
-import { ReadQueue } from "./read-queue.ts";
-import type { Reading } from "./read-queue.ts";
+import { ReadQueue, type Reading } from "./read-queue.ts";
 import type { KnownRecord } from "../store/record-cache.ts";
 
 interface ReplicaModules extends StoreRecords {

@@ -9,10 +9,13 @@ import type { CopyView } from "../../ports/node-view.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import { Pauses } from "../pauses.ts";
-import { mayHoldCollected, MissedKeys } from "./missed-keys.ts";
-import type { MissedKeysModules } from "./missed-keys.ts";
-import { PageCopier } from "./page-copier.ts";
-import type { CopiedPage, PageCopierModules, PageCopierOptions } from "./page-copier.ts";
+import { mayHoldCollected, MissedKeys, type MissedKeysModules } from "./missed-keys.ts";
+import {
+  PageCopier,
+  type CopiedPage,
+  type PageCopierModules,
+  type PageCopierOptions,
+} from "./page-copier.ts";
 
 /** Enough to keep three sources and the local disk busy at the same time. */
 const PARTITIONS_AT_ONCE = 4;

@@ -1,13 +1,16 @@
 import { copyUnpooled } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { decodeScanResponse } from "../../core/messages/response.ts";
-import { isKnownTo } from "../../core/releases/features.ts";
-import type { NodeInfo } from "../../core/releases/features.ts";
+import { isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
 import type { CopyView, ResyncView } from "../../ports/node-view.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { requestPeer } from "../request-peer.ts";
-import { Copier } from "./copier.ts";
-import type { CopierModules, CopierOptions, MissingPartitions } from "./copier.ts";
+import {
+  Copier,
+  type CopierModules,
+  type CopierOptions,
+  type MissingPartitions,
+} from "./copier.ts";
 import type { Resync } from "./resync.ts";
 
 interface CopyingModules extends Omit<CopierModules, "missingPartitions" | "scan"> {

@@ -1,10 +1,14 @@
 import type { ReplicaResponse, Failure } from "../../core/response.ts";
 import { compareBytes, copyBytes, equalBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import { pageBytes, pageDigest } from "../../core/messages/scan.ts";
-import type { ScanPage, ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
-import { bucketOfRecordKey, isInBucket } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import {
+  pageBytes,
+  pageDigest,
+  type ScanPage,
+  type ScanRequest,
+  type ScanResponse,
+} from "../../core/messages/scan.ts";
+import { bucketOfRecordKey, isInBucket, type RecordKey } from "../../core/record-key.ts";
 import { bucketOfBoth } from "../../core/resync/sources.ts";
 import { recordOf } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
@@ -13,8 +17,7 @@ import { SerialQueue } from "../serial-queue.ts";
 import type { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { CopiedRange } from "../store/commit-requests.ts";
-import { Throttle } from "./throttle.ts";
-import type { ThrottleModules, ThrottleOptions } from "./throttle.ts";
+import { Throttle, type ThrottleModules, type ThrottleOptions } from "./throttle.ts";
 import { rangeOf } from "./scan-server.ts";
 
 /** A page must arrive and be stored within this time. */

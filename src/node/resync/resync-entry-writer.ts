@@ -1,7 +1,6 @@
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Directory } from "../store/directory.ts";
-import { resyncWrite } from "./resync-entry.ts";
-import type { ResyncEntry } from "./resync-entry.ts";
+import { resyncWrite, type ResyncEntry } from "./resync-entry.ts";
 
 /** `entry` writes the resync entry alone. `new-identity` gives the data directory a new id in the same batch. */
 type WriteKind = "entry" | "new-identity";

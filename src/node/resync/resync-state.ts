@@ -8,10 +8,21 @@ import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Directory } from "../store/directory.ts";
 import { ResyncEntryWriter } from "./resync-entry-writer.ts";
-import { NOTHING_MISSING, parseResyncEntry, RESYNC_KEY, resyncWrite } from "./resync-entry.ts";
-import type { ResyncCause, ResyncEntry } from "./resync-entry.ts";
-import { awaitsConfirmation, initialState, nextState } from "./state-machine.ts";
-import type { ResyncEvent, MachineState } from "./state-machine.ts";
+import {
+  NOTHING_MISSING,
+  parseResyncEntry,
+  RESYNC_KEY,
+  resyncWrite,
+  type ResyncCause,
+  type ResyncEntry,
+} from "./resync-entry.ts";
+import {
+  awaitsConfirmation,
+  initialState,
+  nextState,
+  type ResyncEvent,
+  type MachineState,
+} from "./state-machine.ts";
 
 export interface ResyncStateOptions {
   readonly id: NodeId;

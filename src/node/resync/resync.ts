@@ -18,8 +18,7 @@ import type { ClientLoad } from "./client-load.ts";
 import type { MissingPartitions } from "./copier.ts";
 import { PeerDirectories } from "./peer-directories.ts";
 import { ScanServer } from "./scan-server.ts";
-import { ResyncState } from "./resync-state.ts";
-import type { ResyncStateOptions } from "./resync-state.ts";
+import { ResyncState, type ResyncStateOptions } from "./resync-state.ts";
 
 /** How long a starting node waits for its peers' reports (see {@link Resync}) before it assumes that they are down. */
 export const PEER_REPORTS_MS_MAX = 2_000;

@@ -1,6 +1,5 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { parseRecordKey, recordKeyPrefix } from "../../core/record-key.ts";
 import { VALUE_RANGE } from "../../core/value-key.ts";
@@ -8,10 +7,14 @@ import { merge } from "../../core/version/merge.ts";
 import { isMetadataEntry, decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { decodeStored } from "../../core/version/unconfirmed.ts";
-import { storageErrorKind } from "../../ports/storage.ts";
-import type { ScanRange, Storage, StoragePage, StorageWrite } from "../../ports/storage.ts";
-import { salvageClusterConfig } from "../store/stored-config.ts";
-import type { SalvagedConfig } from "../store/stored-config.ts";
+import {
+  storageErrorKind,
+  type ScanRange,
+  type Storage,
+  type StoragePage,
+  type StorageWrite,
+} from "../../ports/storage.ts";
+import { salvageClusterConfig, type SalvagedConfig } from "../store/stored-config.ts";
 import { Directory } from "../store/directory.ts";
 import { metaKey, decodeMeta } from "../store/meta.ts";
 import { isDirectoryState } from "./directory-state.ts";

@@ -1,12 +1,21 @@
 import type { ReplicaResponse } from "../../core/response.ts";
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { pageDigest, scanEntryBytes } from "../../core/messages/scan.ts";
-import type { ScanHint, ScanPage, ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
-import { parseRecordKey, recordKeyPrefix, recordKeysOf } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
-import { decodeRecord } from "../../core/version/record.ts";
-import type { DamagedRecord, KvRecord } from "../../core/version/record.ts";
+import {
+  pageDigest,
+  scanEntryBytes,
+  type ScanHint,
+  type ScanPage,
+  type ScanRequest,
+  type ScanResponse,
+} from "../../core/messages/scan.ts";
+import {
+  parseRecordKey,
+  recordKeyPrefix,
+  recordKeysOf,
+  type RecordKey,
+} from "../../core/record-key.ts";
+import { decodeRecord, type DamagedRecord, type KvRecord } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Storage, StoragePage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

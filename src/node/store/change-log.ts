@@ -1,9 +1,7 @@
 import { changeKey, changeValue, expiryKey, mirroredName } from "../../core/changes/log-key.ts";
-import { LogMarks } from "../../core/changes/log-marks.ts";
-import type { LogMark } from "../../core/changes/log-marks.ts";
+import { LogMarks, type LogMark } from "../../core/changes/log-marks.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
@@ -13,15 +11,14 @@ import {
   keyOfRecordKey,
   parseRecordKey,
   recordKeysOf,
+  type RecordKey,
 } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { KeyCommit } from "./key-commit.ts";
 import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "./meta.ts";
-import { bucketWatermark } from "../../core/mirror/mirror.ts";
-import type { Mirror, MirrorConfig } from "../../core/mirror/mirror.ts";
+import { bucketWatermark, type Mirror, type MirrorConfig } from "../../core/mirror/mirror.ts";
 
 const STATE_KEY = metaKey("changes");
 /**

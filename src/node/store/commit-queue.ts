@@ -8,30 +8,39 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { traceFields } from "../../core/trace-context.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
-import { sizeOfBatch, StorageError, storageErrorKind } from "../../ports/storage.ts";
-import type { Storage, StorageWrite } from "../../ports/storage.ts";
+import {
+  sizeOfBatch,
+  StorageError,
+  storageErrorKind,
+  type Storage,
+  type StorageWrite,
+} from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
-import { bufferedAfter, planBatch } from "./batch-durability.ts";
-import type { BufferedWrites } from "./batch-durability.ts";
+import { bufferedAfter, planBatch, type BufferedWrites } from "./batch-durability.ts";
 import type { ChangeLog } from "./change-log.ts";
-import { queuedMaintenanceOf, queuedWriteOf, allowedByMirrors } from "./commit-requests.ts";
-import type {
-  CopiedRange,
-  MaintenanceTask,
-  MetadataWrite,
-  RegisterWrite,
+import {
+  queuedMaintenanceOf,
+  queuedWriteOf,
+  allowedByMirrors,
+  type CopiedRange,
+  type MaintenanceTask,
+  type MetadataWrite,
+  type RegisterWrite,
 } from "./commit-requests.ts";
 import type { GcWatermark } from "./gc-watermark.ts";
-import { KeyCommit } from "./key-commit.ts";
-import type { QueuedWrite } from "./key-commit.ts";
+import { KeyCommit, type QueuedWrite } from "./key-commit.ts";
 import { isInLeaseIndex, leaseIndexWrite } from "./leases/lease-index.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { RecordCache } from "./record-cache.ts";
 import type { SpaceWatch } from "./space-watch.ts";
-import { KEYS_AT_A_TIME, NEWER } from "./stored-records.ts";
-import type { StoredMetadata, StoredRecords } from "./stored-records.ts";
+import {
+  KEYS_AT_A_TIME,
+  NEWER,
+  type StoredMetadata,
+  type StoredRecords,
+} from "./stored-records.ts";
 import type { RecordChange, TreeStore } from "./trees/tree-store.ts";
 import { sizeOf, WaitingWrites } from "./waiting-writes.ts";
 import { StoredSizes } from "./quotas/stored-sizes.ts";

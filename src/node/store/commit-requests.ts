@@ -3,14 +3,12 @@ import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-spac
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
-import { encodeStrong } from "../../core/version/strong/strong-record.ts";
-import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { QueuedWrite } from "./key-commit.ts";
-import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
-import type { MirrorConfig } from "../../core/mirror/mirror.ts";
+import { isWritable, mirrorOfKey, type MirrorConfig } from "../../core/mirror/mirror.ts";
 
 /** A promise or an accept for the consensus register of a key. It is always written with fsync. */
 export interface RegisterWrite extends Pick<QueuedWrite, "key" | "record"> {

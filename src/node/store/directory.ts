@@ -1,10 +1,8 @@
 import { equalBytes, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { FORMAT_RELEASE } from "../../core/releases/features.ts";
-import { isTimestamp, NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
-import { parseActorId } from "../../core/ids.ts";
-import type { ActorId, ClusterId, NodeId } from "../../core/ids.ts";
+import { isTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import { parseActorId, type ActorId, type ClusterId, type NodeId } from "../../core/ids.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 import type { Voter } from "../../core/layout/voters.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";

@@ -1,5 +1,4 @@
-import { isTimestamp, NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { isTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 

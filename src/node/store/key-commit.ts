@@ -1,8 +1,7 @@
 import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import { recordHash } from "../../core/merkle/record-hash.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { isCollectable } from "../../core/version/gc-eligibility.ts";

@@ -1,7 +1,11 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 
-import { bucketOfRecordKey, keyHash, partitionOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  keyHash,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../../core/record-key.ts";
 import type { DamagedRecord } from "../../core/version/record.ts";
 import type { UnconfirmedRecord } from "../../core/version/unconfirmed.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

@@ -1,10 +1,8 @@
 import { assert } from "../../core/assert.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { partitionOfRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { latin1, latin1Text, copyUnpooled } from "../../core/encoding/bytes.ts";
-import { recordOf } from "../../core/version/record.ts";
-import type { KvRecord } from "../../core/version/record.ts";
+import { recordOf, type KvRecord } from "../../core/version/record.ts";
 import type { MetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 

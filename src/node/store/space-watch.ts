@@ -1,8 +1,11 @@
-import { FreeSpace } from "../../core/limits/free-space.ts";
-import type { DiskLack, MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
+import {
+  FreeSpace,
+  type DiskLack,
+  type MaintenanceWrite,
+  type WritePurpose,
+} from "../../core/limits/free-space.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { storageErrorKind } from "../../ports/storage.ts";
-import type { Storage, StorageSpace } from "../../ports/storage.ts";
+import { storageErrorKind, type Storage, type StorageSpace } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
 export interface SpaceWatchOptions {

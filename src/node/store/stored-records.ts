@@ -1,13 +1,11 @@
 import { assert } from "../../core/assert.ts";
 import type { Failure } from "../../core/response.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
-import { bucketOfRecordKey, keyHash } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { bucketOfRecordKey, keyHash, type RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { storageErrorKind } from "../../ports/storage.ts";
-import type { MetadataStorage } from "../../ports/storage.ts";
+import { storageErrorKind, type MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { KnownRecord, FullRecord } from "./record-cache.ts";

@@ -1,12 +1,15 @@
 import { hex } from "../../core/encoding/bytes.ts";
 import { ACTOR_BYTES } from "../../core/causal/causal-context.ts";
-import { Hlc, msOfTimestamp, timestampOfMs, TIMESTAMPS_PER_MS } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
-import { parseActorId } from "../../core/ids.ts";
-import type { ActorId } from "../../core/ids.ts";
+import {
+  Hlc,
+  msOfTimestamp,
+  timestampOfMs,
+  TIMESTAMPS_PER_MS,
+  type HlcTimestamp,
+} from "../../core/hlc.ts";
+import { parseActorId, type ActorId } from "../../core/ids.ts";
 import type { Dot } from "../../core/version/dot.ts";
-import { sleep } from "../../ports/clock.ts";
-import type { Clock, Instant, Timer } from "../../ports/clock.ts";
+import { sleep, type Clock, type Instant, type Timer } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { StorageError } from "../../ports/storage.ts";

@@ -1,11 +1,12 @@
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
-import { isRecordKey } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
+import { isRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { valueKey } from "../../core/value-key.ts";
-import { isMetadataEntry, decodeMetadataRecord } from "../../core/version/metadata-record.ts";
-import type { MetadataRecord } from "../../core/version/metadata-record.ts";
-import { storageErrorKind } from "../../ports/storage.ts";
-import type { Storage } from "../../ports/storage.ts";
+import {
+  isMetadataEntry,
+  decodeMetadataRecord,
+  type MetadataRecord,
+} from "../../core/version/metadata-record.ts";
+import { storageErrorKind, type Storage } from "../../ports/storage.ts";
 
 type Found = readonly (Uint8Array | undefined)[];
 

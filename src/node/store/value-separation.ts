@@ -1,20 +1,19 @@
 import { isRecordKey } from "../../core/record-key.ts";
 import { valueKey } from "../../core/value-key.ts";
 import { isMetadataEntry, metadataBytes } from "../../core/version/metadata-record.ts";
-import { decodeRecord } from "../../core/version/record.ts";
-import type { KvRecord } from "../../core/version/record.ts";
-import type {
-  BatchOptions,
-  KeyPage,
-  MetadataStorage,
-  ScanBounds,
-  ScanRange,
-  Storage,
-  StoragePage,
-  StorageSpace,
-  StorageWrite,
+import { decodeRecord, type KvRecord } from "../../core/version/record.ts";
+import {
+  restOfRange,
+  type BatchOptions,
+  type KeyPage,
+  type MetadataStorage,
+  type ScanBounds,
+  type ScanRange,
+  type Storage,
+  type StoragePage,
+  type StorageSpace,
+  type StorageWrite,
 } from "../../ports/storage.ts";
-import { restOfRange } from "../../ports/storage.ts";
 import { recordBytesAt, ValueReader } from "./value-reader.ts";
 
 /**

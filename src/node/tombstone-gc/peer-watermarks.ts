@@ -1,5 +1,4 @@
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 

@@ -1,5 +1,4 @@
-import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
@@ -8,8 +7,8 @@ import {
   parseRecordKey,
   recordKeyPrefix,
   isPlacedBy,
+  type RecordKey,
 } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
 import { isCollectable } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -20,8 +19,7 @@ import { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
-import { bucketWatermark, retainsTombstones } from "../../core/mirror/mirror.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
+import { bucketWatermark, retainsTombstones, type Mirror } from "../../core/mirror/mirror.ts";
 
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };

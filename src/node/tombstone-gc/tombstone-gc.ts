@@ -1,11 +1,9 @@
 import { assert } from "../../core/assert.ts";
 import type { Mode } from "../../core/buckets/bucket.ts";
-import { msOfTimestamp, NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { msOfTimestamp, NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { WatermarkState, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import { awakeNow } from "../../ports/clock.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import { awakeNow, type Clock, type Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";

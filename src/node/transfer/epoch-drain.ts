@@ -3,10 +3,13 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
 import type { DrainReport } from "../../core/messages/heartbeat.ts";
-import { undrainedOf } from "../../core/plans/drain.ts";
-import type { DrainProgress, DrainState, UndrainedNode } from "../../core/plans/drain.ts";
-import { awakeNow } from "../../ports/clock.ts";
-import type { Clock } from "../../ports/clock.ts";
+import {
+  undrainedOf,
+  type DrainProgress,
+  type DrainState,
+  type UndrainedNode,
+} from "../../core/plans/drain.ts";
+import { awakeNow, type Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Coordinators } from "../membership/coordinators.ts";
 

@@ -1,23 +1,21 @@
 import type { Failure } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
-import type { Layout } from "../../core/layout/layout.ts";
+import { FIRST_EPOCH_NUMBER, type Layout } from "../../core/layout/layout.ts";
 import {
   bucketOfRecordKey,
   parseRecordKey,
   partitionOfRecordKey,
   recordKeyPrefix,
+  type RecordKey,
 } from "../../core/record-key.ts";
-import type { RecordKey } from "../../core/record-key.ts";
 import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
-import { Throttle } from "../resync/throttle.ts";
-import type { ThrottleModules, ThrottleOptions } from "../resync/throttle.ts";
+import { Throttle, type ThrottleModules, type ThrottleOptions } from "../resync/throttle.ts";
 
 const CLEARED_KEY = metaKey("cleared");
 /** Pages are small because processing one blocks the event loop. */

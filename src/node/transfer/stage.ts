@@ -1,7 +1,11 @@
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { blockerOf, participants } from "../../core/plans/blockers.ts";
-import type { AwaitedMember, MemberReport } from "../../core/plans/blockers.ts";
+import {
+  blockerOf,
+  participants,
+  type AwaitedMember,
+  type MemberReport,
+} from "../../core/plans/blockers.ts";
 import type { ConfigManager } from "../cluster-config/config-manager.ts";
 import type { ConfigurationPropagation } from "../membership/configuration-propagation.ts";
 import type { Membership } from "../membership/membership.ts";

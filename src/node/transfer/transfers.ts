@@ -1,8 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { AdvanceChange } from "../../core/layout/member-change.ts";
-import { nextToRetire, stays } from "../../core/layout/voters.ts";
-import type { RetireChange } from "../../core/layout/voters.ts";
+import { nextToRetire, stays, type RetireChange } from "../../core/layout/voters.ts";
 import type { RememberedDirectory } from "../../core/messages/heartbeat.ts";
 import { idsOf } from "../../core/resync/directory-history.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";

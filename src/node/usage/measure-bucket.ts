@@ -3,10 +3,13 @@ import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { decodeReportResponse } from "../../core/messages/response.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { bucketSize, reportedSizes } from "../../core/usage/quota.ts";
-import type { BucketSize, PartitionSizes } from "../../core/usage/quota.ts";
-import { sleep } from "../../ports/clock.ts";
-import type { Clock } from "../../ports/clock.ts";
+import {
+  bucketSize,
+  reportedSizes,
+  type BucketSize,
+  type PartitionSizes,
+} from "../../core/usage/quota.ts";
+import { sleep, type Clock } from "../../ports/clock.ts";
 import type { Membership } from "../membership/membership.ts";
 import { requestPeer } from "../request-peer.ts";
 import type { QuotaCounter } from "./quota-counter.ts";

@@ -7,8 +7,7 @@ import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pauses } from "../pauses.ts";
 import type { RecordCache } from "../store/record-cache.ts";
-import { UsageScan } from "./usage-scan.ts";
-import type { ScannedUsage } from "./usage-scan.ts";
+import { UsageScan, type ScannedUsage } from "./usage-scan.ts";
 import type { PartitionSizes } from "../../core/usage/quota.ts";
 
 /** A sample of this size has a standard error of 1 % in the number of keys. */

@@ -10,8 +10,7 @@ import {
   parseRecordKey,
   recordKeysOf,
 } from "../../core/record-key.ts";
-import { scaledUsage } from "../../core/usage/usage.ts";
-import type { ReplicaUsage } from "../../core/usage/usage.ts";
+import { scaledUsage, type ReplicaUsage } from "../../core/usage/usage.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import { valueBytesOf } from "../../core/version/value-bytes.ts";
 import { isLive } from "../../core/version/view.ts";

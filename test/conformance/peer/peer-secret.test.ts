@@ -15,8 +15,8 @@ import {
   unreachableReason,
   N2,
   until,
+  type OpenPeer,
 } from "../support/peers.ts";
-import type { OpenPeer } from "../support/peers.ts";
 
 type Secrets = readonly [Secret, ...Secret[]];
 

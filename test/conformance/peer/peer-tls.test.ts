@@ -16,8 +16,8 @@ import {
   unreachableReason,
   N2,
   until,
+  type OpenPeer,
 } from "../support/peers.ts";
-import type { OpenPeer } from "../support/peers.ts";
 
 describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
   let certificates: Certificates;

@@ -1,18 +1,17 @@
-import { ClusterSecret } from "../../../src/core/access/cluster-secret.ts";
-import type { Secret } from "../../../src/core/access/cluster-secret.ts";
+import { ClusterSecret, type Secret } from "../../../src/core/access/cluster-secret.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { NodeInfo } from "../../../src/core/releases/features.ts";
-import type { ClusterId, NodeId } from "../../../src/core/ids.ts";
-import { parseClusterId, parseNodeId } from "../../../src/core/ids.ts";
+import { parseClusterId, parseNodeId, type ClusterId, type NodeId } from "../../../src/core/ids.ts";
 import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
-import { FIRST_EPOCH_NUMBER, Layout } from "../../../src/core/layout/layout.ts";
-import type { Member } from "../../../src/core/layout/layout.ts";
+import { FIRST_EPOCH_NUMBER, Layout, type Member } from "../../../src/core/layout/layout.ts";
 import { refusalOfPeer } from "../../../src/core/membership/peer-rejection.ts";
 import { payloadBytesMax } from "../../../src/core/messages/request.ts";
 import type { Reply, RequestHandler } from "../../../src/ports/transport.ts";
 import type { Certificates } from "../../../src/node/io/certificates.ts";
-import { PeerTransport } from "../../../src/node/io/peer/peer-transport.ts";
-import type { PeerTransportOptions } from "../../../src/node/io/peer/peer-transport.ts";
+import {
+  PeerTransport,
+  type PeerTransportOptions,
+} from "../../../src/node/io/peer/peer-transport.ts";
 import { systemRng } from "../../../src/node/io/system-rng.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";

@@ -1,13 +1,10 @@
 import { crc32 } from "node:zlib";
 import { once } from "node:events";
-import { createServer } from "node:http";
-import type { IncomingHttpHeaders } from "node:http";
-import { connect, createServer as createTcpServer } from "node:net";
-import type { AddressInfo, Socket } from "node:net";
+import { createServer, type IncomingHttpHeaders } from "node:http";
+import { connect, createServer as createTcpServer, type AddressInfo, type Socket } from "node:net";
 import type { Address } from "../../../src/core/address.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
-import { FIRST_EPOCH_NUMBER, Layout } from "../../../src/core/layout/layout.ts";
-import type { Member } from "../../../src/core/layout/layout.ts";
+import { FIRST_EPOCH_NUMBER, Layout, type Member } from "../../../src/core/layout/layout.ts";
 import {
   CHALLENGE_HEADER,
   helloHeaders,

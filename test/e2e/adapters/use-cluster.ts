@@ -1,8 +1,6 @@
 import { afterAll, beforeAll } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
-import type { BucketSettings } from "../../../src/client/client.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { KvClient, type BucketSettings } from "../../../src/client/client.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 
 /** Long enough for a busy machine. */
 const TIMEOUT_MS = 60_000;

@@ -1,16 +1,13 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { BackupFile } from "../../../src/cli/backup/backup-file.ts";
-import { KvClient } from "../../../src/client/client.ts";
-import type { ReadResult } from "../../../src/client/client.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { KvClient, type ReadResult } from "../../../src/client/client.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { kv, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { hangingProxy } from "./hanging-proxy.ts";
 import { untilFinalised } from "./until-final.ts";
-import { Writers } from "./writers.ts";
-import type { Window } from "./writers.ts";
+import { Writers, type Window } from "./writers.ts";
 
 /** One bucket per mode, written to continuously. */
 const BUSY_BUCKETS = { notes: "lww", carts: "siblings", locks: "strong" } as const;

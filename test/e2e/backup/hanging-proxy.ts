@@ -1,6 +1,5 @@
 import { once } from "node:events";
-import { FakeNode } from "../../support/fakes/fake-node.ts";
-import type { Reply, SeenRequest } from "../../support/fakes/fake-node.ts";
+import { FakeNode, type Reply, type SeenRequest } from "../../support/fakes/fake-node.ts";
 
 /** Headers that are not forwarded: they are hop-by-hop, or are set again. */
 const SKIPPED_HEADERS = ["connection", "keep-alive", "transfer-encoding", "content-length", "host"];

@@ -2,14 +2,11 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { contentsOf } from "../../../src/client/responses/reading.ts";
-import { KvClient } from "../../../src/client/client.ts";
-import type { BucketSettings } from "../../../src/client/client.ts";
+import { KvClient, type BucketSettings } from "../../../src/client/client.ts";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
 import { FakeNode } from "../../support/fakes/fake-node.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
-import { kv } from "../../support/processes/shell.ts";
-import type { CommandResult } from "../../support/processes/shell.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
+import { kv, type CommandResult } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { forwardRequest } from "./hanging-proxy.ts";
 import { untilFinalised } from "./until-final.ts";

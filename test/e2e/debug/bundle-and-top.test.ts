@@ -12,8 +12,7 @@ import {
   needsPreviousReleases,
   RELEASE_0_5_0,
 } from "../../support/previous-release/release.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import { kv } from "../../support/processes/shell.ts";

@@ -6,11 +6,9 @@ import type { Connection } from "../../../src/harness/driver/driver.ts";
 import { verdictOf } from "../../../src/harness/report/report.ts";
 import { checkRun } from "../../../src/harness/run/check-run.ts";
 import { runTest } from "../../../src/harness/run/run-test.ts";
-import { TEST_WORKLOADS } from "../../../src/harness/workload/workloads.ts";
-import type { Workload } from "../../../src/harness/workload/workloads.ts";
+import { TEST_WORKLOADS, type Workload } from "../../../src/harness/workload/workloads.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { MemoryStore } from "../../unit/harness/workload/memory-store.ts";
-import type { Bug } from "../../unit/harness/workload/memory-store.ts";
+import { MemoryStore, type Bug } from "../../unit/harness/workload/memory-store.ts";
 
 /** A bug of the memory store, or the methods that override its correct ones. */
 type Defect = Bug | ((correct: Required<Connection>) => Partial<Connection>);

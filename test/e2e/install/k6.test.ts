@@ -6,10 +6,12 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { needsConda } from "../../support/conda-tools.ts";
-import { startStubNode } from "../../support/fakes/stub-node.ts";
-import type { Behaviour, ReceivedRequest } from "../../support/fakes/stub-node.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import {
+  startStubNode,
+  type Behaviour,
+  type ReceivedRequest,
+} from "../../support/fakes/stub-node.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { composeServices } from "../../support/processes/compose-services.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import { run } from "../../support/processes/run.ts";

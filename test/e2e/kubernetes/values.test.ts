@@ -10,8 +10,7 @@ import { Subprocess } from "../../support/processes/real-kv.ts";
 import { run } from "../../support/processes/run.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { ALERTS, rulesOf } from "../../unit/deploy/support.ts";
-import type { Rule } from "../../unit/deploy/support.ts";
+import { ALERTS, rulesOf, type Rule } from "../../unit/deploy/support.ts";
 
 describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () => {
   const render = (values: string): string =>

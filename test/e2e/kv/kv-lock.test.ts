@@ -8,8 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, problem, WRITTEN } from "../../support/fakes/fake-node.ts";
 import { needs } from "../../support/needs.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { KV_PATH, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 
 let cluster: Cluster;

@@ -2,8 +2,7 @@
 // bucket is named after its mode.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

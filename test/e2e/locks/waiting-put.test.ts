@@ -1,8 +1,7 @@
 // A put with `ifAbsent` and `wait` blocks until the key has no value. This is how a lock is acquired.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { untilFinalised } from "../backup/until-final.ts";
 
 const bucket = "locks";

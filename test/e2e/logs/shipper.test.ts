@@ -11,8 +11,11 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { HAPROXY, NGINX } from "../../support/proxy/proxy-programs.ts";
 import { startProxy } from "../../support/proxy/proxy.ts";
-import { BulkReceiver, INDEX_TEMPLATE } from "../../support/logs/bulk-receiver.ts";
-import type { LogDocument } from "../../support/logs/bulk-receiver.ts";
+import {
+  BulkReceiver,
+  INDEX_TEMPLATE,
+  type LogDocument,
+} from "../../support/logs/bulk-receiver.ts";
 import { Shipper } from "../../support/logs/shipper.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";

@@ -7,8 +7,12 @@ import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
 import type { BucketSettings } from "../../../src/client/client.ts";
 import { integer } from "../../../src/core/config/option-values.ts";
-import { startSites } from "../../support/processes/sites.ts";
-import type { Site, SiteOptions, Sites } from "../../support/processes/sites.ts";
+import {
+  startSites,
+  type Site,
+  type SiteOptions,
+  type Sites,
+} from "../../support/processes/sites.ts";
 import { PROJECT } from "../../support/project.ts";
 import { BucketModel, TTL_SECONDS } from "./bucket-model.ts";
 import { contentsOf, expectNoBugs, startLoad } from "./support.ts";

@@ -7,8 +7,7 @@ import { describe, expect, test } from "vitest";
 import { hasCode } from "../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
-import { startSites } from "../../support/processes/sites.ts";
-import type { Site, Sites } from "../../support/processes/sites.ts";
+import { startSites, type Site, type Sites } from "../../support/processes/sites.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { contentsOf, expectNoBugs, startLoad } from "./support.ts";
 

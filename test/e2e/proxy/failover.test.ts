@@ -6,8 +6,7 @@ import { KvClient } from "../../../src/client/client.ts";
 import { Network, needsNetwork } from "../../jepsen-like/nemesis/network.ts";
 import { PROXY_PORT, ProxyMachine } from "../../support/proxy/proxy-machine.ts";
 import { needs } from "../../support/needs.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { run } from "../../support/processes/run.ts";
 
 const MOVE_MS_MAX = 4_000;

@@ -1,15 +1,11 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { ERRORS } from "../../../src/core/errors.ts";
-import type { ErrorCode } from "../../../src/core/errors.ts";
-import { startCluster, waitConnected } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { ERRORS, type ErrorCode } from "../../../src/core/errors.ts";
+import { startCluster, waitConnected, type Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import { ProxyLoad } from "../../support/proxy/proxy-load.ts";
-import { startProxy } from "../../support/proxy/proxy.ts";
-import type { RunningProxy, ProxyProgram } from "../../support/proxy/proxy.ts";
+import { startProxy, type RunningProxy, type ProxyProgram } from "../../support/proxy/proxy.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
-import { send } from "../../support/http/raw-http.ts";
-import type { RawResponse } from "../../support/http/raw-http.ts";
+import { send, type RawResponse } from "../../support/http/raw-http.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
 /** Long enough for a busy machine, but short, because a first attempt on a hung node waits this long. */

@@ -6,12 +6,10 @@ import {
   previousRelease,
   needsPreviousReleases,
 } from "../../support/previous-release/release.ts";
-import { startProxy } from "../../support/proxy/proxy.ts";
-import type { ProxyProgram } from "../../support/proxy/proxy.ts";
+import { startProxy, type ProxyProgram } from "../../support/proxy/proxy.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { send } from "../../support/http/raw-http.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { PROJECT } from "../../support/project.ts";
 
 const target = "/v1/kv/default/k";

@@ -1,11 +1,9 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { ProxyLoad } from "../../support/proxy/proxy-load.ts";
-import { startProxy } from "../../support/proxy/proxy.ts";
-import type { RunningProxy, ProxyProgram } from "../../support/proxy/proxy.ts";
+import { startProxy, type RunningProxy, type ProxyProgram } from "../../support/proxy/proxy.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/shell.ts";
 
 /** Longer than a busy machine makes a request wait. */

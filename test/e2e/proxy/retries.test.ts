@@ -7,8 +7,7 @@ import { expectProblem, startProxyWithStubs } from "../../support/proxy/proxy-wi
 import { HAPROXY, NGINX } from "../../support/proxy/proxy-programs.ts";
 import { describeEachProxyAndSize } from "../../support/proxy/each-proxy.ts";
 import { needs } from "../../support/needs.ts";
-import { send } from "../../support/http/raw-http.ts";
-import type { RawRequest } from "../../support/http/raw-http.ts";
+import { send, type RawRequest } from "../../support/http/raw-http.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import type { StubResponse } from "../../support/fakes/stub-node.ts";
 

@@ -7,8 +7,7 @@ import { HAPROXY, NGINX } from "../../support/proxy/proxy-programs.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { longestChangesRequest } from "../../support/longest-changes-request.ts";
 import { needs } from "../../support/needs.ts";
-import { send, sendBytes } from "../../support/http/raw-http.ts";
-import type { RawResponse } from "../../support/http/raw-http.ts";
+import { send, sendBytes, type RawResponse } from "../../support/http/raw-http.ts";
 
 const KEY_PATH = "/v1/kv/b/k";
 const MiB = 1024 * 1024;

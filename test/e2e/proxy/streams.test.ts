@@ -1,14 +1,12 @@
 // A browser's EventSource stops reconnecting after an error status. So for a change feed the proxy reports a temporary
 // failure as 200 with a `problem` event. The nodes here are stubs.
 import { once } from "node:events";
-import { get } from "node:http";
-import type { IncomingMessage } from "node:http";
+import { get, type IncomingMessage } from "node:http";
 import { describe, expect, test } from "vitest";
 import { NGINX } from "../../support/proxy/proxy-programs.ts";
 import { expectProblem, startProxyWithStubs } from "../../support/proxy/proxy-with-stubs.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
-import { send } from "../../support/http/raw-http.ts";
-import type { RawResponse } from "../../support/http/raw-http.ts";
+import { send, type RawResponse } from "../../support/http/raw-http.ts";
 import { needs } from "../../support/needs.ts";
 
 const TARGET = "/v1/changes/b?since=now";

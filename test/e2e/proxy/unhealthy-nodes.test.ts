@@ -1,11 +1,9 @@
 // n3 keeps running but cannot serve. Peer traffic passes through TCP relays, so that the test can partition it.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { startCluster, waitConnected } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, waitConnected, type Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import { ProxyLoad } from "../../support/proxy/proxy-load.ts";
-import { startProxy } from "../../support/proxy/proxy.ts";
-import type { ProxyProgram } from "../../support/proxy/proxy.ts";
+import { startProxy, type ProxyProgram } from "../../support/proxy/proxy.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import type { Link } from "../../../src/harness/links/links.ts";

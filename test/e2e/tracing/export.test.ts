@@ -2,8 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { openCollector } from "../../support/collector.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 

@@ -3,16 +3,14 @@ import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { LISTED_RECORD_BYTES_MAX } from "../../../src/core/listing/listed-values.ts";
 import { kvMain } from "../../support/build-of.ts";
-import { openCollector } from "../../support/collector.ts";
-import type { CollectedSpan, Collector } from "../../support/collector.ts";
+import { openCollector, type CollectedSpan, type Collector } from "../../support/collector.ts";
 import {
   PREVIOUS_COMMIT,
   previousRelease,
   needsPreviousReleases,
   RELEASE_0_5_0,
 } from "../../support/previous-release/release.ts";
-import { startCluster, waitConnected } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, waitConnected, type Cluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
 const SENSITIVE = "hunter2";

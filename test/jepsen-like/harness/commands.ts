@@ -5,11 +5,9 @@ import { summary } from "../../../src/checker/summary.ts";
 import { REPORT_FILE } from "../../../src/harness/report/write-report.ts";
 import { reportCrashedRun, withCrashReport } from "./crashed-run.ts";
 import { checkRequirements, unmetRequirements } from "./doctor.ts";
-import { judge, readResults } from "./judge.ts";
-import type { Judged } from "./judge.ts";
+import { judge, readResults, type Judged } from "./judge.ts";
 import { needsOf } from "./needs.ts";
-import { nameOf } from "./run-options.ts";
-import type { RunOptions } from "./run-options.ts";
+import { nameOf, type RunOptions } from "./run-options.ts";
 import { runOnce } from "./run.ts";
 
 /** Performs one run, checks it and writes the report. @returns whether the verdict is `true`. */

@@ -3,8 +3,7 @@ import process from "node:process";
 import { messageOf } from "../../../src/core/errors.ts";
 import { REPORT_FILE, writeReport } from "../../../src/harness/report/write-report.ts";
 import { checkRun } from "../../../src/harness/run/check-run.ts";
-import { commandOf, nameOf } from "./run-options.ts";
-import type { RunOptions } from "./run-options.ts";
+import { commandOf, nameOf, type RunOptions } from "./run-options.ts";
 
 /** Performs a run, and leaves a report of what it has recorded if it throws or the process exits. */
 export async function withCrashReport<T>(

@@ -3,8 +3,7 @@ import { KvClient } from "../../../src/client/client.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { previousRelease } from "../../support/previous-release/release.ts";
-import { startCluster } from "../../support/processes/cluster.ts";
-import type { Cluster } from "../../support/processes/cluster.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import { startProxy } from "../../support/proxy/proxy.ts";
 import { NGINX } from "../../support/proxy/proxy-programs.ts";
@@ -18,8 +17,7 @@ import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.t
 import { addMember } from "./add-member.ts";
 import { ReleaseChooser } from "./releases.ts";
 import { CoordinatorChurn } from "./coordinator-churn.ts";
-import { nodesOf } from "./run-options.ts";
-import type { RunOptions } from "./run-options.ts";
+import { nodesOf, type RunOptions } from "./run-options.ts";
 
 /** Short, so that a resync after data loss starts soon. */
 const REQUEST_TIMEOUT_MAX_MS = 5_000;

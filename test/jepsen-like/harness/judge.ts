@@ -5,23 +5,22 @@ import { checkersFor } from "../../../src/checker/checkers-for.ts";
 import { parseHistory } from "../../../src/checker/lines/history-lines.ts";
 import type { AnyOperation, Finding, History } from "../../../src/checker/history.ts";
 import { liveness } from "../../../src/checker/guarantees/liveness.ts";
-import { processHealth } from "../../../src/checker/guarantees/process-health.ts";
-import type { NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
+import { processHealth, type NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
 import {
   FAULTS_FILE,
   HISTORY_FILE,
   REPLICAS_FILE,
+  type FaultSpan,
 } from "../../../src/harness/workload/recorder.ts";
-import type { FaultSpan } from "../../../src/harness/workload/recorder.ts";
-import { anomaliesOf } from "../../../src/harness/report/report.ts";
-import type { Report } from "../../../src/harness/report/report.ts";
-import { RESULTS_FILE, writeReport } from "../../../src/harness/report/write-report.ts";
-import type { ReportResults } from "../../../src/harness/report/write-report.ts";
-import { commandOf, nameOf, nodesOf } from "./run-options.ts";
-import type { RunOptions } from "./run-options.ts";
-import { TIMEOUT_MS } from "./run.ts";
+import { anomaliesOf, type Report } from "../../../src/harness/report/report.ts";
+import {
+  RESULTS_FILE,
+  writeReport,
+  type ReportResults,
+} from "../../../src/harness/report/write-report.ts";
+import { commandOf, nameOf, nodesOf, type RunOptions } from "./run-options.ts";
+import { TIMEOUT_MS, type CompletedRun, type RecordedExit } from "./run.ts";
 import type { SubscriptionResult } from "../workload/subscriber.ts";
-import type { CompletedRun, RecordedExit } from "./run.ts";
 
 /**
  * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy

@@ -1,7 +1,6 @@
 import { runAndCheck } from "./commands.ts";
 import { checkRequirements, unmetRequirements } from "./doctor.ts";
-import { commandOf } from "./run-options.ts";
-import type { RunOptions } from "./run-options.ts";
+import { commandOf, type RunOptions } from "./run-options.ts";
 import { needsOf } from "./needs.ts";
 
 type Row = Pick<RunOptions, "workload" | "faults" | "time"> & Partial<RunOptions>;

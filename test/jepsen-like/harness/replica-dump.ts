@@ -4,13 +4,11 @@ import type { ReplicaRecord, ReplicaState } from "../../../src/checker/history.t
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
 import type { Layout } from "../../../src/core/layout/layout.ts";
-import { partitionOfRecordKey, recordKey } from "../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../src/core/record-key.ts";
+import { partitionOfRecordKey, recordKey, type RecordKey } from "../../../src/core/record-key.ts";
 import { valueKey } from "../../../src/core/value-key.ts";
 import { isMetadataEntry } from "../../../src/core/version/metadata-record.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
-import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
-import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
+import { encodeStrong, type StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import { deletedBy, isKnown } from "../../../src/harness/workload/identity.ts";
 import { seen } from "../../../src/harness/drivers/quorate-connection.ts";

@@ -11,11 +11,9 @@ import type { QuiescentPeriod } from "../../../src/checker/guarantees/liveness.t
 import { createBucket, storeOf } from "../../../src/harness/drivers/quorate.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
-import { Subscriber } from "../workload/subscriber.ts";
-import type { SubscriptionResult } from "../workload/subscriber.ts";
+import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
 import { WORKLOADS } from "../../../src/harness/workload/workloads.ts";
-import { deploy } from "./deployment.ts";
-import type { Deployment } from "./deployment.ts";
+import { deploy, type Deployment } from "./deployment.ts";
 import { Load } from "../../../src/harness/workload/load.ts";
 import { faultsNamed } from "./needs.ts";
 import { readBack } from "../../../src/harness/workload/read-back.ts";

@@ -1,8 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { linksOf, networkOf, proxiesOf } from "./fault.ts";
-import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
-import { GRUDGE_NAMES, GRUDGES } from "./grudges.ts";
-import type { Grudge, GrudgeName } from "./grudges.ts";
+import {
+  linksOf,
+  networkOf,
+  proxiesOf,
+  type ActiveFault,
+  type Fault,
+  type FaultContext,
+} from "./fault.ts";
+import { GRUDGE_NAMES, GRUDGES, type Grudge, type GrudgeName } from "./grudges.ts";
 import type { Cut, Links } from "../../../src/harness/links/links.ts";
 
 const FLAP_MS = 300;

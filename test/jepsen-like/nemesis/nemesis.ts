@@ -1,5 +1,8 @@
-import { FaultScheduler, TIMING } from "../../../src/harness/nemesis/scheduler.ts";
-import type { SchedulerModules } from "../../../src/harness/nemesis/scheduler.ts";
+import {
+  FaultScheduler,
+  TIMING,
+  type SchedulerModules,
+} from "../../../src/harness/nemesis/scheduler.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
 

@@ -4,8 +4,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import { Supervisor } from "../../support/processes/supervisor.ts";
 import { flipOneBitInEachTable } from "./bit-rot.ts";
-import { diskOf, idsOf, someNodes } from "./fault.ts";
-import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
+import {
+  diskOf,
+  idsOf,
+  someNodes,
+  type ActiveFault,
+  type Fault,
+  type FaultContext,
+} from "./fault.ts";
 import { shuffled } from "../../../src/harness/nemesis/shuffled.ts";
 import { failFsyncs, slowFsyncs } from "./fsync.ts";
 import { cutPower } from "./loop-disk.ts";

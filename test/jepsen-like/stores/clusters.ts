@@ -4,8 +4,7 @@ import { startCluster } from "../../support/processes/cluster.ts";
 import { launchEtcd } from "../../support/stores/etcd.ts";
 import { launchRedis, launchSentinels, type RedisNode } from "../../support/stores/redis.ts";
 import { Servers } from "../../support/stores/servers.ts";
-import { NODES } from "./site.ts";
-import type { Site } from "./site.ts";
+import { NODES, type Site } from "./site.ts";
 
 const REDIS_PORT = 6379;
 const SENTINEL_PORT = 26_379;

@@ -6,8 +6,7 @@ import { kv } from "../../support/processes/real-kv.ts";
 import { needsNetwork, Network } from "../nemesis/network.ts";
 import { Site } from "./site.ts";
 import type { StoreTest } from "./subjects.ts";
-import { isAsDocumented, verdictTable } from "./verdict-table.ts";
-import type { Row, RunResults } from "./verdict-table.ts";
+import { isAsDocumented, verdictTable, type Row, type RunResults } from "./verdict-table.ts";
 
 /**
  * The pause before a fault is at most 3 s, so 34 s always hold three complete partitions: one for each node, whichever

@@ -1,7 +1,6 @@
 import { TEST_WORKLOADS } from "../../../src/harness/workload/workloads.ts";
 import type { CondaPackage } from "../../support/conda-tools.ts";
-import { startEtcd, startQuorate, startRedis } from "./clusters.ts";
-import type { StartCluster } from "./clusters.ts";
+import { startEtcd, startQuorate, startRedis, type StartCluster } from "./clusters.ts";
 
 const WORKLOADS = [...TEST_WORKLOADS.keys()];
 

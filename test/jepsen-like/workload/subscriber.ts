@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { hasCode, KvError } from "../../../src/client/client.ts";
-import type { ChangedValue } from "../../../src/client/client.ts";
+import { hasCode, KvError, type ChangedValue } from "../../../src/client/client.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
 

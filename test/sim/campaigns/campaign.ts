@@ -1,8 +1,7 @@
 import { Sometimes } from "../../../src/checker/sometimes.ts";
 import { statesText } from "../states/required-states.ts";
 import { unlessAborted } from "./interruption.ts";
-import { verdictOf } from "./verdict.ts";
-import type { RunSummary, RunVerdict } from "./verdict.ts";
+import { verdictOf, type RunSummary, type RunVerdict } from "./verdict.ts";
 
 /** A campaign of at least this many seeds must have seen every required state. */
 const SEEDS_FOR_ALL_STATES = 200;

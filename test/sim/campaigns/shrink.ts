@@ -1,7 +1,6 @@
 import type { Scenario } from "../scenario/scenario.ts";
 import { simulate } from "../simulate.ts";
-import { signatureOf, verdictOf } from "./verdict.ts";
-import type { RunVerdict } from "./verdict.ts";
+import { signatureOf, verdictOf, type RunVerdict } from "./verdict.ts";
 
 /** The maximum number of runs spent on shrinking. */
 const TRIES_MAX = 60;

@@ -16,10 +16,9 @@ import {
   mayHaveDefaultTtl,
   hasClockGuard,
   isStrong,
+  type Scenario,
 } from "../scenario/scenario.ts";
-import type { Scenario } from "../scenario/scenario.ts";
-import { WALL_MS } from "../world/world.ts";
-import type { World } from "../world/world.ts";
+import { WALL_MS, type World } from "../world/world.ts";
 import { weakestR } from "./weakest-r.ts";
 
 /**

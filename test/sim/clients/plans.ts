@@ -1,7 +1,6 @@
 import type { Plan } from "./attempt.ts";
 import type { Client } from "./client.ts";
-import { changesQuorums } from "../scenario/scenario.ts";
-import type { Scenario } from "../scenario/scenario.ts";
+import { changesQuorums, type Scenario } from "../scenario/scenario.ts";
 
 const TIMEOUTS_MS = [100, 500, 2_000, 2_000] as const;
 /** The timeout of clients that must get a response. */

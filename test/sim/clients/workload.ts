@@ -1,7 +1,6 @@
 import type { History, Operation } from "../../../src/checker/history.ts";
 import { NEW_SESSION } from "../../../src/core/session/session-tokens.ts";
-import { attempt } from "./attempt.ts";
-import type { Plan } from "./attempt.ts";
+import { attempt, type Plan } from "./attempt.ts";
 import { BatchSender } from "./batch-sender.ts";
 import type { Client } from "./client.ts";
 import { Collections } from "./collections.ts";

@@ -8,8 +8,7 @@ import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { pickOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
 import type { Clients } from "./clients.ts";
-import { Requests } from "./requests.ts";
-import type { Caller } from "./requests.ts";
+import { Requests, type Caller } from "./requests.ts";
 
 /** How the clients use one counter. */
 interface Use extends Pick<CounterAttempt, "min" | "max" | "ttlMs"> {

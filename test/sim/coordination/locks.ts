@@ -11,8 +11,7 @@ import { CLOCK_FAULTS } from "../scenario/fault-kinds.ts";
 import { pickOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
 import type { Clients } from "./clients.ts";
-import { Requests } from "./requests.ts";
-import type { Caller } from "./requests.ts";
+import { Requests, type Caller } from "./requests.ts";
 
 const TTLS_MS = [250, 600, 1_000, 2_000] as const;
 /**

@@ -1,5 +1,4 @@
-import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { clusterConfigJson } from "../../../src/core/layout/config-json.ts";

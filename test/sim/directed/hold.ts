@@ -1,7 +1,6 @@
 import type { NodeId } from "../../../src/core/ids.ts";
 import type { ConfigRequest } from "../../../src/core/messages/cluster-config.ts";
-import { decodeRequest } from "../../../src/core/messages/request.ts";
-import type { PeerRequest } from "../../../src/core/messages/request.ts";
+import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
 import type { Arrival, Message } from "../../../src/testing/in-process-network.ts";
 
 /** Which messages to hold back. A field that is left out matches any. */

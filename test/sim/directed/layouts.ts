@@ -1,10 +1,8 @@
 import { parseZone } from "../../../src/core/ids.ts";
-import { Layout } from "../../../src/core/layout/layout.ts";
-import type { Member } from "../../../src/core/layout/layout.ts";
+import { Layout, type Member } from "../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 

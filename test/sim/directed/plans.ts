@@ -1,11 +1,9 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
-import { NO_PLAN } from "../../../src/core/layout/plan.ts";
-import type { PlanChange } from "../../../src/core/layout/plan.ts";
+import { NO_PLAN, type PlanChange } from "../../../src/core/layout/plan.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import { additionOf, clusterConfigOf } from "../../../src/simulation/founders.ts";
-import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { openWithVoters } from "./cluster-config.ts";
 import type { MessageFilter } from "./hold.ts";
 import type { Schedule } from "./schedule.ts";

@@ -1,5 +1,4 @@
-import type { VirtualClusterOptions } from "../../support/virtual/virtual-cluster.ts";
-import { writeIdOf } from "../../support/virtual/virtual-cluster.ts";
+import { writeIdOf, type VirtualClusterOptions } from "../../support/virtual/virtual-cluster.ts";
 import { metaKey } from "../../../src/node/store/meta.ts";
 import { addressOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";

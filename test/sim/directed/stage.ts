@@ -13,22 +13,23 @@ import type {
   ReplicaState,
   SeenSibling,
 } from "../../../src/checker/history.ts";
-import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { hex, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { REPAIR } from "../../../src/core/version/strong/condition.ts";
 import { etagOf } from "../../../src/core/version/etag.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { ReadRequest, WriteRequest } from "../../../src/ports/operations.ts";
-import { LATENCY_MS, VirtualCluster, writeIdOf } from "../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
+import {
+  LATENCY_MS,
+  VirtualCluster,
+  writeIdOf,
+  type VirtualClusterOptions,
+} from "../../support/virtual/virtual-cluster.ts";
+import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
-import { Hold } from "./hold.ts";
-import type { MessageFilter } from "./hold.ts";
+import { Hold, type MessageFilter } from "./hold.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 
 /** Longer than any operation may take: what has not happened by then never will. */

@@ -2,10 +2,15 @@ import { decodeSiteResponse } from "../../../src/core/messages/mirror.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { LEASE_MS } from "./clients.ts";
-import { leavesNoValue, peerOf, versionText, Violation, writeText } from "./ledger.ts";
-import type { AckedWrite } from "./ledger.ts";
-import { SITES } from "./world.ts";
-import type { MirrorWorld } from "./world.ts";
+import {
+  leavesNoValue,
+  peerOf,
+  versionText,
+  Violation,
+  writeText,
+  type AckedWrite,
+} from "./ledger.ts";
+import { SITES, type MirrorWorld } from "./world.ts";
 
 /** Each receiver must get this many empty pages in a row. */
 const EMPTY_PAGES = 4;

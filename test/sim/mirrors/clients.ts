@@ -4,8 +4,7 @@ import { etagOf } from "../../../src/core/version/etag.ts";
 import type { WriteRequest, WriteResult } from "../../../src/ports/operations.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
-import { writeText } from "./ledger.ts";
-import type { Write } from "./ledger.ts";
+import { writeText, type Write } from "./ledger.ts";
 import { pick } from "./scenario.ts";
 import type { MirrorWorld } from "./world.ts";
 

@@ -2,8 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { runSimulator } from "../campaigns/sim-process.ts";
-import { mirrorScenario } from "./scenario.ts";
-import type { MirrorScenario } from "./scenario.ts";
+import { mirrorScenario, type MirrorScenario } from "./scenario.ts";
 import { simulateMirror } from "./simulate.ts";
 
 const SEEDS = 40;

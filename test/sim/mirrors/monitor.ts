@@ -1,9 +1,7 @@
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
-import { peerOf, Violation } from "./ledger.ts";
-import type { Write } from "./ledger.ts";
-import { SITES } from "./world.ts";
-import type { MirrorWorld } from "./world.ts";
+import { peerOf, Violation, type Write } from "./ledger.ts";
+import { SITES, type MirrorWorld } from "./world.ts";
 
 const SAMPLE_MS = 100;
 

@@ -4,10 +4,8 @@ import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SiteMessage, SiteName } from "../../support/virtual/site-network.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
-import { pick } from "./scenario.ts";
-import type { Fault } from "./scenario.ts";
-import { SITES } from "./world.ts";
-import type { MirrorWorld } from "./world.ts";
+import { pick, type Fault } from "./scenario.ts";
+import { SITES, type MirrorWorld } from "./world.ts";
 
 const BURST_MS = 2_500;
 /** The longest outlasts the 3 s after which another member takes over a mirror. */

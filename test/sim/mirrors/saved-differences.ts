@@ -1,8 +1,7 @@
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { MirrorDifference } from "../../../src/ports/mirrors.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
-import { hasCrossed, leavesNoValue, peerOf, timestampOf } from "./ledger.ts";
-import type { Write } from "./ledger.ts";
+import { hasCrossed, leavesNoValue, peerOf, timestampOf, type Write } from "./ledger.ts";
 import type { MirrorWorld } from "./world.ts";
 
 /** The file that `kv mirror reseed --save` writes. */

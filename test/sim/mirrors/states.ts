@@ -1,7 +1,6 @@
 import type { Sometimes } from "../../../src/checker/sometimes.ts";
 import type { Mode } from "../../../src/core/buckets/bucket.ts";
-import { FAULTS } from "./scenario.ts";
-import type { MirrorScenario } from "./scenario.ts";
+import { FAULTS, type MirrorScenario } from "./scenario.ts";
 
 function prefixed(prefix: string, names: readonly (string | number)[]): readonly string[] {
   return names.map((name) => `${prefix}: ${name}`);

@@ -1,13 +1,11 @@
 import { Sometimes } from "../../../src/checker/sometimes.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
-import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
-import type { BucketName } from "../../../src/core/ids.ts";
+import { parseBucketName, parseKey, type BucketName } from "../../../src/core/ids.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import { parseRecordKey, recordKey } from "../../../src/core/record-key.ts";
 import { merge } from "../../../src/core/version/merge.ts";
-import { decodeRecord } from "../../../src/core/version/record.ts";
-import type { KvRecord } from "../../../src/core/version/record.ts";
+import { decodeRecord, type KvRecord } from "../../../src/core/version/record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
@@ -18,8 +16,7 @@ import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { drain } from "../world/drain.ts";
 import type { Trace } from "../world/trace.ts";
 import { Ledger, versionText, Violation } from "./ledger.ts";
-import { pick } from "./scenario.ts";
-import type { MirrorScenario } from "./scenario.ts";
+import { pick, type MirrorScenario } from "./scenario.ts";
 
 export const SITES: readonly SiteName[] = ["a", "b"];
 /** The lowest value that a bucket accepts. */

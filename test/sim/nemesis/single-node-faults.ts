@@ -1,5 +1,4 @@
-import { ERRORS } from "../../../src/core/errors.ts";
-import type { ErrorCode } from "../../../src/core/errors.ts";
+import { ERRORS, type ErrorCode } from "../../../src/core/errors.ts";
 import type { Operation } from "../../../src/checker/history.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";

@@ -1,6 +1,10 @@
 import type { RequestedChange } from "../../../src/checker/config-history.ts";
-import { DEFAULT_BUCKET, majority, VALUE_BYTES_MAX } from "../../../src/core/buckets/bucket.ts";
-import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
+import {
+  DEFAULT_BUCKET,
+  majority,
+  VALUE_BYTES_MAX,
+  type BucketProperties,
+} from "../../../src/core/buckets/bucket.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { parseBucketName } from "../../../src/core/ids.ts";
 import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";

@@ -1,7 +1,6 @@
 import { KvError } from "../../../src/core/errors.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
-import { changeJson } from "../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
+import { changeJson, type ConfigChange } from "../../../src/core/layout/config-change.ts";
 import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";

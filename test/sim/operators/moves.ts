@@ -1,10 +1,8 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import { parseZone } from "../../../src/core/ids.ts";
-import type { NodeId } from "../../../src/core/ids.ts";
+import { parseZone, type NodeId } from "../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import type { Member } from "../../../src/core/layout/layout.ts";
-import { NO_PLAN } from "../../../src/core/layout/plan.ts";
-import type { Adjustment, PlanChange } from "../../../src/core/layout/plan.ts";
+import { NO_PLAN, type Adjustment, type PlanChange } from "../../../src/core/layout/plan.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";

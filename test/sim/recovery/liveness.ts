@@ -1,6 +1,5 @@
 import type { Operation } from "../../../src/checker/history.ts";
-import { attempt } from "../clients/attempt.ts";
-import type { Plan } from "../clients/attempt.ts";
+import { attempt, type Plan } from "../clients/attempt.ts";
 import type { World } from "../world/world.ts";
 
 /**

@@ -1,18 +1,22 @@
-import { majority } from "../../../src/core/buckets/bucket.ts";
-import type { BlindWrites, Mode, ReadRepair } from "../../../src/core/buckets/bucket.ts";
+import {
+  majority,
+  type BlindWrites,
+  type Mode,
+  type ReadRepair,
+} from "../../../src/core/buckets/bucket.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { withBatches } from "./batch-scenario.ts";
-import type { BatchScenario } from "./batch-scenario.ts";
-import { withCoordination } from "./coordination-scenario.ts";
-import type { CoordinationScenario } from "./coordination-scenario.ts";
-import { generateFaults, generateFaultShare } from "./fault-kinds.ts";
-import type { FaultKind } from "./fault-kinds.ts";
-import { generateKnobs } from "./knobs.ts";
-import type { Knobs } from "./knobs.ts";
-import { generateUpgrade } from "./upgrade-scenario.ts";
-import type { UpgradeScenario } from "./upgrade-scenario.ts";
-import { generateWorkload, isWantedOnly, withWorkload } from "./workload-kind.ts";
-import type { WantedWorkload, WorkloadKind } from "./workload-kind.ts";
+import { withBatches, type BatchScenario } from "./batch-scenario.ts";
+import { withCoordination, type CoordinationScenario } from "./coordination-scenario.ts";
+import { generateFaults, generateFaultShare, type FaultKind } from "./fault-kinds.ts";
+import { generateKnobs, type Knobs } from "./knobs.ts";
+import { generateUpgrade, type UpgradeScenario } from "./upgrade-scenario.ts";
+import {
+  generateWorkload,
+  isWantedOnly,
+  withWorkload,
+  type WantedWorkload,
+  type WorkloadKind,
+} from "./workload-kind.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -1,7 +1,6 @@
 import { hex } from "../../../src/core/encoding/bytes.ts";
 import { decodeGroupResponse, decodeRecordOrDigest } from "../../../src/core/messages/key-group.ts";
-import { decodeRequest } from "../../../src/core/messages/request.ts";
-import type { PeerRequest } from "../../../src/core/messages/request.ts";
+import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
 import {
   decodeDigestResponse,
   decodeSequencerResponse,

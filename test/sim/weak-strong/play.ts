@@ -1,8 +1,6 @@
 import { runSimulator } from "../campaigns/sim-process.ts";
-import { simulateCell } from "./cell.ts";
-import type { CellResult } from "./cell.ts";
-import { TRADE_OFFS } from "./rows.ts";
-import type { Row, Side } from "./rows.ts";
+import { simulateCell, type CellResult } from "./cell.ts";
+import { TRADE_OFFS, type Row, type Side } from "./rows.ts";
 
 export type SideName = "weak" | "strong";
 

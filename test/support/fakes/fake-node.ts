@@ -1,9 +1,7 @@
-import { createServer } from "node:http";
-import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { ERROR_DOCS } from "../../../src/core/error-docs.ts";
-import { ERRORS } from "../../../src/core/errors.ts";
-import type { ErrorCode } from "../../../src/core/errors.ts";
+import { ERRORS, type ErrorCode } from "../../../src/core/errors.ts";
 
 export interface SeenRequest {
   readonly method: string;

@@ -1,6 +1,5 @@
 import { splitBatch, withBatchSupport } from "./fake-batch.ts";
-import { problem } from "./fake-node.ts";
-import type { Behaviour, FakeNode, SeenRequest } from "./fake-node.ts";
+import { problem, type Behaviour, type FakeNode, type SeenRequest } from "./fake-node.ts";
 
 /**
  * Responds to /readyz, which commands use to find a live node, and to each operation of a batch.

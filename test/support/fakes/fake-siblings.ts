@@ -1,6 +1,13 @@
 import type { BlindWrites } from "../../../src/core/buckets/bucket.ts";
-import { WRITTEN, found, problem, siblings } from "./fake-node.ts";
-import type { Behaviour, Reply, SeenRequest } from "./fake-node.ts";
+import {
+  WRITTEN,
+  found,
+  problem,
+  siblings,
+  type Behaviour,
+  type Reply,
+  type SeenRequest,
+} from "./fake-node.ts";
 
 interface Item {
   readonly version: string;

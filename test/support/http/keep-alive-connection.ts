@@ -1,6 +1,5 @@
 import { once } from "node:events";
-import { connect } from "node:net";
-import type { Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 
 /** The node sends 100 Continue when it starts to wait for the body. */
 const PUT_WITHOUT_BODY =

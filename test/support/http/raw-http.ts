@@ -1,5 +1,10 @@
-import { request } from "node:http";
-import type { Agent, IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from "node:http";
+import {
+  request,
+  type Agent,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+} from "node:http";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 

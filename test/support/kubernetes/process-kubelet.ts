@@ -6,8 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, request } from "undici";
 import { PREVIOUS_VERSION, previousRelease } from "../previous-release/release.ts";
 import { OWNER_VARIABLE } from "../processes/cluster-node.ts";
-import { KV_PATH, Subprocess } from "../processes/real-kv.ts";
-import type { ProcessResult } from "../processes/real-kv.ts";
+import { KV_PATH, Subprocess, type ProcessResult } from "../processes/real-kv.ts";
 import { PROJECT } from "../project.ts";
 import type { Namespace } from "./namespace.ts";
 

@@ -2,8 +2,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { buildSync } from "esbuild";
-import type { BuildOptions } from "esbuild";
+import { buildSync, type BuildOptions } from "esbuild";
 import { needsCommit } from "../needs.ts";
 import { PROJECT } from "../project.ts";
 

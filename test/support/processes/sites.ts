@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { KvClient } from "../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
-import { startCluster } from "./cluster.ts";
-import type { Cluster, ClusterOptions } from "./cluster.ts";
+import { startCluster, type Cluster, type ClusterOptions } from "./cluster.ts";
 import { waitFor } from "./real-kv.ts";
 import { kv } from "./shell.ts";
 import { SiteRelay } from "./site-relay.ts";

@@ -1,8 +1,12 @@
 import { describe } from "vitest";
 import type { ProxyProgram } from "./proxy.ts";
 import { HAPROXY, NGINX } from "./proxy-programs.ts";
-import { startProxyWithStubs } from "./proxy-with-stubs.ts";
-import type { StubHandler, ProxyWithStubs, StubOptions } from "./proxy-with-stubs.ts";
+import {
+  startProxyWithStubs,
+  type StubHandler,
+  type ProxyWithStubs,
+  type StubOptions,
+} from "./proxy-with-stubs.ts";
 import { needs } from "../needs.ts";
 
 /** Runs the same suite for each proxy. A missing proxy is a named skip, or a failure in CI. */

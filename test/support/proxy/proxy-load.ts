@@ -1,9 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { Agent } from "node:http";
-import { KvClient } from "../../../src/client/client.ts";
-import type { BatchResult } from "../../../src/client/client.ts";
-import { send } from "../http/raw-http.ts";
-import type { RawResponse } from "../http/raw-http.ts";
+import { KvClient, type BatchResult } from "../../../src/client/client.ts";
+import { send, type RawResponse } from "../http/raw-http.ts";
 
 const FIRST_VALUE = "first";
 const SECOND_VALUE = "last";

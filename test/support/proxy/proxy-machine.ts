@@ -1,5 +1,4 @@
-import { execFile, spawn } from "node:child_process";
-import type { ChildProcess } from "node:child_process";
+import { execFile, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,8 +9,7 @@ import { folderPrefix } from "../processes/leftovers.ts";
 import { attempt } from "../processes/run.ts";
 import { PROJECT } from "../project.ts";
 import { NGINX } from "./proxy-programs.ts";
-import { applyEdit, proxyConfig } from "./proxy.ts";
-import type { Edit, ProxyOptions } from "./proxy.ts";
+import { applyEdit, proxyConfig, type Edit, type ProxyOptions } from "./proxy.ts";
 
 /** The port in nginx.conf and keepalived.conf. Each machine has its own network namespace, so it is free. */
 export const PROXY_PORT = 8080;

@@ -1,12 +1,15 @@
 import { expect, onTestFinished } from "vitest";
 import { ERROR_DOCS } from "../../../src/core/error-docs.ts";
-import { ERRORS } from "../../../src/core/errors.ts";
-import type { ErrorCode } from "../../../src/core/errors.ts";
-import { startProxy } from "./proxy.ts";
-import type { RunningProxy, ProxyOptions, ProxyProgram } from "./proxy.ts";
+import { ERRORS, type ErrorCode } from "../../../src/core/errors.ts";
+import { startProxy, type RunningProxy, type ProxyOptions, type ProxyProgram } from "./proxy.ts";
 import type { RawResponse } from "../http/raw-http.ts";
-import { startStubNode } from "../fakes/stub-node.ts";
-import type { StubResponse, Behaviour, ReceivedRequest, StubNode } from "../fakes/stub-node.ts";
+import {
+  startStubNode,
+  type StubResponse,
+  type Behaviour,
+  type ReceivedRequest,
+  type StubNode,
+} from "../fakes/stub-node.ts";
 import { repeatsTitle } from "../wording.ts";
 
 const READY: StubResponse = { status: 200 };

@@ -3,8 +3,7 @@ import { suspendAwareClock } from "../../../src/node/io/suspend-aware-clock.ts";
 import { Node } from "../../../src/node/node.ts";
 import type { WriteResult } from "../../../src/ports/operations.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualClusterOptions } from "./virtual-cluster.ts";
+import { VirtualCluster, type VirtualClusterOptions } from "./virtual-cluster.ts";
 
 /** Three nodes with a strong bucket, and a key whose proposer is `n1`. */
 export async function openCounters({

@@ -2,10 +2,8 @@ import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { BucketName } from "../../../src/core/ids.ts";
 import type { MirrorAction, MirrorStatus } from "../../../src/core/mirror/status.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
-import { SiteNetwork } from "./site-network.ts";
-import type { SiteName } from "./site-network.ts";
-import { drain, VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualClusterOptions } from "./virtual-cluster.ts";
+import { SiteNetwork, type SiteName } from "./site-network.ts";
+import { drain, VirtualCluster, type VirtualClusterOptions } from "./virtual-cluster.ts";
 import type { VirtualNode } from "./virtual-node.ts";
 
 const POLL_MS = 100;

@@ -1,26 +1,26 @@
-import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { equalBytes, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { Config } from "../../../src/core/config/config.ts";
 import { KvError } from "../../../src/core/errors.ts";
-import { parseNodeId, parseWriteId } from "../../../src/core/ids.ts";
-import type { NodeId } from "../../../src/core/ids.ts";
+import { parseNodeId, parseWriteId, type NodeId } from "../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { ListRequest } from "../../../src/core/messages/list.ts";
-import { decodeRequest } from "../../../src/core/messages/request.ts";
-import type { PeerRequest } from "../../../src/core/messages/request.ts";
+import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import type { ReadResult } from "../../../src/ports/operations.ts";
 import { additionOf, clusterConfigOf } from "../../../src/simulation/founders.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
-import { InProcessNetwork } from "../../../src/testing/in-process-network.ts";
-import type { Arrival, DeliveryPolicy, Message } from "../../../src/testing/in-process-network.ts";
+import {
+  InProcessNetwork,
+  type Arrival,
+  type DeliveryPolicy,
+  type Message,
+} from "../../../src/testing/in-process-network.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { COORDINATOR } from "./coordinator-program.ts";
 import { CollectedVersions } from "./garbage-collected.ts";
-import { addressOf, VirtualNode } from "./virtual-node.ts";
-import type { MirrorLinkFactory } from "./virtual-node.ts";
+import { addressOf, VirtualNode, type MirrorLinkFactory } from "./virtual-node.ts";
 import { fullRecordBytes } from "./full-bytes.ts";
 
 const immediate = setImmediate;

@@ -2,14 +2,12 @@ import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../../src/core/encoding/bytes.ts";
 import type { Config } from "../../../src/core/config/config.ts";
 import type { NodeInfo } from "../../../src/core/releases/features.ts";
-import { parseKey } from "../../../src/core/ids.ts";
-import type { NodeId } from "../../../src/core/ids.ts";
+import { parseKey, type NodeId } from "../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
-import { decodeRecord } from "../../../src/core/version/record.ts";
+import { decodeRecord, type KvRecord } from "../../../src/core/version/record.ts";
 import type { LwwRecord } from "../../../src/core/version/lww/lww-record.ts";
-import type { KvRecord } from "../../../src/core/version/record.ts";
 import type { SiblingsRecord } from "../../../src/core/version/siblings/siblings-record.ts";
 import type { Increment } from "../../../src/core/version/strong/update.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
@@ -18,22 +16,26 @@ import type { ServedNode } from "../../../src/node/served-node.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { MirrorLink, Mirrors } from "../../../src/ports/mirrors.ts";
 import type { MemberView } from "../../../src/ports/node-view.ts";
-import { LIST_LIMIT_MAX } from "../../../src/ports/operations.ts";
-import type {
-  ChangesRequest,
-  ChangesResult,
-  ExplainRequest,
-  ExplainResult,
-  ListRequest,
-  ListResult,
-  ReadRequest,
-  ReadResult,
-  WriteRequest,
-  WriteResult,
+import {
+  LIST_LIMIT_MAX,
+  type ChangesRequest,
+  type ChangesResult,
+  type ExplainRequest,
+  type ExplainResult,
+  type ListRequest,
+  type ListResult,
+  type ReadRequest,
+  type ReadResult,
+  type WriteRequest,
+  type WriteResult,
 } from "../../../src/ports/operations.ts";
 import type { Transport } from "../../../src/ports/transport.ts";
-import { Machine } from "../../../src/simulation/machine.ts";
-import type { MachineModules, MachineOptions, Program } from "../../../src/simulation/machine.ts";
+import {
+  Machine,
+  type MachineModules,
+  type MachineOptions,
+  type Program,
+} from "../../../src/simulation/machine.ts";
 import type { CollectedVersions } from "./garbage-collected.ts";
 import { fullRecordBytes } from "./full-bytes.ts";
 

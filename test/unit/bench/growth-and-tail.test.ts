@@ -5,8 +5,7 @@ import { pageOf as growthPage } from "../../../bench/growth/page.ts";
 import { drawnKeys } from "../../../bench/load/keys.ts";
 import * as tailOptions from "../../../bench/tail/options.ts";
 import { pageOf as tailPage } from "../../../bench/tail/page.ts";
-import { phaseOf, PHASES } from "../../../bench/tail/run.ts";
-import type { TailSeries } from "../../../bench/tail/run.ts";
+import { phaseOf, PHASES, type TailSeries } from "../../../bench/tail/run.ts";
 import { HTML_INJECTION, MACHINE } from "./support.ts";
 
 describe("the key distribution 'apart', which scatters consecutive requests", () => {

@@ -11,8 +11,7 @@ import { closedLoop, openLoop } from "../../../bench/load/loops.ts";
 import type { Load } from "../../../bench/load/load.ts";
 import { NatsReader } from "../../../bench/load/nats-reader.ts";
 import { RespError, RespReader } from "../../../bench/load/resp-reader.ts";
-import { rawAround } from "../../../bench/load/template.ts";
-import type { HttpTarget, Template } from "../../../bench/load/template.ts";
+import { rawAround, type HttpTarget, type Template } from "../../../bench/load/template.ts";
 import { seededText } from "../../../bench/load/values.ts";
 import { driveWithWrk, hasWrk, parseWrk, wrkScript } from "../../../bench/load/wrk.ts";
 

@@ -1,6 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { callTree, hottest } from "../../../bench/profile/cpu-profile.ts";
-import type { CpuProfile } from "../../../bench/profile/cpu-profile.ts";
+import { callTree, hottest, type CpuProfile } from "../../../bench/profile/cpu-profile.ts";
 import { flamePage } from "../../../bench/profile/flame-page.ts";
 
 const frame = (functionName: string, url = "", lineNumber = -1) => ({

@@ -1,8 +1,11 @@
 // Writing and parsing a history of operations as JSON Lines.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { describe, expect, test } from "vitest";
-import { historyLines, parseHistory } from "../../../src/checker/lines/history-lines.ts";
-import type { MalformedLine } from "../../../src/checker/lines/history-lines.ts";
+import {
+  historyLines,
+  parseHistory,
+  type MalformedLine,
+} from "../../../src/checker/lines/history-lines.ts";
 import { operationFields, operationLine } from "../../../src/checker/lines/operation-line.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { add, get, put, read, refused } from "./support/operations.ts";

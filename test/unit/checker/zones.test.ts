@@ -2,8 +2,7 @@
 // zones conflict if each must precede the other.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { conflictsOf, emptyZone } from "../../../src/checker/indexed/zones.ts";
-import type { Zone } from "../../../src/checker/indexed/zones.ts";
+import { conflictsOf, emptyZone, type Zone } from "../../../src/checker/indexed/zones.ts";
 import { forAll } from "../core/support/for-all.ts";
 import { pairs, permutations } from "./support/brute-force.ts";
 

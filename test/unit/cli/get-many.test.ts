@@ -1,6 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { FakeNode, found } from "../../support/fakes/fake-node.ts";
-import type { Reply } from "../../support/fakes/fake-node.ts";
+import { FakeNode, found, type Reply } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
 
 function page(keys: readonly object[], cursor: string | null): Reply {

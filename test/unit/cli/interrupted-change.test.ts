@@ -2,8 +2,7 @@
 // because n3 is unreachable.
 import { expect, test } from "vitest";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
-import { FakeNode } from "../../support/fakes/fake-node.ts";
-import type { Reply, SeenRequest } from "../../support/fakes/fake-node.ts";
+import { FakeNode, type Reply, type SeenRequest } from "../../support/fakes/fake-node.ts";
 import { statusOf } from "../../support/processes/cluster-status.ts";
 import { kv } from "../../support/processes/shell.ts";
 

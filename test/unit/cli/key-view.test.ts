@@ -12,8 +12,7 @@ import type {
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
 import { keyHash, recordKey } from "../../../src/core/record-key.ts";
-import { FakeNode, found, problem } from "../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../support/fakes/fake-node.ts";
+import { FakeNode, found, problem, type Behaviour } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

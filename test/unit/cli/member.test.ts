@@ -5,8 +5,7 @@ import type { ClusterStatus } from "../../../src/client/client.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { Layout } from "../../../src/core/layout/layout.ts";
 import { statusOf } from "../../support/processes/cluster-status.ts";
-import { FakeNode, problem } from "../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../support/fakes/fake-node.ts";
+import { FakeNode, problem, type Behaviour } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
 
 const THREE = ["n1", "n2", "n3"];

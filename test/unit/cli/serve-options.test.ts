@@ -7,9 +7,14 @@ import {
   parseConfigFile,
   parseServeOptions,
 } from "../../../src/cli/serve-options.ts";
-import { OPTIONS, OPTION_NAMES, flagOf, variableOf } from "../../../src/core/config/config.ts";
+import {
+  OPTIONS,
+  OPTION_NAMES,
+  flagOf,
+  variableOf,
+  type OptionName,
+} from "../../../src/core/config/config.ts";
 import { OPTION_DOCS } from "../../../src/core/config/option-docs.ts";
-import type { OptionName } from "../../../src/core/config/config.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

@@ -2,8 +2,7 @@
 // Exit codes: 2 usage error, 7 forbidden, 8 unreachable.
 import { describe, expect, test } from "vitest";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
-import { FakeNode, problem } from "../../support/fakes/fake-node.ts";
-import type { Reply } from "../../support/fakes/fake-node.ts";
+import { FakeNode, problem, type Reply } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
 
 function page(cursor: string, ...changes: readonly object[]): Reply {

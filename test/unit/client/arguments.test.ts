@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
-import type { PutOptions } from "../../../src/client/client.ts";
+import { KvClient, type PutOptions } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found } from "../../support/fakes/fake-node.ts";
 
 /** Parses JSON into a value that bypasses type checking, as a JavaScript caller's would. */

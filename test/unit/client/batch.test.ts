@@ -1,8 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
-import type { BatchOperation } from "../../../src/client/client.ts";
-import { FakeNode, problem } from "../../support/fakes/fake-node.ts";
-import type { Reply, SeenRequest } from "../../support/fakes/fake-node.ts";
+import { KvClient, type BatchOperation } from "../../../src/client/client.ts";
+import { FakeNode, problem, type Reply, type SeenRequest } from "../../support/fakes/fake-node.ts";
 
 const quorum = { needed: 2, acked: 3, epoch: 1 };
 

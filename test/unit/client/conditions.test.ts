@@ -1,8 +1,13 @@
 import { describe, expect, test } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
-import type { Merge } from "../../../src/client/client.ts";
-import { FakeNode, found, problem, WRITTEN } from "../../support/fakes/fake-node.ts";
-import type { Behaviour, SeenRequest } from "../../support/fakes/fake-node.ts";
+import { KvClient, type Merge } from "../../../src/client/client.ts";
+import {
+  FakeNode,
+  found,
+  problem,
+  WRITTEN,
+  type Behaviour,
+  type SeenRequest,
+} from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "./support.ts";
 
 const writeUnknown: Behaviour = () => problem("write-unknown");

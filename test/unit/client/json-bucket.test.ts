@@ -1,8 +1,13 @@
 import { expect, expectTypeOf, onTestFinished, test } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
-import type { JsonBucket } from "../../../src/client/client.ts";
-import { FakeNode, WRITTEN, found, siblings, storesValues } from "../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../support/fakes/fake-node.ts";
+import { KvClient, type JsonBucket } from "../../../src/client/client.ts";
+import {
+  FakeNode,
+  WRITTEN,
+  found,
+  siblings,
+  storesValues,
+  type Behaviour,
+} from "../../support/fakes/fake-node.ts";
 import { take } from "./support.ts";
 
 async function connect(behaviour: Behaviour): Promise<{ node: FakeNode; client: KvClient }> {

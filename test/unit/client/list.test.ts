@@ -1,7 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { FakeNode, found, problem } from "../../support/fakes/fake-node.ts";
-import type { Reply } from "../../support/fakes/fake-node.ts";
+import { FakeNode, found, problem, type Reply } from "../../support/fakes/fake-node.ts";
 import { take } from "./support.ts";
 
 function page(keys: readonly object[], cursor: string | null): Reply {

@@ -2,8 +2,13 @@ import { EventEmitter, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../support/fakes/fake-node.ts";
+import {
+  FakeNode,
+  WRITTEN,
+  found,
+  problem,
+  type Behaviour,
+} from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "./support.ts";
 import { eventually } from "../../support/eventually.ts";
 import { manualClock } from "../../support/manual-clock.ts";

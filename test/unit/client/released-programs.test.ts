@@ -2,20 +2,20 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { expect, expectTypeOf, test, vi } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
-import type {
-  BatchOperation,
-  BatchResult,
-  BatchUpdateResult,
-  BucketGiven,
-  Change,
-  ClientOptions,
-  Followed,
-  PlanGiven,
-  Reading,
-  Written,
-  Merge,
-  Readiness,
+import {
+  KvClient,
+  type BatchOperation,
+  type BatchResult,
+  type BatchUpdateResult,
+  type BucketGiven,
+  type Change,
+  type ClientOptions,
+  type Followed,
+  type PlanGiven,
+  type Reading,
+  type Written,
+  type Merge,
+  type Readiness,
 } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
 

@@ -1,12 +1,16 @@
 import { once } from "node:events";
-import { createServer } from "node:net";
-import type { AddressInfo, Socket } from "node:net";
+import { createServer, type AddressInfo, type Socket } from "node:net";
 import process from "node:process";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
-import { FakeNode, WRITTEN, found, problem } from "../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../support/fakes/fake-node.ts";
+import {
+  FakeNode,
+  WRITTEN,
+  found,
+  problem,
+  type Behaviour,
+} from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "./support.ts";
 import { MODULES } from "../../../src/client/options.ts";
 import { eventually } from "../../support/eventually.ts";

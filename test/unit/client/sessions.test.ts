@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
-import { FakeNode, found, problem, WRITTEN } from "../../support/fakes/fake-node.ts";
-import type { Reply } from "../../support/fakes/fake-node.ts";
+import { FakeNode, found, problem, WRITTEN, type Reply } from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "./support.ts";
 
 const withToken = (reply: Reply, token: string): Reply => ({

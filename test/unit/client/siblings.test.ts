@@ -1,8 +1,14 @@
 import { describe, expect, test } from "vitest";
-import { KvClient, hasCode } from "../../../src/client/client.ts";
-import type { SiblingContent } from "../../../src/client/client.ts";
-import { FakeNode, WRITTEN, found, problem, siblings } from "../../support/fakes/fake-node.ts";
-import type { Behaviour, Reply } from "../../support/fakes/fake-node.ts";
+import { KvClient, hasCode, type SiblingContent } from "../../../src/client/client.ts";
+import {
+  FakeNode,
+  WRITTEN,
+  found,
+  problem,
+  siblings,
+  type Behaviour,
+  type Reply,
+} from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "./support.ts";
 
 const written = (context: string): Reply => ({

@@ -1,5 +1,4 @@
-import { KvError } from "../../../src/client/client.ts";
-import type { ClientModules } from "../../../src/client/client.ts";
+import { KvError, type ClientModules } from "../../../src/client/client.ts";
 
 export async function errorOf(promise: Promise<unknown>): Promise<KvError> {
   const error: unknown = await promise.then(

@@ -4,8 +4,8 @@ import {
   INVALID_SPAN_CONTEXT,
   ROOT_CONTEXT,
   trace,
+  type SpanContext,
 } from "@opentelemetry/api";
-import type { SpanContext } from "@opentelemetry/api";
 import { StackContextManager } from "@opentelemetry/sdk-trace";
 import { afterEach, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";

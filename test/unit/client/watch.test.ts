@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
-import type { ReadResult } from "../../../src/client/client.ts";
+import { KvClient, type ReadResult } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, siblings } from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "./support.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -9,8 +9,7 @@ import { msOfTimestamp } from "../../../src/core/hlc.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
 import type { ExplainResult } from "../../../src/ports/operations.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 
 const TIMEOUT_MS = 400;
 

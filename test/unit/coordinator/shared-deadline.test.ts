@@ -2,15 +2,13 @@
 // wait may restart its timeout.
 
 import { expect, test } from "vitest";
-import { Coordinator } from "../../../src/coordinator/coordinator.ts";
-import type { CoordinatorModules } from "../../../src/coordinator/coordinator.ts";
+import { Coordinator, type CoordinatorModules } from "../../../src/coordinator/coordinator.ts";
 import { WaitingSubscribers } from "../../../src/coordinator/changes/waiting-subscribers.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { parseKey } from "../../../src/core/ids.ts";
-import { sleep } from "../../../src/ports/clock.ts";
-import type { Instant } from "../../../src/ports/clock.ts";
+import { sleep, type Instant } from "../../../src/ports/clock.ts";
 import type { Operations } from "../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { failureOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { ERROR_DOCS } from "../../../src/core/error-docs.ts";
-import { ERRORS, isErrorCode, KvError } from "../../../src/core/errors.ts";
-import type { ErrorCode } from "../../../src/core/errors.ts";
+import { ERRORS, isErrorCode, KvError, type ErrorCode } from "../../../src/core/errors.ts";
 import { errorBytes } from "../../../src/core/messages/error.ts";
 
 const CODES = Object.keys(ERRORS).filter(isErrorCode);

@@ -11,8 +11,8 @@ import {
   timestampAfter,
   timestampOfMs,
   TIMESTAMPS_PER_MS,
+  type HlcTimestamp,
 } from "../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../src/core/hlc.ts";
 import { timestamp } from "./support/arbitraries.ts";
 import { forAll } from "./support/for-all.ts";
 

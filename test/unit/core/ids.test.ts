@@ -14,8 +14,7 @@ import {
 import type { ErrorCode } from "../../../src/core/errors.ts";
 import { bytes, charOf } from "./support/arbitraries.ts";
 import { forAll } from "./support/for-all.ts";
-import { outcomeOf, thrownBy } from "./support/outcome.ts";
-import type { Outcome } from "./support/outcome.ts";
+import { outcomeOf, thrownBy, type Outcome } from "./support/outcome.ts";
 
 const LOWER = "abcdefghijklmnopqrstuvwxyz";
 const UPPER = LOWER.toUpperCase();

@@ -6,8 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { stringify } from "yaml";
 import { needs } from "../../support/needs.ts";
-import { ALERT_NAMES, ALERTS, promtool, rulesOf } from "./support.ts";
-import type { Rule } from "./support.ts";
+import { ALERT_NAMES, ALERTS, promtool, rulesOf, type Rule } from "./support.ts";
 
 const RECORDING = rulesOf("recording.yml");
 

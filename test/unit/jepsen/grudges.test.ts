@@ -2,8 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { GRUDGE_NAMES, GRUDGES } from "../../jepsen-like/nemesis/grudges.ts";
-import type { Grudge } from "../../jepsen-like/nemesis/grudges.ts";
+import { GRUDGE_NAMES, GRUDGES, type Grudge } from "../../jepsen-like/nemesis/grudges.ts";
 
 const clusters = fc.tuple(fc.integer({ min: 3, max: 9 }), fc.string()).map(([nodes, seed]) => ({
   ids: Array.from({ length: nodes }, (_, i) => `n${i + 1}`),

@@ -2,8 +2,7 @@
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { refused } from "../checker/support/operations.ts";
-import { checkRunFiles, OPERATIONS, SECOND } from "./support/run-folder.ts";
-import type { RunFiles } from "./support/run-folder.ts";
+import { checkRunFiles, OPERATIONS, SECOND, type RunFiles } from "./support/run-folder.ts";
 
 function failingCheckers(files: RunFiles): readonly string[] {
   const { results, findings } = checkRunFiles(files);

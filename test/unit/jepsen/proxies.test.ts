@@ -1,7 +1,6 @@
 // The TCP proxies that inject network faults between nodes. Here n1 is the client and n2 the server.
 import { once } from "node:events";
-import { connect, createServer } from "node:net";
-import type { AddressInfo, Socket } from "node:net";
+import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { Proxies } from "../../../src/harness/links/proxies.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";

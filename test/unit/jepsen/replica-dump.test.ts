@@ -8,8 +8,10 @@ import { Layout } from "../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import { ballotAfter, ballotOf, NO_BALLOT } from "../../../src/core/version/strong/ballot.ts";
 import type { KvRecord } from "../../../src/core/version/record.ts";
-import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
-import type { RegisterState } from "../../../src/core/version/strong/strong-record.ts";
+import {
+  encodeStrong,
+  type RegisterState,
+} from "../../../src/core/version/strong/strong-record.ts";
 import { dumpReplica, withoutAbsent } from "../../jepsen-like/harness/replica-dump.ts";
 import { ACTOR, addressOf, writeOf } from "../node/support.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";

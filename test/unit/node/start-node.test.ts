@@ -1,10 +1,8 @@
-import { createServer } from "node:net";
-import type { AddressInfo } from "node:net";
+import { createServer, type AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { addressText } from "../../../src/core/address.ts";
 import { parseConfig } from "../../../src/core/config/parse-config.ts";
-import { startNode } from "../../../src/node/main.ts";
-import type { RunningNode } from "../../../src/node/main.ts";
+import { startNode, type RunningNode } from "../../../src/node/main.ts";
 import { listen } from "../../../src/node/io/listen.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

@@ -1,12 +1,10 @@
 import type { ReplicaResponse } from "../../../src/core/response.ts";
-import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import type { Durability } from "../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type Durability } from "../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../../src/core/hlc.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";
-import { firstClusterConfig } from "../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import { firstClusterConfig, type ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import {
   parseActorId,
@@ -15,23 +13,18 @@ import {
   parseNodeId,
   parseWriteId,
 } from "../../../src/core/ids.ts";
-import { partitionOfRecordKey, recordKey } from "../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../src/core/record-key.ts";
+import { partitionOfRecordKey, recordKey, type RecordKey } from "../../../src/core/record-key.ts";
 import { recentOf } from "../../../src/core/version/recent-writes.ts";
-import { encodeRecord } from "../../../src/core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../../src/core/version/lww/lww-record.ts";
-import { decodeRecord } from "../../../src/core/version/record.ts";
-import type { Digest, KvRecord } from "../../../src/core/version/record.ts";
-import { writeIdentity } from "../../../src/core/version/write-identity.ts";
-import type { WriteIdHash } from "../../../src/core/version/write-identity.ts";
+import { encodeRecord, type LwwRecord } from "../../../src/core/version/lww/lww-record.ts";
+import { decodeRecord, type Digest, type KvRecord } from "../../../src/core/version/record.ts";
+import { writeIdentity, type WriteIdHash } from "../../../src/core/version/write-identity.ts";
 import type { PeerHandler, ReplicaWrite } from "../../../src/ports/peer-handler.ts";
 import type { StorageWrite } from "../../../src/ports/storage.ts";
 import { SEPARATED_BYTES_MIN } from "../../../src/node/store/value-separation.ts";
 import { CurrentConfig } from "../../../src/node/store/current-config.ts";
 import { Store } from "../../../src/node/store/store.ts";
 import { Replica } from "../../../src/node/replica/replica.ts";
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
-import type { DiskWork } from "../../../src/testing/memory-storage.ts";
+import { MemoryDisk, type DiskWork } from "../../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";

@@ -3,16 +3,17 @@
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
-import { parseNodeId } from "../../../src/core/ids.ts";
-import type { NodeId } from "../../../src/core/ids.ts";
+import { parseNodeId, type NodeId } from "../../../src/core/ids.ts";
 import { Layout } from "../../../src/core/layout/layout.ts";
 import type { Reply, RequestHandler, Transport } from "../../../src/ports/transport.ts";
-import { InProcessNetwork, IS_LOST } from "../../../src/testing/in-process-network.ts";
-import type { DeliveryPolicy } from "../../../src/testing/in-process-network.ts";
+import {
+  InProcessNetwork,
+  IS_LOST,
+  type DeliveryPolicy,
+} from "../../../src/testing/in-process-network.ts";
 import { InProcessTransport } from "../../../src/testing/in-process-transport.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
-import type { VirtualClock } from "../../../src/testing/virtual-clock.ts";
+import { VirtualTime, type VirtualClock } from "../../../src/testing/virtual-clock.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 
 const N1 = parseNodeId("n1");

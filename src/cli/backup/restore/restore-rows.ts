@@ -1,7 +1,6 @@
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Output } from "../../output/output.ts";
-import { importRows } from "../../rows/import-rows.ts";
-import type { ImportTally } from "../../rows/import-rows.ts";
+import { importRows, type ImportTally } from "../../rows/import-rows.ts";
 import type { Progress } from "../../rows/progress.ts";
 import { RowBuckets } from "../../rows/row-buckets.ts";
 import type { RowClient } from "../../rows/row-client.ts";
@@ -9,8 +8,7 @@ import { RowErrors } from "../../rows/row-errors.ts";
 import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BackupEntry, LatestRows } from "../latest-rows.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
-import { RestoreWriter } from "./restore-writer.ts";
-import type { Existing } from "./restore-writer.ts";
+import { RestoreWriter, type Existing } from "./restore-writer.ts";
 import type { Concurrency } from "../../rows/concurrency.ts";
 
 interface RestoreOptions {

@@ -1,11 +1,8 @@
-import { contentsOf } from "../../../client/responses/reading.ts";
-import type { ReadResult } from "../../../client/responses/reading.ts";
+import { contentsOf, type ReadResult } from "../../../client/responses/reading.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { TTL_SECONDS_MAX } from "../../../core/version/version.ts";
-import type { RowClient } from "../../rows/row-client.ts";
-import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
-import { unexpiredOf, RowWriter } from "../../rows/row-writer.ts";
-import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
+import { ROW_TIMEOUT_MS, type RowClient } from "../../rows/row-client.ts";
+import { unexpiredOf, RowWriter, type BucketRow, type RowResult } from "../../rows/row-writer.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 
 /** What to do with a key that already has a value. */

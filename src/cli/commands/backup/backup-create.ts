@@ -17,8 +17,7 @@ import type { Output } from "../../output/output.ts";
 import { Progress } from "../../rows/progress.ts";
 import { RETRY_OPTIONS } from "../../rows/row-client.ts";
 import { openSink } from "../../rows/sink.ts";
-import { endpointsOf } from "../../settings/global-flags.ts";
-import type { GlobalFlags } from "../../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
 /** From this chain length on, kv recommends a full backup. */

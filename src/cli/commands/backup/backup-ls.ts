@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import type { BackupFile } from "../../backup/backup-file.ts";
-import { backupsIn } from "../../backup/folder.ts";
-import type { Listed } from "../../backup/folder.ts";
+import { backupsIn, type Listed } from "../../backup/folder.ts";
 import { sizeText } from "../../backup/texts.ts";
 import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";

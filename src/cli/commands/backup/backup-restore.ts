@@ -1,15 +1,13 @@
-import { InvalidArgumentError, Option } from "commander";
-import type { Command } from "commander";
+import { InvalidArgumentError, Option, type Command } from "commander";
 import { Chain } from "../../backup/chain.ts";
 import { LatestRows } from "../../backup/latest-rows.ts";
 import {
   finishBuckets,
   planBuckets,
   prepareBuckets,
+  type BucketPlan,
 } from "../../backup/restore/restore-buckets.ts";
-import type { BucketPlan } from "../../backup/restore/restore-buckets.ts";
-import { previewDeletes, restoreKeys } from "../../backup/restore/restore-keys.ts";
-import type { KeysFlags } from "../../backup/restore/restore-keys.ts";
+import { previewDeletes, restoreKeys, type KeysFlags } from "../../backup/restore/restore-keys.ts";
 import type { BucketCopy } from "../../backup/manifest.ts";
 import { awaitTokenFloor } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";

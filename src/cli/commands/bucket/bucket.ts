@@ -1,5 +1,4 @@
-import { Option } from "commander";
-import type { Command } from "commander";
+import { Option, type Command } from "commander";
 import { hasProperty, PROPERTIES } from "../../../core/buckets/bucket-properties.ts";
 import type { Bucket, BucketExpectation, BucketSettings } from "../../../client/client.ts";
 import { CliError, EXIT } from "../../exit-code.ts";

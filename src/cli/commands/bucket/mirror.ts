@@ -1,5 +1,4 @@
-import { InvalidArgumentError, Option } from "commander";
-import type { Command } from "commander";
+import { InvalidArgumentError, Option, type Command } from "commander";
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
 import { MIRROR_RESPONSE_BYTES_MAX } from "../../../ports/mirrors.ts";
 import { byteSizeOf } from "../../byte-size.ts";
@@ -11,13 +10,11 @@ import { cancelPromotion, forcePromotion, promote } from "../../mirror/promote.t
 import { reseed } from "../../mirror/reseed.ts";
 import { showDetails, showMirrors } from "../../mirror/show.ts";
 import { verify } from "../../mirror/verify.ts";
-import { waitForCopy } from "../../mirror/wait.ts";
-import type { MirrorContext } from "../../mirror/wait.ts";
+import { waitForCopy, type MirrorContext } from "../../mirror/wait.ts";
 import { openClient } from "../../open-client.ts";
 import { shellWord } from "../../output/quoting.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
-import { endpointsOf } from "../../settings/global-flags.ts";
-import type { GlobalFlags } from "../../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
 type Switch = "twoWay" | "replace" | "wait" | "force" | "cancel" | "yes";

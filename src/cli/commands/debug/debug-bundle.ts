@@ -1,7 +1,6 @@
 import { gzipSync } from "node:zlib";
 import type { Command } from "commander";
-import { collectBundle } from "../../debug/collect-bundle.ts";
-import type { BundleEntry } from "../../debug/collect-bundle.ts";
+import { collectBundle, type BundleEntry } from "../../debug/collect-bundle.ts";
 import { fileTime, intoNewFile } from "../../debug/new-file.ts";
 import { tarOf } from "../../debug/tar.ts";
 import { EXIT } from "../../exit-code.ts";
@@ -9,8 +8,7 @@ import { wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
-import { endpointsOf } from "../../settings/global-flags.ts";
-import type { GlobalFlags } from "../../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
 interface BundleFlags extends GlobalFlags {

@@ -1,22 +1,17 @@
 import type { HeapProfiler, Profiler } from "node:inspector";
-import { Argument } from "commander";
-import type { Command } from "commander";
+import { Argument, type Command } from "commander";
 import type { ClusterStatus } from "../../../client/client.ts";
 import { bytesText } from "../../../health/usage-text.ts";
-import { PROFILE_KINDS, PROFILE_SECONDS } from "../../../ports/debug.ts";
-import type { ProfileKind } from "../../../ports/debug.ts";
+import { PROFILE_KINDS, PROFILE_SECONDS, type ProfileKind } from "../../../ports/debug.ts";
 import { fileTime, intoNewFile } from "../../debug/new-file.ts";
-import { summariseCpu, summariseHeap } from "../../debug/profile-summary.ts";
-import type { ProfileSummary } from "../../debug/profile-summary.ts";
-import { queryJson } from "../../debug/query.ts";
-import type { Target } from "../../debug/query.ts";
+import { summariseCpu, summariseHeap, type ProfileSummary } from "../../debug/profile-summary.ts";
+import { queryJson, type Target } from "../../debug/query.ts";
 import { seconds } from "../../debug/seconds.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
-import { endpointsOf } from "../../settings/global-flags.ts";
-import type { GlobalFlags } from "../../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
 /** How long a node may take beyond the recording. A node that needs profiling is often slow. */

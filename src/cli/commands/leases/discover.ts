@@ -1,8 +1,7 @@
 import type { Command } from "commander";
 import type { Instance } from "../../../client/leases/observe.ts";
 import { EXIT } from "../../exit-code.ts";
-import { addBucketOptions } from "../../key-options.ts";
-import type { KeyFlags } from "../../key-options.ts";
+import { addBucketOptions, type KeyFlags } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { checkedWord, openLeaseClient } from "../../leases/hold.ts";
 import { printEach } from "../../leases/print-each.ts";

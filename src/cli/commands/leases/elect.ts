@@ -1,5 +1,4 @@
-import { Option } from "commander";
-import type { Command } from "commander";
+import { Option, type Command } from "commander";
 import type { Leader } from "../../../client/leases/leader.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -9,8 +8,8 @@ import {
   checkedWord,
   hold,
   openLeaseClient,
+  type HoldFlags,
 } from "../../leases/hold.ts";
-import type { HoldFlags } from "../../leases/hold.ts";
 import { printEach } from "../../leases/print-each.ts";
 import { valueFields } from "../../output/json-bytes.ts";
 import type { Output } from "../../output/output.ts";

@@ -2,8 +2,13 @@ import { hostname } from "node:os";
 import process from "node:process";
 import type { Command } from "commander";
 import type { KvCommand } from "../../kv-command.ts";
-import { addHoldOptions, checkedCommand, checkedWord, hold } from "../../leases/hold.ts";
-import type { HoldFlags } from "../../leases/hold.ts";
+import {
+  addHoldOptions,
+  checkedCommand,
+  checkedWord,
+  hold,
+  type HoldFlags,
+} from "../../leases/hold.ts";
 import { TOKEN_VARIABLE } from "../../leases/run-command.ts";
 import type { Shell } from "../../shell.ts";
 

@@ -7,8 +7,8 @@ import {
   notReleased,
   openLeaseClient,
   untilInterrupted,
+  type LeaseFlags,
 } from "../../leases/hold.ts";
-import type { LeaseFlags } from "../../leases/hold.ts";
 import type { Shell } from "../../shell.ts";
 
 type Arguments = [service: string, instance: string, value: string, unknown, Command];

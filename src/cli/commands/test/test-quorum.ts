@@ -1,8 +1,7 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../../client/calls/call-options.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import { addKeyArgument, keyOf, quorum, QUORUMS } from "../../key-options.ts";
-import type { KeyFlags } from "../../key-options.ts";
+import { addKeyArgument, keyOf, quorum, QUORUMS, type KeyFlags } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 

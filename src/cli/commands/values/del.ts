@@ -2,8 +2,12 @@ import type { Command } from "commander";
 import { EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
-import { addKeyArgument, addSingleWriteOptions, keyOf } from "../../key-options.ts";
-import type { WriteFlags } from "../../key-options.ts";
+import {
+  addKeyArgument,
+  addSingleWriteOptions,
+  keyOf,
+  type WriteFlags,
+} from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";

@@ -7,8 +7,13 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { hasSiblings } from "../../output/has-siblings.ts";
 import { keyFields, keyName } from "../../output/json-bytes.ts";
-import { addKeyArgument, addReadQuorum, keyOf, wholeNumber } from "../../key-options.ts";
-import type { KeyFlags } from "../../key-options.ts";
+import {
+  addKeyArgument,
+  addReadQuorum,
+  keyOf,
+  wholeNumber,
+  type KeyFlags,
+} from "../../key-options.ts";
 import { getMany } from "../../listing/get-many.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";

@@ -1,12 +1,16 @@
-import { InvalidArgumentError } from "commander";
-import type { Command } from "commander";
+import { InvalidArgumentError, type Command } from "commander";
 import type { Limited } from "../../../client/responses/results.ts";
 import { integerOf } from "../../../core/encoding/integer-text.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
-import { addKeyArgument, addUpdateOptions, keyOf, ttlSeconds } from "../../key-options.ts";
-import type { WriteFlags } from "../../key-options.ts";
+import {
+  addKeyArgument,
+  addUpdateOptions,
+  keyOf,
+  ttlSeconds,
+  type WriteFlags,
+} from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";

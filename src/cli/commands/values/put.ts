@@ -1,8 +1,6 @@
 import { createReadStream } from "node:fs";
-import { addAbortSignal } from "node:stream";
-import type { Readable } from "node:stream";
-import { Argument, Option } from "commander";
-import type { Command } from "commander";
+import { addAbortSignal, type Readable } from "node:stream";
+import { Argument, Option, type Command } from "commander";
 import { VALUE_BYTES_MAX } from "../../../core/buckets/bucket.ts";
 import { KvError } from "../../../core/errors.ts";
 import { EXCLUSIVE_MS_MAX } from "../../../core/version/strong/lease.ts";
@@ -16,8 +14,8 @@ import {
   keyOf,
   ttlSeconds,
   wordBytes,
+  type WriteFlags,
 } from "../../key-options.ts";
-import type { WriteFlags } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";

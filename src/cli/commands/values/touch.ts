@@ -3,8 +3,13 @@ import { KvError } from "../../../core/errors.ts";
 import { EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
-import { addKeyArgument, addUpdateOptions, keyOf, ttlSeconds } from "../../key-options.ts";
-import type { WriteFlags } from "../../key-options.ts";
+import {
+  addKeyArgument,
+  addUpdateOptions,
+  keyOf,
+  ttlSeconds,
+  type WriteFlags,
+} from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";

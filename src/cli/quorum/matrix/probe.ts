@@ -3,8 +3,7 @@ import type { KvClient } from "../../../client/client.ts";
 import { KvError } from "../../../core/errors.ts";
 import { EXIT, exitCodeOf } from "../../exit-code.ts";
 import { errorLine } from "../../output/output.ts";
-import { SIDES } from "./theory.ts";
-import type { Behaviour, Side } from "./theory.ts";
+import { SIDES, type Behaviour, type Side } from "./theory.ts";
 
 /** `untouched` is only read, `majority` and `minority` are written from that side, and `both` from both. */
 const KEY_ROLES = ["untouched", ...SIDES, "both"] as const;

@@ -2,14 +2,11 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { openNemesis } from "../../nemesis/open-nemesis.ts";
 import { withHealing } from "../../nemesis/with-healing.ts";
 import type { Output } from "../../output/output.ts";
-import { endpointsOf } from "../../settings/global-flags.ts";
-import type { EndpointFlags } from "../../settings/global-flags.ts";
+import { endpointsOf, type EndpointFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
-import { runScenario } from "./scenario.ts";
-import type { Matrix, MatrixRow } from "./scenario.ts";
+import { runScenario, type Matrix, type MatrixRow } from "./scenario.ts";
 import { withTemporaryCluster } from "./temporary-cluster.ts";
-import { N, readsNeedAgreement } from "./theory.ts";
-import type { Behaviour } from "./theory.ts";
+import { N, readsNeedAgreement, type Behaviour } from "./theory.ts";
 
 const COLUMNS: readonly (readonly [keyof Behaviour, string])[] = [
   ["majorityReads", "MAJ READ"],

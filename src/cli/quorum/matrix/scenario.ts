@@ -4,15 +4,11 @@ import { hasCode } from "../../../core/errors.ts";
 import type { ClusterControl } from "../../../harness/nemesis/cluster-control.ts";
 import { CHANGE_MS_MAX } from "../../key-options.ts";
 import { openClient } from "../../open-client.ts";
-import { errorLine } from "../../output/output.ts";
-import type { Output } from "../../output/output.ts";
-import { endpointsOf } from "../../settings/global-flags.ts";
-import type { EndpointFlags } from "../../settings/global-flags.ts";
-import { Probe } from "./probe.ts";
-import type { Observation } from "./probe.ts";
+import { errorLine, type Output } from "../../output/output.ts";
+import { endpointsOf, type EndpointFlags } from "../../settings/global-flags.ts";
+import { Probe, type Observation } from "./probe.ts";
 import { awaitHealed, awaitPartition, chooseSides, retry } from "./sides.ts";
-import { contradictionsOf, N, PAIRS, predict } from "./theory.ts";
-import type { Behaviour, Pair } from "./theory.ts";
+import { contradictionsOf, N, PAIRS, predict, type Behaviour, type Pair } from "./theory.ts";
 
 /** Its JSON form is stable. */
 export interface MatrixRow extends Pair, Pick<Observation, "evidence"> {

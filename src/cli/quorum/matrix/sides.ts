@@ -2,8 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { RequestOptions } from "../../../client/calls/call-options.ts";
 import type { ClusterStatus, KvClient } from "../../../client/client.ts";
 import { CliError, EXIT, isTransient } from "../../exit-code.ts";
-import { N } from "./theory.ts";
-import type { Side } from "./theory.ts";
+import { N, type Side } from "./theory.ts";
 
 /** The 8 s of the configuration lease, and a margin. Until it expires, the minority still serves some reads. */
 const LEASE_EXPIRY_MS = 8_500;

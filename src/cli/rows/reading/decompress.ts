@@ -1,5 +1,4 @@
-import { pipeline } from "node:stream";
-import type { Duplex } from "node:stream";
+import { pipeline, type Duplex } from "node:stream";
 import * as zlib from "node:zlib";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Peeked } from "./peeked.ts";

@@ -5,8 +5,7 @@ import { ByteReader, ByteWriter, NewerFormatError } from "../../encoding/codec.t
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../recent-writes.ts";
-import type { RecentWrites } from "../recent-writes.ts";
+import { RECENT_ENTRY_BYTES, RECENT_MAX, type RecentWrites } from "../recent-writes.ts";
 import {
   FIELDS_BYTES_MAX,
   fieldsBytes,

@@ -1,8 +1,7 @@
 import { compareBytes, equalBytes } from "../../encoding/bytes.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { mergeRecent } from "../recent-writes.ts";
-import { withRecent } from "./lww-record.ts";
-import type { LwwRecord } from "./lww-record.ts";
+import { withRecent, type LwwRecord } from "./lww-record.ts";
 import type { Content } from "../version.ts";
 
 /**

@@ -11,8 +11,7 @@ import {
   skipFields,
   writeFields,
 } from "../version-fields.ts";
-import { isExpired } from "../version.ts";
-import type { Version } from "../version.ts";
+import { isExpired, type Version } from "../version.ts";
 
 const TIMESTAMP_BYTES = 8;
 /** The offset of the expiry, after flags and timestamp. */

@@ -1,15 +1,16 @@
-import { ACTOR_BYTES, CONTEXT_ENTRY_BYTES } from "../../causal/causal-context.ts";
-import type { CausalContext } from "../../causal/causal-context.ts";
+import {
+  ACTOR_BYTES,
+  CONTEXT_ENTRY_BYTES,
+  type CausalContext,
+} from "../../causal/causal-context.ts";
 import { latin1Text } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, checksumOf, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../encoding/codec.ts";
 import { hash64 } from "../../encoding/hash.ts";
-import { NO_TIMESTAMP } from "../../hlc.ts";
-import type { HlcTimestamp } from "../../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { RECENT_ENTRY_BYTES } from "../recent-writes.ts";
-import type { RecentWrites } from "../recent-writes.ts";
+import { RECENT_ENTRY_BYTES, type RecentWrites } from "../recent-writes.ts";
 import { Sibling } from "./sibling.ts";
 import type { Version } from "../version.ts";
 import { FORMAT, MODE_SIBLINGS } from "../record-format.ts";

@@ -1,16 +1,18 @@
 import { assert } from "../../assert.ts";
 import { compareBytes } from "../../encoding/bytes.ts";
 import type { CausalContext } from "../../causal/causal-context.ts";
-import { NO_TIMESTAMP } from "../../hlc.ts";
-import type { HlcTimestamp } from "../../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { withoutDead } from "./dead-siblings.ts";
-import { mergeRecent } from "../recent-writes.ts";
-import type { RecentWrites } from "../recent-writes.ts";
+import { mergeRecent, type RecentWrites } from "../recent-writes.ts";
 import { Sibling } from "./sibling.ts";
-import { encodeSiblings, newestOf } from "./siblings-record.ts";
-import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
+import {
+  encodeSiblings,
+  newestOf,
+  type ActorEntry,
+  type SiblingsRecord,
+} from "./siblings-record.ts";
 import type { Version } from "../version.ts";
 
 /**

@@ -1,9 +1,7 @@
-import { joinContexts } from "../../causal/causal-context.ts";
-import type { CausalContext } from "../../causal/causal-context.ts";
+import { joinContexts, type CausalContext } from "../../causal/causal-context.ts";
 import { CONTEXT_ACTORS_MAX } from "../../causal/context-tokens.ts";
 import { KvError } from "../../errors.ts";
-import { NO_TIMESTAMP } from "../../hlc.ts";
-import type { HlcTimestamp } from "../../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { WriteId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { dotText } from "../dot.ts";

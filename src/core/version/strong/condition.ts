@@ -1,7 +1,6 @@
 import { KvError } from "../../errors.ts";
 import { etagOf, timestampOfEtag } from "../etag.ts";
-import { remembersSince } from "../recent-writes.ts";
-import type { RecentWrites } from "../recent-writes.ts";
+import { remembersSince, type RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 
 /** A write's precondition, checked atomically with the write (RFC 9110, section 13.1). */

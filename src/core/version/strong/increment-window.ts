@@ -1,7 +1,6 @@
 import { EMPTY_BYTES } from "../../encoding/bytes.ts";
 import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
-import { NO_TIMESTAMP } from "../../hlc.ts";
-import type { HlcTimestamp } from "../../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 
 /** The number of a counter's latest increments that are remembered. They usually take 12 to 15 KiB. */

@@ -1,13 +1,17 @@
 import { EMPTY_BYTES } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError, NewerFormatError } from "../../encoding/codec.ts";
-import { NO_TIMESTAMP } from "../../hlc.ts";
-import type { HlcTimestamp } from "../../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { ballotAfter, BALLOT_BYTES, NO_BALLOT, readBallot, writeBallot } from "./ballot.ts";
-import type { Ballot } from "./ballot.ts";
-import { decodeLww } from "../lww/lww-record.ts";
-import type { LwwRecord } from "../lww/lww-record.ts";
+import {
+  ballotAfter,
+  BALLOT_BYTES,
+  NO_BALLOT,
+  readBallot,
+  writeBallot,
+  type Ballot,
+} from "./ballot.ts";
+import { decodeLww, type LwwRecord } from "../lww/lww-record.ts";
 import type { RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 import { FORMAT, MODE_COUNTER, MODE_LWW, MODE_STRONG } from "../record-format.ts";

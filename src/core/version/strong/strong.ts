@@ -1,10 +1,8 @@
 import { assert } from "../../assert.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { NO_BALLOT } from "./ballot.ts";
-import type { Ballot } from "./ballot.ts";
+import { NO_BALLOT, type Ballot } from "./ballot.ts";
 import type { KvRecord } from "../record.ts";
-import { encodeStrong } from "./strong-record.ts";
-import type { StrongRecord } from "./strong-record.ts";
+import { encodeStrong, type StrongRecord } from "./strong-record.ts";
 
 const NOTHING = { promised: NO_BALLOT, accepted: NO_BALLOT, held: undefined, window: undefined };
 

@@ -1,8 +1,7 @@
 import { availableParallelism, release, totalmem } from "node:os";
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
-import { OPTION_NAMES, OPTIONS } from "../../../core/config/config.ts";
-import type { Config } from "../../../core/config/config.ts";
+import { OPTION_NAMES, OPTIONS, type Config } from "../../../core/config/config.ts";
 import type { DebugState } from "../../../ports/debug.ts";
 import { HotKeys } from "./hot-keys.ts";
 import { Profiler } from "./profiler.ts";

@@ -1,8 +1,7 @@
 import { partitionKeyOf } from "../../../core/partition-key.ts";
 import { latin1Text } from "../../../core/encoding/bytes.ts";
 import type { BucketName, Key } from "../../../core/ids.ts";
-import { partitionKeyOfSelection } from "../../../core/listing/key-range.ts";
-import type { KeySelection } from "../../../core/listing/key-range.ts";
+import { partitionKeyOfSelection, type KeySelection } from "../../../core/listing/key-range.ts";
 
 /** Every key with more than 1/257 of the requests keeps its counter. */
 export const COUNTERS_MAX = 256;

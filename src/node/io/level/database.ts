@@ -1,16 +1,14 @@
 import { readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { KvError } from "../../../core/errors.ts";
-import { StorageError, storageErrorKind } from "../../../ports/storage.ts";
-import type { Storage } from "../../../ports/storage.ts";
+import { StorageError, storageErrorKind, type Storage } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { endedCompacting } from "./compaction-log.ts";
 import { DatabaseParts } from "./database-parts.ts";
 import { hasErrno } from "../files/has-errno.ts";
 import { diesCompacting } from "./level-child.ts";
 import { ENDING_CODES, storageError } from "./level-errors.ts";
-import { levelOptions } from "./level-options.ts";
-import type { StorageLimits } from "./level-options.ts";
+import { levelOptions, type StorageLimits } from "./level-options.ts";
 import { diskUsageAt, LevelStorage } from "./level-storage.ts";
 import { sizeOfFiles } from "../files/size-of-files.ts";
 import { closeToOthers, makePrivateFolder } from "../files/private-folder.ts";

@@ -1,7 +1,5 @@
-import { messageOf } from "../../../core/errors.ts";
-import type { ErrorCode } from "../../../core/errors.ts";
-import { StorageError } from "../../../ports/storage.ts";
-import type { StorageErrorKind } from "../../../ports/storage.ts";
+import { messageOf, type ErrorCode } from "../../../core/errors.ts";
+import { StorageError, type StorageErrorKind } from "../../../ports/storage.ts";
 
 /** The texts of strerror for ENOSPC and EDQUOT, of glibc and of musl: LevelDB passes on the text without the code. */
 const NO_SPACE = /No space left on device|[Qq]uota exceeded/;

@@ -3,16 +3,17 @@ import { readdir, rm, statfs, writeFile } from "node:fs/promises";
 import { Level } from "level";
 import { KvError } from "../../../core/errors.ts";
 import type { Clock } from "../../../ports/clock.ts";
-import { sizeOfBatch, StorageError } from "../../../ports/storage.ts";
-import type {
-  BatchOptions,
-  KeyPage,
-  ScanBounds,
-  ScanRange,
-  Storage,
-  StoragePage,
-  StorageSpace,
-  StorageWrite,
+import {
+  sizeOfBatch,
+  StorageError,
+  type BatchOptions,
+  type KeyPage,
+  type ScanBounds,
+  type ScanRange,
+  type Storage,
+  type StoragePage,
+  type StorageSpace,
+  type StorageWrite,
 } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { systemClock } from "../system-clock.ts";
@@ -26,10 +27,11 @@ import {
   HEADROOM_BUFFERS,
   levelOptions,
   TABLE_OR_LOG,
+  type DiskUsage,
+  type LevelOptions,
+  type StorageLimits,
 } from "./level-options.ts";
-import type { DiskUsage, LevelOptions, StorageLimits } from "./level-options.ts";
-import { parseLevelStats } from "./level-stats.ts";
-import type { LevelStats } from "./level-stats.ts";
+import { parseLevelStats, type LevelStats } from "./level-stats.ts";
 import { RangeCompactor } from "./range-compactor.ts";
 import { WriteThrottle } from "./write-throttle.ts";
 import { makePrivateFolder } from "../files/private-folder.ts";

@@ -4,8 +4,7 @@ import { VALUE_RANGE } from "../../../core/value-key.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import type { GarbageCounts } from "./garbage-file.ts";
-import { splitRange } from "./split-range.ts";
-import type { KeyRange } from "./split-range.ts";
+import { splitRange, type KeyRange } from "./split-range.ts";
 
 const MiB = 1024 * 1024;
 const CHECK_EVERY_MS = 5_000;

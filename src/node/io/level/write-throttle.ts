@@ -1,5 +1,4 @@
-import { sleep } from "../../../ports/clock.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import { sleep, type Clock } from "../../../ports/clock.ts";
 
 /** With this many tables in level 0, LevelDB blocks the write that fills the buffer until a compaction ends. */
 const STOP_TABLES = 12;

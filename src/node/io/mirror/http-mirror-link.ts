@@ -4,14 +4,22 @@ import { concatBytes } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
-import { MIRROR_CONTENT_TYPE, MIRROR_RESPONSE_BYTES_MAX } from "../../../ports/mirrors.ts";
-import type { MirrorLink, MirrorPeer } from "../../../ports/mirrors.ts";
+import {
+  MIRROR_CONTENT_TYPE,
+  MIRROR_RESPONSE_BYTES_MAX,
+  type MirrorLink,
+  type MirrorPeer,
+} from "../../../ports/mirrors.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { Certificates } from "../certificates.ts";
 import type { WatchedFiles } from "../files/watched-files.ts";
 import { printableCause, responseCause } from "./failure-causes.ts";
-import { readCredentials, watchedCredentials } from "./mirror-credentials.ts";
-import type { MirrorCredentials, MirrorFiles } from "./mirror-credentials.ts";
+import {
+  readCredentials,
+  watchedCredentials,
+  type MirrorCredentials,
+  type MirrorFiles,
+} from "./mirror-credentials.ts";
 
 /** Two for each of the 64 mirrors that a node may run. */
 const IDLE_CONNECTIONS_MAX = 128;

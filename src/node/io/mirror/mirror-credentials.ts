@@ -1,8 +1,6 @@
 import { readFile } from "node:fs/promises";
-import { parseMirrorTokens } from "../../../core/access/mirror-tokens.ts";
-import type { MirrorToken } from "../../../core/access/mirror-tokens.ts";
-import { flagOf } from "../../../core/config/config.ts";
-import type { Config } from "../../../core/config/config.ts";
+import { parseMirrorTokens, type MirrorToken } from "../../../core/access/mirror-tokens.ts";
+import { flagOf, type Config } from "../../../core/config/config.ts";
 import { fileText } from "../../../core/encoding/file-text.ts";
 import { KvError, messageOf } from "../../../core/errors.ts";
 import type { Clock } from "../../../ports/clock.ts";

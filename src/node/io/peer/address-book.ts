@@ -1,6 +1,5 @@
 import { assert } from "../../../core/assert.ts";
-import { addressText } from "../../../core/address.ts";
-import type { Address } from "../../../core/address.ts";
+import { addressText, type Address } from "../../../core/address.ts";
 
 /**
  * The candidate addresses of one peer. Any source can be out of date, so all are tried in turn, starting with the most

@@ -2,8 +2,7 @@ import { randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
 import { Client } from "undici";
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
-import { addressText } from "../../../core/address.ts";
-import type { Address } from "../../../core/address.ts";
+import { addressText, type Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
@@ -23,8 +22,8 @@ import {
   RUN_HEADER,
   secretBehind,
   UPGRADE_PROTOCOL,
+  type PeerIdentity,
 } from "./handshake.ts";
-import type { PeerIdentity } from "./handshake.ts";
 import { nodeInfoHeaders, nodeInfoIn } from "./node-info-headers.ts";
 import { addressesIn } from "./member-addresses.ts";
 

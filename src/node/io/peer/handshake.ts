@@ -2,8 +2,7 @@ import type { ClusterSecret, Secret } from "../../../core/access/cluster-secret.
 import { hex, utf8 } from "../../../core/encoding/bytes.ts";
 import { equalMacs, Mac } from "../../../core/encoding/hash.ts";
 import type { ClusterId, NodeId } from "../../../core/ids.ts";
-import { areCompatible } from "../../../core/layout/layout.ts";
-import type { Epoch } from "../../../core/layout/layout.ts";
+import { areCompatible, type Epoch } from "../../../core/layout/layout.ts";
 import { PROTOCOL_VERSION } from "../../../core/messages/request.ts";
 
 /**

@@ -1,8 +1,6 @@
-import { addressText, parseAddress } from "../../../core/address.ts";
-import type { Address } from "../../../core/address.ts";
+import { addressText, parseAddress, type Address } from "../../../core/address.ts";
 import { KvError } from "../../../core/errors.ts";
-import { isNodeId } from "../../../core/ids.ts";
-import type { NodeId } from "../../../core/ids.ts";
+import { isNodeId, type NodeId } from "../../../core/ids.ts";
 
 /**
  * An optional handshake header that gossips the advertised addresses of other members. Two members that have both moved

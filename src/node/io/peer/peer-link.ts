@@ -9,8 +9,7 @@ import type { Rng } from "../../../ports/rng.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { OutgoingRequest, PeerState } from "../../../ports/transport.ts";
 import { hasErrno } from "../files/has-errno.ts";
-import { dial } from "./dial.ts";
-import type { DialModules, DialOptions } from "./dial.ts";
+import { dial, type DialModules, type DialOptions } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import { isSame, AddressBook } from "./address-book.ts";
 

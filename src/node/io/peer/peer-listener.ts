@@ -1,20 +1,17 @@
 import { randomBytes } from "node:crypto";
-import { createServer } from "node:http";
-import type { IncomingMessage, Server } from "node:http";
+import { createServer, type IncomingMessage, type Server } from "node:http";
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
-import { isNodeId, parseNodeId } from "../../../core/ids.ts";
+import { isNodeId, parseNodeId, type NodeId } from "../../../core/ids.ts";
 import { claimsAsMember, isSentToUnknownPeer } from "../../../core/membership/peer-rejection.ts";
-import type { NodeId } from "../../../core/ids.ts";
 import { NOT_IN_FLIGHT } from "../../../core/limits/in-flight.ts";
 import type { Clock, Instant } from "../../../ports/clock.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { RequestHandler, TransportEvents } from "../../../ports/transport.ts";
-import { certificateRejection } from "../certificates.ts";
-import type { Certificates } from "../certificates.ts";
+import { certificateRejection, type Certificates } from "../certificates.ts";
 import { closeServer, listen } from "../listen.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import {
@@ -31,8 +28,8 @@ import {
   RUN_HEADER,
   secretBehind,
   UPGRADE_PROTOCOL,
+  type PeerIdentity,
 } from "./handshake.ts";
-import type { PeerIdentity } from "./handshake.ts";
 import { nodeInfoHeaders, nodeInfoIn } from "./node-info-headers.ts";
 import { addressHeaders, addressIn } from "./member-addresses.ts";
 import type { ReachablePeer } from "./peer-link.ts";

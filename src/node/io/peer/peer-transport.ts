@@ -1,7 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { assert } from "../../../core/assert.ts";
-import { addressText } from "../../../core/address.ts";
-import type { Address } from "../../../core/address.ts";
+import { addressText, type Address } from "../../../core/address.ts";
 import { isLoopback } from "../../../core/config/parse-config.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
@@ -18,8 +17,7 @@ import type {
 } from "../../../ports/transport.ts";
 import type { Certificates } from "../certificates.ts";
 import type { PeerIdentity } from "./handshake.ts";
-import { PeerLink } from "./peer-link.ts";
-import type { PeerLinkOptions, ReachablePeer } from "./peer-link.ts";
+import { PeerLink, type PeerLinkOptions, type ReachablePeer } from "./peer-link.ts";
 import { PeerListener } from "./peer-listener.ts";
 
 const RUN_BYTES = 8;

@@ -7,12 +7,10 @@ import {
 } from "@opentelemetry/resources";
 import { SamplingDecision, TraceIdRatioBasedSampler } from "@opentelemetry/sdk-trace";
 import { VERSION } from "../../../core/releases/build.ts";
-import { parseTraceparent } from "../../../core/trace-context.ts";
-import type { TraceContext } from "../../../core/trace-context.ts";
+import { parseTraceparent, type TraceContext } from "../../../core/trace-context.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { Span, SpanAttributes, Tracer } from "../../../ports/tracing.ts";
-import { RecordedSpan } from "./recorded-span.ts";
-import type { SpanSource } from "./recorded-span.ts";
+import { RecordedSpan, type SpanSource } from "./recorded-span.ts";
 import type { TracingSettings } from "./settings.ts";
 import { spanExport } from "./span-export.ts";
 

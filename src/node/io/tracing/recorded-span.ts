@@ -1,10 +1,15 @@
-import { SpanKind, SpanStatusCode, TraceFlags } from "@opentelemetry/api";
-import type { Attributes, HrTime, SpanContext, SpanStatus } from "@opentelemetry/api";
-import { TraceState } from "@opentelemetry/core";
-import type { InstrumentationScope } from "@opentelemetry/core";
+import {
+  SpanKind,
+  SpanStatusCode,
+  TraceFlags,
+  type Attributes,
+  type HrTime,
+  type SpanContext,
+  type SpanStatus,
+} from "@opentelemetry/api";
+import { TraceState, type InstrumentationScope } from "@opentelemetry/core";
 import type { Resource } from "@opentelemetry/resources";
-import { RandomIdGenerator } from "@opentelemetry/sdk-trace";
-import type { ReadableSpan } from "@opentelemetry/sdk-trace";
+import { RandomIdGenerator, type ReadableSpan } from "@opentelemetry/sdk-trace";
 import type { TraceContext } from "../../../core/trace-context.ts";
 import type { Span, SpanAttributes } from "../../../ports/tracing.ts";
 import type { SpanQueue } from "./span-export.ts";

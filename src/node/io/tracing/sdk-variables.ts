@@ -5,8 +5,7 @@ import { parseKeyPairsIntoRecord } from "@opentelemetry/core";
 import { envDetector } from "@opentelemetry/resources";
 import { KvError } from "../../../core/errors.ts";
 import type { TracingSettings } from "./settings.ts";
-import { otlpNames } from "./variables.ts";
-import type { OtelVariables } from "./variables.ts";
+import { otlpNames, type OtelVariables } from "./variables.ts";
 
 /**
  * The SDK parses resource attributes, headers and certificates itself, and silently drops what it cannot use. This

@@ -1,6 +1,5 @@
 import { KvError } from "../../../core/errors.ts";
-import { otlpNames } from "./variables.ts";
-import type { OtelVariables } from "./variables.ts";
+import { otlpNames, type OtelVariables } from "./variables.ts";
 
 export interface TracingSettings {
   readonly exporter: "http/protobuf" | "http/json" | "zipkin";

@@ -2,8 +2,12 @@ import { ExportResultCode } from "@opentelemetry/core";
 import { OTLPTraceExporter as JsonExporter } from "@opentelemetry/exporter-trace-otlp-http";
 import { OTLPTraceExporter as ProtobufExporter } from "@opentelemetry/exporter-trace-otlp-proto";
 import { toZipkinSpan } from "@opentelemetry/exporter-zipkin/build/src/transform.js";
-import { BatchSpanProcessor } from "@opentelemetry/sdk-trace";
-import type { ReadableSpan, SpanExporter, SpanProcessor } from "@opentelemetry/sdk-trace";
+import {
+  BatchSpanProcessor,
+  type ReadableSpan,
+  type SpanExporter,
+  type SpanProcessor,
+} from "@opentelemetry/sdk-trace";
 import { LogRateLimiter } from "../../../core/limits/log-rate-limiter.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { TracingSettings } from "./settings.ts";

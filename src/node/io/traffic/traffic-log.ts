@@ -1,7 +1,6 @@
 import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
 import type { RequestTally } from "../../../ports/debug.ts";
-import { BOUNDS_MS, difference } from "./request-counts.ts";
-import type { RequestCounts } from "./request-counts.ts";
+import { BOUNDS_MS, difference, type RequestCounts } from "./request-counts.ts";
 
 /** This node's client traffic in the last five minutes, for `GET /v1/nodes`. */
 export interface Traffic {

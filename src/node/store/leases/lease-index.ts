@@ -1,6 +1,5 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
-import { parseRecordKey } from "../../../core/record-key.ts";
-import type { RecordKey } from "../../../core/record-key.ts";
+import { parseRecordKey, type RecordKey } from "../../../core/record-key.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import { leasedIn } from "../../../core/version/strong/lease.ts";
 import type { Storage, StorageWrite } from "../../../ports/storage.ts";

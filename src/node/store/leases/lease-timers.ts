@@ -1,11 +1,9 @@
 import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
-import { kindOfLease, leasedIn } from "../../../core/version/strong/lease.ts";
-import type { Lease } from "../../../core/version/strong/lease.ts";
+import { kindOfLease, leasedIn, type Lease } from "../../../core/version/strong/lease.ts";
 import type { Version } from "../../../core/version/version.ts";
-import { awakeNow } from "../../../ports/clock.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import { awakeNow, type Clock } from "../../../ports/clock.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 
 /** Memory limit for the timers of exclusive leases, and again for those of the others: about 70,000 keys each. */

@@ -1,8 +1,11 @@
 import { compareBytes } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
-import { bucketOfRecordKey, partitionOfRecordKey } from "../../../core/record-key.ts";
-import type { RecordKey } from "../../../core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../../../core/record-key.ts";
 import { quotaBytesOf } from "../../../core/usage/quota.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 

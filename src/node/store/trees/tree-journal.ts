@@ -5,8 +5,7 @@ import type { BucketName } from "../../../core/ids.ts";
 import { MerkleTree } from "../../../core/merkle/merkle-tree.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import type { Storage, StoragePage, StorageWrite } from "../../../ports/storage.ts";
-import { Forest } from "./partition-trees.ts";
-import type { TreeUpdate } from "./partition-trees.ts";
+import { Forest, type TreeUpdate } from "./partition-trees.ts";
 
 /*
  * The trees on disk. Every value starts with a sequence number and ends with a CRC-32.

@@ -2,10 +2,11 @@ import { compareBytes, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { MerkleTree, slotOf } from "../../../core/merkle/merkle-tree.ts";
 import { NO_HASH, recordHash } from "../../../core/merkle/record-hash.ts";
-import { bucketOfRecordKey } from "../../../core/record-key.ts";
-import type { RecordKey } from "../../../core/record-key.ts";
-import { decodeMetadataRecord } from "../../../core/version/metadata-record.ts";
-import type { MetadataRecord } from "../../../core/version/metadata-record.ts";
+import { bucketOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
+import {
+  decodeMetadataRecord,
+  type MetadataRecord,
+} from "../../../core/version/metadata-record.ts";
 import type { MetadataStorage, ScanRange } from "../../../ports/storage.ts";
 import type { KeyUpdate, Observer, Trees, TreeStore } from "./tree-store.ts";
 

@@ -1,15 +1,17 @@
 import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
-import { slotOf } from "../../../core/merkle/merkle-tree.ts";
-import type { MerkleTree } from "../../../core/merkle/merkle-tree.ts";
+import { slotOf, type MerkleTree } from "../../../core/merkle/merkle-tree.ts";
 import { NO_HASH, recordHash } from "../../../core/merkle/record-hash.ts";
 import { indexKey } from "../../../core/merkle/segment-index.ts";
-import { bucketOfRecordKey, isInBucket, partitionOfRecordKey } from "../../../core/record-key.ts";
-import type { RecordKey } from "../../../core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  isInBucket,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../../../core/record-key.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import type { Storage, StorageWrite } from "../../../ports/storage.ts";
-import { Forest } from "./partition-trees.ts";
-import type { TreeUpdate } from "./partition-trees.ts";
+import { Forest, type TreeUpdate } from "./partition-trees.ts";
 import { checkpointDueAt, checkpointWrite, journalWrite, loadForest } from "./tree-journal.ts";
 
 export type Trees = ReadonlyMap<BucketName, MerkleTree>;

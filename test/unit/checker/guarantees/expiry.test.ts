@@ -3,8 +3,7 @@
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll } from "../../../../src/checker/check-all.ts";
-import { expiry } from "../../../../src/checker/guarantees/expiry.ts";
-import type { ClockRange } from "../../../../src/checker/guarantees/expiry.ts";
+import { expiry, type ClockRange } from "../../../../src/checker/guarantees/expiry.ts";
 import { linearizableRegister } from "../../../../src/checker/linearizable/linearizable-register.ts";
 import { monotonicReads } from "../../../../src/checker/guarantees/monotonic-reads.ts";
 import { regular } from "../../../../src/checker/guarantees/regular.ts";

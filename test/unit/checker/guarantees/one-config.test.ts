@@ -9,8 +9,7 @@ import type {
   SeenConfig,
 } from "../../../../src/checker/config-history.ts";
 import { oneConfig } from "../../../../src/checker/guarantees/one-config.ts";
-import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { BucketChange } from "../../../../src/core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";

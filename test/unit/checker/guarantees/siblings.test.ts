@@ -12,8 +12,7 @@ import { siblingLimit } from "../../../../src/checker/guarantees/sibling-limit.t
 import { summary } from "../../../../src/checker/summary.ts";
 import { forAll } from "../../core/support/for-all.ts";
 import * as register from "../support/operations.ts";
-import { sibling, siblingsHistory } from "../support/siblings-store.ts";
-import type { SiblingsHistory } from "../support/siblings-store.ts";
+import { sibling, siblingsHistory, type SiblingsHistory } from "../support/siblings-store.ts";
 
 type Overrides = Partial<Causality> & Partial<Operation>;
 

@@ -6,8 +6,10 @@ import { describe, expect, test } from "vitest";
 import { asIfStrict } from "../../../../src/checker/collections/as-if-strict.ts";
 import { checkAll, SESSION_CHECKERS } from "../../../../src/checker/check-all.ts";
 import { Evidence } from "../../../../src/checker/evidence.ts";
-import { checkDependentWrites } from "../../../../src/checker/searches/dependent-writes.ts";
-import type { Known } from "../../../../src/checker/searches/dependent-writes.ts";
+import {
+  checkDependentWrites,
+  type Known,
+} from "../../../../src/checker/searches/dependent-writes.ts";
 import type { Checker, History, Operation } from "../../../../src/checker/history.ts";
 import { KeyHistory } from "../../../../src/checker/indexed/key-history.ts";
 import { monotonicWrites } from "../../../../src/checker/sessions/monotonic-writes.ts";

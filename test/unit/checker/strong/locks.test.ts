@@ -2,8 +2,7 @@
 // and `found` are the tokens of the version that a request required or found.
 import { describe, expect, test } from "vitest";
 import type { LockAttempt } from "../../../../src/checker/strong-attempt.ts";
-import { checkLocks } from "../../../../src/checker/strong/locks.ts";
-import type { LeaseMargins } from "../../../../src/checker/strong/locks.ts";
+import { checkLocks, type LeaseMargins } from "../../../../src/checker/strong/locks.ts";
 
 type Overrides = Partial<LockAttempt>;
 

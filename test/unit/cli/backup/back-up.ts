@@ -2,8 +2,7 @@ import { rm } from "node:fs/promises";
 import { Chain } from "../../../../src/cli/backup/chain.ts";
 import { createBackup } from "../../../../src/cli/backup/create.ts";
 import { openSink } from "../../../../src/cli/rows/sink.ts";
-import { clientOf } from "./fake-bucket.ts";
-import type { FakeBucket } from "./fake-bucket.ts";
+import { clientOf, type FakeBucket } from "./fake-bucket.ts";
 
 interface Options {
   readonly clusterId?: string;

@@ -7,8 +7,7 @@ import { Interrupted } from "../../../../src/cli/exit-code.ts";
 import type { ComparedVersion, Difference } from "../../../../src/cli/mirror/mirror-client.ts";
 import { savedKindOf } from "../../../../src/cli/mirror/saved-key.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
-import { FakeNode, problem } from "../../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../../support/fakes/fake-node.ts";
+import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 

@@ -8,8 +8,7 @@ import {
   exitCodeOf,
   exitCodeOfAll,
 } from "../../../../src/cli/exit-code.ts";
-import { ERRORS, KvError } from "../../../../src/core/errors.ts";
-import type { ErrorCode } from "../../../../src/core/errors.ts";
+import { ERRORS, KvError, type ErrorCode } from "../../../../src/core/errors.ts";
 import { kv } from "../../../support/processes/shell.ts";
 
 const EXPECTED: Readonly<Record<ErrorCode, number>> = {

@@ -4,10 +4,14 @@ import { describe, expect, test } from "vitest";
 import { wantsColors } from "../../../../src/cli/output/colors.ts";
 import { EXIT, Interrupted } from "../../../../src/cli/exit-code.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
-import { FakeNode, storesValues, problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../../support/fakes/fake-node.ts";
-import { kv } from "../../../support/processes/shell.ts";
-import type { RunOptions } from "../../../support/processes/shell.ts";
+import {
+  FakeNode,
+  storesValues,
+  problem,
+  WRITTEN,
+  type Behaviour,
+} from "../../../support/fakes/fake-node.ts";
+import { kv, type RunOptions } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 describe("colours", () => {

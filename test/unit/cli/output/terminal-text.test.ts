@@ -1,8 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { escapeKeepingColors } from "../../../../src/cli/output/terminal-text.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
-import { FakeNode, found, problem } from "../../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../../support/fakes/fake-node.ts";
+import { FakeNode, found, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { withReadiness } from "../../../support/fakes/fake-rows.ts";
 import { kv } from "../../../support/processes/shell.ts";
 

@@ -2,17 +2,16 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { Probe } from "../../../../src/cli/quorum/matrix/probe.ts";
-import type { ProbeClient } from "../../../../src/cli/quorum/matrix/probe.ts";
+import { Probe, type ProbeClient } from "../../../../src/cli/quorum/matrix/probe.ts";
 import {
   contradictionsOf,
   PAIRS,
   predict,
   readsNeedAgreement,
+  type Pair,
+  type Side,
 } from "../../../../src/cli/quorum/matrix/theory.ts";
-import type { Pair, Side } from "../../../../src/cli/quorum/matrix/theory.ts";
-import { KvError } from "../../../../src/core/errors.ts";
-import type { ErrorCode } from "../../../../src/core/errors.ts";
+import { KvError, type ErrorCode } from "../../../../src/core/errors.ts";
 import { FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";

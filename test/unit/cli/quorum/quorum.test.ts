@@ -5,8 +5,7 @@ import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { parseAddress } from "../../../../src/core/address.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { epochHashText, Layout } from "../../../../src/core/layout/layout.ts";
-import { FakeNode, found } from "../../../support/fakes/fake-node.ts";
-import type { Reply, SeenRequest } from "../../../support/fakes/fake-node.ts";
+import { FakeNode, found, type Reply, type SeenRequest } from "../../../support/fakes/fake-node.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";
 

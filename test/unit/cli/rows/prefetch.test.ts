@@ -2,8 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { ADAPTIVE } from "../../../../src/cli/rows/concurrency.ts";
 import { RowClient } from "../../../../src/cli/rows/row-client.ts";
-import { KvClient } from "../../../../src/client/client.ts";
-import type { BatchResult } from "../../../../src/client/client.ts";
+import { KvClient, type BatchResult } from "../../../../src/client/client.ts";
 import { FakeNode, storesValues } from "../../../support/fakes/fake-node.ts";
 import { withReadiness } from "../../../support/fakes/fake-rows.ts";
 

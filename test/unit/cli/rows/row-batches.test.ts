@@ -1,8 +1,13 @@
 import { writeFile } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
 import { splitBatch } from "../../../support/fakes/fake-batch.ts";
-import { FakeNode, WRITTEN, storesValues, problem } from "../../../support/fakes/fake-node.ts";
-import type { SeenRequest } from "../../../support/fakes/fake-node.ts";
+import {
+  FakeNode,
+  WRITTEN,
+  storesValues,
+  problem,
+  type SeenRequest,
+} from "../../../support/fakes/fake-node.ts";
 import { withReadiness, rows, importTarget, writes } from "../../../support/fakes/fake-rows.ts";
 import { rowsFolder } from "../../../support/rows-folder.ts";
 import { kv } from "../../../support/processes/shell.ts";

@@ -5,8 +5,7 @@ import { describe, expect, test } from "vitest";
 import { linesOf } from "../../../../src/cli/rows/lines.ts";
 import { ordered } from "../../../../src/cli/rows/ordered.ts";
 import { base64, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { parseKeyRow, parseRow, rowText } from "../../../../src/cli/rows/row.ts";
-import type { Content } from "../../../../src/cli/rows/row.ts";
+import { parseKeyRow, parseRow, rowText, type Content } from "../../../../src/cli/rows/row.ts";
 
 function fields(text: string): ReadonlyMap<string, unknown> {
   return new Map(Object.entries(JSON.parse(text) as object));

@@ -2,8 +2,7 @@
 // bucket would lose its quorum even in a healthy cluster.
 import { describe, expect, test } from "vitest";
 import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-detector.ts";
-import { FakeNode, problem } from "../../../support/fakes/fake-node.ts";
-import type { Behaviour } from "../../../support/fakes/fake-node.ts";
+import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { bucket, clusterOf } from "./support.ts";

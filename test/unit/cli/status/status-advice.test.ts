@@ -7,8 +7,10 @@ import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import { liveView } from "../../../../src/node/live-view.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { kv } from "../../../support/processes/shell.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { openApi } from "../../io/http/api.ts";
 

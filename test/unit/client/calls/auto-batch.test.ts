@@ -6,8 +6,14 @@ import { expect, onTestFinished, test } from "vitest";
 import { KvClient, KvError, Session } from "../../../../src/client/client.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { splitBatch, withBatchSupport } from "../../../support/fakes/fake-batch.ts";
-import { FakeNode, WRITTEN, found, problem } from "../../../support/fakes/fake-node.ts";
-import type { Behaviour, SeenRequest } from "../../../support/fakes/fake-node.ts";
+import {
+  FakeNode,
+  WRITTEN,
+  found,
+  problem,
+  type Behaviour,
+  type SeenRequest,
+} from "../../../support/fakes/fake-node.ts";
 import { manualClock } from "../../../support/manual-clock.ts";
 import { errorOf, recordedSleeps } from "../support.ts";
 

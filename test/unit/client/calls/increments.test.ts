@@ -4,8 +4,13 @@ import {
   IncrementHistory,
 } from "../../../../src/client/calls/increment-history.ts";
 import { KvClient } from "../../../../src/client/client.ts";
-import { FakeNode, found, problem } from "../../../support/fakes/fake-node.ts";
-import type { Behaviour, SeenRequest } from "../../../support/fakes/fake-node.ts";
+import {
+  FakeNode,
+  found,
+  problem,
+  type Behaviour,
+  type SeenRequest,
+} from "../../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "../support.ts";
 
 const counted =

@@ -8,8 +8,7 @@ import { Leases } from "../../../../src/client/leases/leases.ts";
 import { limitsOf, MODULES } from "../../../../src/client/options.ts";
 import type { Call } from "../../../../src/client/sending/call.ts";
 import { KvError } from "../../../../src/core/errors.ts";
-import { FakeNode, found, problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
-import type { Reply } from "../../../support/fakes/fake-node.ts";
+import { FakeNode, found, problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
 import { errorOf } from "../support.ts";
 
 interface Sent {

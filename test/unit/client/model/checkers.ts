@@ -1,6 +1,5 @@
 import { KvError } from "../../../../src/client/client.ts";
-import { LOCK, LOG } from "./program.ts";
-import type { CallRecord, Program } from "./program.ts";
+import { LOCK, LOG, type CallRecord, type Program } from "./program.ts";
 
 /** Yields a description of each violation in a finished program's history. */
 export type Checker = (program: Program) => Iterable<string>;

@@ -12,11 +12,10 @@ import {
   outcomesMatchStore,
   tenuresAreExclusive,
   timeoutsAndAbortsAreHonoured,
+  type Checker,
 } from "./checkers.ts";
-import type { Checker } from "./checkers.ts";
 import { Program } from "./program.ts";
-import { scenarios } from "./scenario.ts";
-import type { Scenario } from "./scenario.ts";
+import { scenarios, type Scenario } from "./scenario.ts";
 
 const RUNS = Number(process.env["CLIENT_MODEL_RUNS"] ?? 30);
 /** Ends a program that would run forever. */

@@ -1,8 +1,6 @@
-import { problem } from "../../../support/fakes/fake-node.ts";
-import type { Reply } from "../../../support/fakes/fake-node.ts";
+import { problem, type Reply } from "../../../support/fakes/fake-node.ts";
 import type { Delivery } from "./scenario.ts";
-import { MemorySocket } from "./socket.ts";
-import type { Request } from "./socket.ts";
+import { MemorySocket, type Request } from "./socket.ts";
 import type { ModelStore, Operation } from "./store.ts";
 
 const LATE_MS = 3_000;

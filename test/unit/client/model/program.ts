@@ -1,6 +1,5 @@
 import { once } from "node:events";
-import { KvClient, Session } from "../../../../src/client/client.ts";
-import type { Lease } from "../../../../src/client/client.ts";
+import { KvClient, Session, type Lease } from "../../../../src/client/client.ts";
 import { ModelNetwork, sleep } from "./network.ts";
 import type { Scenario, Step } from "./scenario.ts";
 import { ModelStore } from "./store.ts";

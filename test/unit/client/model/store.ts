@@ -1,5 +1,4 @@
-import { found, problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
-import type { Reply } from "../../../support/fakes/fake-node.ts";
+import { found, problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
 
 export interface Operation {
   readonly op: string;

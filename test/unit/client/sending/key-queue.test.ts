@@ -1,7 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { KeyQueue } from "../../../../src/client/sending/key-queue.ts";
-import type { KeyRequest } from "../../../../src/client/sending/key-queue.ts";
+import { KeyQueue, type KeyRequest } from "../../../../src/client/sending/key-queue.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { errorOf } from "../support.ts";
 

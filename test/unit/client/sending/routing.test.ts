@@ -1,12 +1,10 @@
 import { expect, onTestFinished, test } from "vitest";
-import { KvClient } from "../../../../src/client/client.ts";
-import type { ClientOptions } from "../../../../src/client/client.ts";
+import { KvClient, type ClientOptions } from "../../../../src/client/client.ts";
 import { memberUrlsIn } from "../../../../src/client/responses/routing.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import type { NodeRoutes } from "../../../../src/core/node-routes.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
-import { FakeNode, found, problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
-import type { Reply } from "../../../support/fakes/fake-node.ts";
+import { FakeNode, found, problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 
 const IDS = ["a", "b", "c"];

@@ -2,8 +2,7 @@ import { describe, expect, test } from "vitest";
 import { keyHash, partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import type { LogLine } from "../../../../src/testing/recording-telemetry.ts";
 import { failureOf, LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const SLOW_THRESHOLD_MS = 500;
 

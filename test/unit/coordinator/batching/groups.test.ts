@@ -7,8 +7,7 @@ import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
 import type { BatchItem } from "../../../../src/ports/operations.ts";
 import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { get, put, summaryOf } from "./support.ts";
 
 const KEYS = Array.from({ length: 64 }, (_, i) => `k${i}`);

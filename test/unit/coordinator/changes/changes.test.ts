@@ -2,15 +2,16 @@
 // by polling the given nodes until it has caught up.
 
 import { describe, expect, test } from "vitest";
-import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseWriteId } from "../../../../src/core/ids.ts";
 import { withoutValue } from "../../../../src/core/version/record-metadata.ts";
 import type { ChangesResult } from "../../../../src/ports/operations.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 
 async function open(
   options: VirtualClusterOptions = {},

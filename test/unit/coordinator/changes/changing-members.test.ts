@@ -5,8 +5,10 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `key-${at + 10}`);

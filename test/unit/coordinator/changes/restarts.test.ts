@@ -3,8 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { parseBucketName } from "../../../../src/core/ids.ts";
-import type { BucketName } from "../../../../src/core/ids.ts";
+import { parseBucketName, type BucketName } from "../../../../src/core/ids.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 

@@ -2,15 +2,17 @@
 // Cassandra. A listing within one partition key reads a single partition.
 
 import { describe, expect, test } from "vitest";
-import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import type { BucketProperties } from "../../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { changedBuckets } from "../../../../src/core/layout/bucket-change.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
-import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  valueOf,
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { ListOptions } from "../../../support/virtual/virtual-node.ts";
 
 const bucket = parseBucketName("items");

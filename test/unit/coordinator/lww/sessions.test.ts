@@ -9,8 +9,8 @@ import {
   valueOf,
   VirtualCluster,
   writeIdOf,
+  type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 
 /** Opens a cluster that drops all writes to n3, and picks a key replicated on all three nodes. */
 async function openWithStaleReplica(

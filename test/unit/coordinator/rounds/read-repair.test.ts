@@ -4,8 +4,8 @@ import {
   LATENCY_MS,
   valueOf,
   VirtualCluster,
+  type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const TIMEOUT_MS = 400;

@@ -6,15 +6,14 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { decodeSequencerResponse } from "../../../../src/core/messages/response.ts";
-import { USUAL_W } from "../../../../src/core/messages/sequencer.ts";
-import type {
-  SequencerResponse,
-  SequencerRequest,
+import {
+  USUAL_W,
+  type SequencerResponse,
+  type SequencerRequest,
 } from "../../../../src/core/messages/sequencer.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import { requestPeer } from "../../../../src/node/request-peer.ts";
-import type { PeerRequestModules } from "../../../../src/node/request-peer.ts";
+import { requestPeer, type PeerRequestModules } from "../../../../src/node/request-peer.ts";
 import { Node } from "../../../../src/node/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

@@ -13,10 +13,9 @@ import {
   valueOf,
   VirtualCluster,
   writeIdOf,
+  type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 function open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
   return VirtualCluster.open({ ...opts, bucket: { mode: "siblings", ...opts.bucket } });

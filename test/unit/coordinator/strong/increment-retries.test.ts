@@ -10,8 +10,12 @@ import {
   incrementOutcomes,
   openCounters,
 } from "../../../support/virtual/counters.ts";
-import { LATENCY_MS, valueOf, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  LATENCY_MS,
+  valueOf,
+  writeIdOf,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 
 const WRITE_X = { writeId: writeIdOf("x") };
 const RETRY = { attempt: "retry" } as const;

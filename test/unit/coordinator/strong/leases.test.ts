@@ -12,8 +12,7 @@ import { leaseOf } from "../../../../src/core/version/strong/lease.ts";
 import type { WriteRequest } from "../../../../src/ports/operations.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { openCounters } from "../../../support/virtual/counters.ts";
-import type { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
+import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const HOUR_MS = 3_600_000;

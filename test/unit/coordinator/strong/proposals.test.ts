@@ -5,34 +5,43 @@ import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
 import type { ForwardPlan } from "../../../../src/coordinator/rounds/forward.ts";
 import { Hedging } from "../../../../src/coordinator/rounds/hedging.ts";
-import { Proposer } from "../../../../src/coordinator/strong/proposer.ts";
-import type { ProposerModules } from "../../../../src/coordinator/strong/proposer.ts";
+import { Proposer, type ProposerModules } from "../../../../src/coordinator/strong/proposer.ts";
 import { WriteBatch } from "../../../../src/coordinator/strong/write-batch.ts";
 import type { SequencerResponse } from "../../../../src/core/messages/sequencer.ts";
 import type { Failure, OnResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
-import { NO_TIMESTAMP, timestampOfMs, TIMESTAMPS_PER_MS } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
-import { parseActorId, parseKey, parseNodeId, parseWriteId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
+import {
+  NO_TIMESTAMP,
+  timestampOfMs,
+  TIMESTAMPS_PER_MS,
+  type HlcTimestamp,
+} from "../../../../src/core/hlc.ts";
+import {
+  parseActorId,
+  parseKey,
+  parseNodeId,
+  parseWriteId,
+  type NodeId,
+} from "../../../../src/core/ids.ts";
 import type { AcceptRequest, PromiseRequest } from "../../../../src/core/messages/request.ts";
 import type { Vote } from "../../../../src/core/messages/vote.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ballotAfter, ballotOf, NO_BALLOT } from "../../../../src/core/version/strong/ballot.ts";
 import type { Condition } from "../../../../src/core/version/strong/condition.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
-import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
+import { encodeRecord, type LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import {
   mergeRecent,
   RECENT_MAX,
   RECENT_MS,
   recentOf,
 } from "../../../../src/core/version/recent-writes.ts";
-import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
-import type { StrongRecord } from "../../../../src/core/version/strong/strong-record.ts";
+import {
+  encodeStrong,
+  type StrongRecord,
+} from "../../../../src/core/version/strong/strong-record.ts";
 import { accept, promise } from "../../../../src/core/version/strong/strong.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { NEVER } from "../../../../src/ports/buggify.ts";

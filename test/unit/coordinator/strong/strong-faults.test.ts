@@ -2,8 +2,7 @@
 // or the value has expired.
 
 import { describe, expect, test } from "vitest";
-import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import type { PeerRequest } from "../../../../src/core/messages/request.ts";
+import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Message } from "../../../../src/testing/in-process-network.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
@@ -12,8 +11,8 @@ import {
   LATENCY_MS,
   valueOf,
   VirtualCluster,
+  type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 
 const MiB = 1024 * 1024;
 

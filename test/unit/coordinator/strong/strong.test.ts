@@ -10,8 +10,8 @@ import {
   valueOf,
   VirtualCluster,
   writeIdOf,
+  type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 
 const IF_ABSENT = { condition: { ifNoneMatch: ["*"] } };
 

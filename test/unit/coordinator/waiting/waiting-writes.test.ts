@@ -12,8 +12,8 @@ import {
   valueOf,
   VirtualCluster,
   writeIdOf,
+  type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const FAST_GC = {

@@ -8,8 +8,9 @@ import {
   parseUsers,
   ROLES,
   usersText,
+  type Role,
+  type User,
 } from "../../../../src/core/access/users.ts";
-import type { Role, User } from "../../../../src/core/access/users.ts";
 
 const HASH = "0f".repeat(32);
 

@@ -8,12 +8,11 @@ import {
   encodeContext,
   joinContexts,
   NOTHING_SEEN,
+  type CausalContext,
 } from "../../../../src/core/causal/causal-context.ts";
-import type { CausalContext } from "../../../../src/core/causal/causal-context.ts";
 import { CONTEXT_ACTORS_MAX, ContextTokens } from "../../../../src/core/causal/context-tokens.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
-import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import type { ActorId } from "../../../../src/core/ids.ts";
+import { parseActorId, parseBucketName, parseKey, type ActorId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { bitsOf, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";

@@ -3,8 +3,12 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { cursorText, parseCursor } from "../../../../src/core/changes/change-cursor.ts";
-import type { ChangeCursor, CursorScope } from "../../../../src/core/changes/change-cursor.ts";
+import {
+  cursorText,
+  parseCursor,
+  type ChangeCursor,
+  type CursorScope,
+} from "../../../../src/core/changes/change-cursor.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";

@@ -4,8 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { LogMarks } from "../../../../src/core/changes/log-marks.ts";
-import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { forAll } from "../support/for-all.ts";
 

@@ -6,8 +6,9 @@ import {
   OPTIONS,
   parsePeers,
   variableOf,
+  type Config,
+  type OptionName,
 } from "../../../../src/core/config/config.ts";
-import type { Config, OptionName } from "../../../../src/core/config/config.ts";
 import { OPTION_DOCS } from "../../../../src/core/config/option-docs.ts";
 import { parseConfig } from "../../../../src/core/config/parse-config.ts";
 import { forAll } from "../support/for-all.ts";

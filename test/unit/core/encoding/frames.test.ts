@@ -1,8 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
-import { appendFrame, FrameSplitter } from "../../../../src/core/encoding/frames.ts";
-import type { Frame } from "../../../../src/core/encoding/frames.ts";
+import { appendFrame, FrameSplitter, type Frame } from "../../../../src/core/encoding/frames.ts";
 import { crc32 } from "../../../../src/core/encoding/hash.ts";
 import { bytes, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";

@@ -6,22 +6,27 @@ import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";
-import type { CausalContext } from "../../../../src/core/causal/causal-context.ts";
-import { explain } from "../../../../src/core/explain/explanation.ts";
-import type { Responses, Explanation } from "../../../../src/core/explain/explanation.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/causal-context.ts";
+import {
+  explain,
+  type Responses,
+  type Explanation,
+} from "../../../../src/core/explain/explanation.ts";
 import { FORECAST_REPLICAS_MAX } from "../../../../src/core/explain/read-forecast.ts";
-import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
-import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
+import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
+import {
+  parseActorId,
+  parseBucketName,
+  parseKey,
+  parseWriteId,
+  type NodeId,
+} from "../../../../src/core/ids.ts";
 import type { ReadResponse } from "../../../../src/core/messages/response.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { dotText } from "../../../../src/core/version/dot.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
-import { digestOf } from "../../../../src/core/version/record.ts";
-import type { KvRecord } from "../../../../src/core/version/record.ts";
+import { digestOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { supersede } from "../../../../src/core/version/siblings/siblings.ts";
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
 import type { Version } from "../../../../src/core/version/version.ts";

@@ -3,8 +3,10 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import { BUCKETS_MAX } from "../../../../src/core/layout/bucket-change.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import {
   changedConfig,
   changeJson,

@@ -2,8 +2,7 @@
 // copy of a partition.
 
 import { expect, test } from "vitest";
-import { parseNodeId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
+import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { advanced, NO_PLAN, planned } from "../../../../src/core/layout/plan.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";

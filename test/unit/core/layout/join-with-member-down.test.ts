@@ -4,8 +4,10 @@
 import { expect, test } from "vitest";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
 import type { Member } from "../../../../src/core/layout/layout.ts";

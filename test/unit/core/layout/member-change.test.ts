@@ -1,14 +1,16 @@
 import { describe, expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import {
   changedConfig,
   changeJson,
   parseChange,
+  type ConfigChange,
 } from "../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
 import { MEMBERS_MAX } from "../../../../src/core/layout/member-change.ts";
 

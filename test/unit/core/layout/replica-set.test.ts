@@ -4,10 +4,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
-import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
-import { Layout } from "../../../../src/core/layout/layout.ts";
-import type { Member } from "../../../../src/core/layout/layout.ts";
+import { parseBucketName, parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
+import { Layout, type Member } from "../../../../src/core/layout/layout.ts";
 import type { Bucket, ReplicaSizes } from "../../../../src/core/layout/replica-set.ts";
 import { sizesAfter } from "../../../../src/core/layout/quorum-resize.ts";
 import { queryQuorumMin, queryQuorumSize } from "../../../../src/core/buckets/query-quorum-size.ts";

@@ -3,8 +3,10 @@
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import {
   changedConfig,
   changeJson,

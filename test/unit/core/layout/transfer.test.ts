@@ -1,7 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { Layout } from "../../../../src/core/layout/layout.ts";
-import type { Member, TransferStage } from "../../../../src/core/layout/layout.ts";
+import { Layout, type Member, type TransferStage } from "../../../../src/core/layout/layout.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
 import { members, subsets } from "../support/arbitraries.ts";
 

@@ -2,8 +2,7 @@
 // The change "introduce" adds or replaces a voter, and "retire" removes one.
 
 import { expect, test } from "vitest";
-import { parseNodeId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
+import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";

@@ -1,8 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import type { Key } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseKey, type Key } from "../../../../src/core/ids.ts";
 import { boundsIn, isWithin, keyBelow } from "../../../../src/core/listing/key-range.ts";
 import {
   keyOfRecordKey,

@@ -4,13 +4,14 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, hex } from "../../../../src/core/encoding/bytes.ts";
-import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
-import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import type { Key } from "../../../../src/core/ids.ts";
+import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { parseActorId, parseBucketName, parseKey, type Key } from "../../../../src/core/ids.ts";
 import { mergeLive, resolveDoubtful } from "../../../../src/core/listing/merge-live.ts";
-import { mergePages } from "../../../../src/core/listing/merge-pages.ts";
-import type { OrderedPage, PageEntry } from "../../../../src/core/listing/merge-pages.ts";
+import {
+  mergePages,
+  type OrderedPage,
+  type PageEntry,
+} from "../../../../src/core/listing/merge-pages.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import { merge } from "../../../../src/core/version/merge.ts";

@@ -5,8 +5,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, hex } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
-import { mergePages } from "../../../../src/core/listing/merge-pages.ts";
-import type { OrderedPage } from "../../../../src/core/listing/merge-pages.ts";
+import { mergePages, type OrderedPage } from "../../../../src/core/listing/merge-pages.ts";
 import { forAll } from "../support/for-all.ts";
 
 /** A small key space in which some keys are prefixes of others, so that sequences often overlap. */

@@ -5,8 +5,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import { clocksAgainst } from "../../../../src/core/membership/clock-skew.ts";
-import { PeerClock } from "../../../../src/core/membership/peer-clock.ts";
-import type { ClockOffset } from "../../../../src/core/membership/peer-clock.ts";
+import { PeerClock, type ClockOffset } from "../../../../src/core/membership/peer-clock.ts";
 import { nodeIds } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 

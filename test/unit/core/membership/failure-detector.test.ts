@@ -3,8 +3,10 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { FailureDetector } from "../../../../src/core/membership/failure-detector.ts";
-import type { PeerStatus } from "../../../../src/core/membership/failure-detector.ts";
+import {
+  FailureDetector,
+  type PeerStatus,
+} from "../../../../src/core/membership/failure-detector.ts";
 import { forAll } from "../support/for-all.ts";
 
 const MIN_MS = 300;

@@ -2,8 +2,12 @@
 // heartbeat), met (heartbeats in both directions), late (responding slowly), prompt (healthy).
 
 import { expect, test } from "vitest";
-import { isAtLeast, livenessOf } from "../../../../src/core/membership/liveness.ts";
-import type { Liveness, LivenessSignals } from "../../../../src/core/membership/liveness.ts";
+import {
+  isAtLeast,
+  livenessOf,
+  type Liveness,
+  type LivenessSignals,
+} from "../../../../src/core/membership/liveness.ts";
 
 const HEALTHY: LivenessSignals = {
   isConnected: true,

@@ -1,8 +1,7 @@
 // A node is in a minority if most members are unreachable and might still be running without it.
 
 import { expect, test } from "vitest";
-import { isInMinority } from "../../../../src/core/membership/minority.ts";
-import type { Reachability } from "../../../../src/core/membership/minority.ts";
+import { isInMinority, type Reachability } from "../../../../src/core/membership/minority.ts";
 
 const MAJORITY_QUORUMS = { n: 3, r: 2, w: 2 };
 

@@ -14,10 +14,8 @@ import {
   encodeListResponse,
   encodeScanResponse,
 } from "../../../../src/core/messages/response.ts";
-import { listEntryBytes } from "../../../../src/core/messages/list.ts";
-import type { ListResponse } from "../../../../src/core/messages/list.ts";
-import { scanEntryBytes } from "../../../../src/core/messages/scan.ts";
-import type { ScanPage } from "../../../../src/core/messages/scan.ts";
+import { listEntryBytes, type ListResponse } from "../../../../src/core/messages/list.ts";
+import { scanEntryBytes, type ScanPage } from "../../../../src/core/messages/scan.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
 import {

@@ -21,8 +21,7 @@ import {
 } from "../../../../src/core/messages/response.ts";
 import { decodeList } from "../../../../src/core/messages/list.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import { parseRecordKey } from "../../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../../src/core/record-key.ts";
+import { parseRecordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import { encoded, requestBytes } from "./support.ts";
 
 /**

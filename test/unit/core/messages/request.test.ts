@@ -5,10 +5,13 @@ import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
 import { encodeReadResponse } from "../../../../src/core/messages/response.ts";
 import { encodeSequencerRequest } from "../../../../src/core/messages/sequencer.ts";
-import { decodeRequest, payloadBytesMax } from "../../../../src/core/messages/request.ts";
-import type { Envelope, PeerRequest } from "../../../../src/core/messages/request.ts";
-import { recordKey } from "../../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../../src/core/record-key.ts";
+import {
+  decodeRequest,
+  payloadBytesMax,
+  type Envelope,
+  type PeerRequest,
+} from "../../../../src/core/messages/request.ts";
+import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import { INCREMENT_WINDOW_BYTES_MAX } from "../../../../src/core/version/strong/increment-window.ts";
 import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../../../../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";

@@ -1,7 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { DOUBTS, REFUSALS } from "../../../../src/core/response.ts";
-import type { ReplicaResponse } from "../../../../src/core/response.ts";
+import { DOUBTS, REFUSALS, type ReplicaResponse } from "../../../../src/core/response.ts";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
 import {
   decodeDigestResponse,
@@ -13,8 +12,8 @@ import {
   encodeTimestampQueryResponse,
   encodeReadResponse,
   encodeWriteResponse,
+  type TimestampQueryResponse,
 } from "../../../../src/core/messages/response.ts";
-import type { TimestampQueryResponse } from "../../../../src/core/messages/response.ts";
 import { digestOf } from "../../../../src/core/version/record.ts";
 import { bitsOf, bytes, recordKeys, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";

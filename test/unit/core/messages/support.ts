@@ -1,8 +1,12 @@
 // Generators and helpers for the property tests of the peer wire format.
 
 import fc from "fast-check";
-import { DOUBTS, REFUSALS } from "../../../../src/core/response.ts";
-import type { ReplicaResponse, Failure } from "../../../../src/core/response.ts";
+import {
+  DOUBTS,
+  REFUSALS,
+  type ReplicaResponse,
+  type Failure,
+} from "../../../../src/core/response.ts";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
@@ -10,13 +14,15 @@ import { parseBucketName, parseNodeId, parseWriteId } from "../../../../src/core
 import { LIST_ENTRIES_MAX } from "../../../../src/core/listing/merge-pages.ts";
 import { LOG_ENTRIES_MAX } from "../../../../src/core/messages/changes.ts";
 import type { ReadResponse } from "../../../../src/core/messages/response.ts";
-import { encodeRequest } from "../../../../src/core/messages/request.ts";
-import type { Envelope, PeerRequest } from "../../../../src/core/messages/request.ts";
+import {
+  encodeRequest,
+  type Envelope,
+  type PeerRequest,
+} from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import type { Update } from "../../../../src/core/version/strong/update.ts";
-import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import type { WriteIdHash } from "../../../../src/core/version/write-identity.ts";
+import { writeIdentity, type WriteIdHash } from "../../../../src/core/version/write-identity.ts";
 import {
   bucketName,
   key,

@@ -8,10 +8,11 @@ import {
 } from "../../../../src/core/buckets/bucket-properties.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import { advanced, NO_PLAN, planned } from "../../../../src/core/layout/plan.ts";
-import type { PlanChange } from "../../../../src/core/layout/plan.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
+import { advanced, NO_PLAN, planned, type PlanChange } from "../../../../src/core/layout/plan.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
 import { ownershipOf } from "../../../../src/core/plans/ownership.ts";
 import { requestedBy } from "../../../../src/core/plans/requested-changes.ts";

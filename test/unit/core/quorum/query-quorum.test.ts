@@ -12,8 +12,14 @@ import { QueryQuorum } from "../../../../src/core/quorum/query-quorum.ts";
 import type { Verdict } from "../../../../src/core/quorum/tally.ts";
 import { nodeIds } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
-import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
-import type { RoundScript } from "../support/rounds.ts";
+import {
+  responseOf,
+  isMonotone,
+  naiveVerdict,
+  prefixes,
+  roundOf,
+  type RoundScript,
+} from "../support/rounds.ts";
 
 interface QueryScript extends RoundScript<TimestampQueryResponse> {
   readonly least: number;

@@ -4,20 +4,24 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseKey, type NodeId } from "../../../../src/core/ids.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
 import type { DigestResponse, ReadResponse } from "../../../../src/core/messages/response.ts";
 import { ReadQuorum } from "../../../../src/core/quorum/read-quorum.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
-import { digestOf } from "../../../../src/core/version/record.ts";
-import type { KvRecord } from "../../../../src/core/version/record.ts";
+import { digestOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { collidingVersion, newLwwRecord } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { outcomeOf } from "../support/outcome.ts";
-import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
-import type { RoundScript } from "../support/rounds.ts";
+import {
+  responseOf,
+  isMonotone,
+  naiveVerdict,
+  prefixes,
+  roundOf,
+  type RoundScript,
+} from "../support/rounds.ts";
 
 type StoredRecord = KvRecord | undefined;
 

@@ -3,8 +3,12 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { EndedRun } from "../../../../src/core/resync/directory-history.ts";
-import { contradicts, idsOf, remember } from "../../../../src/core/resync/directory-history.ts";
+import {
+  contradicts,
+  idsOf,
+  remember,
+  type EndedRun,
+} from "../../../../src/core/resync/directory-history.ts";
 import { forAll } from "../support/for-all.ts";
 
 const state = fc.record({

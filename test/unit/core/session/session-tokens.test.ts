@@ -5,8 +5,13 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { base64url, fromBase64url } from "../../../../src/core/encoding/bytes.ts";
 import { SessionTokens } from "../../../../src/core/session/session-tokens.ts";
-import { FRESH_SESSION, SEEN_MAX, Session } from "../../../../src/core/session/session.ts";
-import type { Fingerprint, Seen } from "../../../../src/core/session/session.ts";
+import {
+  FRESH_SESSION,
+  SEEN_MAX,
+  Session,
+  type Fingerprint,
+  type Seen,
+} from "../../../../src/core/session/session.ts";
 import { bitsOf, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 

@@ -7,12 +7,15 @@ import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
-import { recordKey } from "../../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../../src/core/record-key.ts";
-import { FRESH_SESSION, fingerprintOf, SEEN_MAX } from "../../../../src/core/session/session.ts";
-import type { Fingerprint, Session } from "../../../../src/core/session/session.ts";
-import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
+import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
+import {
+  FRESH_SESSION,
+  fingerprintOf,
+  SEEN_MAX,
+  type Fingerprint,
+  type Session,
+} from "../../../../src/core/session/session.ts";
+import { encodeRecord, type LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { forAll } from "../support/for-all.ts";
 

@@ -8,13 +8,15 @@ import {
   parseNodeId,
   parseWriteId,
   parseZone,
+  type ActorId,
+  type BucketName,
+  type Key,
+  type NodeId,
+  type WriteId,
 } from "../../../../src/core/ids.ts";
-import type { ActorId, BucketName, Key, NodeId, WriteId } from "../../../../src/core/ids.ts";
-import { recordKey } from "../../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../../src/core/record-key.ts";
+import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
-import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import type { LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
+import { encodeRecord, type LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import type { Content, Version } from "../../../../src/core/version/version.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 

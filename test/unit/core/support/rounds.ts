@@ -1,6 +1,5 @@
 import fc from "fast-check";
-import { DOUBTS, REFUSALS } from "../../../../src/core/response.ts";
-import type { ReplicaResponse } from "../../../../src/core/response.ts";
+import { DOUBTS, REFUSALS, type ReplicaResponse } from "../../../../src/core/response.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import type { Verdict } from "../../../../src/core/quorum/tally.ts";
 import { nodeIds } from "./arbitraries.ts";

@@ -2,13 +2,16 @@
 // `isRuledOut` is true if the record's list of recent writes proves that this did not happen.
 
 import { describe, expect, test } from "vitest";
-import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import { isRuledOut } from "../../../../src/core/version/strong/condition.ts";
 import { etagOf, timestampOfEtag } from "../../../../src/core/version/etag.ts";
-import { mergeRecent, RECENT_MAX, recentOf } from "../../../../src/core/version/recent-writes.ts";
-import type { RecentWrites } from "../../../../src/core/version/recent-writes.ts";
+import {
+  mergeRecent,
+  RECENT_MAX,
+  recentOf,
+  type RecentWrites,
+} from "../../../../src/core/version/recent-writes.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 
 const content = { value: Uint8Array.of(1), contentType: undefined, contentEncoding: undefined };

@@ -1,7 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import { forAll } from "../support/for-all.ts";

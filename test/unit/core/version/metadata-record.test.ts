@@ -13,8 +13,7 @@ import {
   decodeMetadataRecord,
   metadataBytes,
 } from "../../../../src/core/version/metadata-record.ts";
-import { decodeRecord, digestOf } from "../../../../src/core/version/record.ts";
-import type { KvRecord } from "../../../../src/core/version/record.ts";
+import { decodeRecord, digestOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { Sibling } from "../../../../src/core/version/siblings/sibling.ts";
 import { encodeSiblings } from "../../../../src/core/version/siblings/siblings-record.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";

@@ -4,8 +4,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concatBytes, hex } from "../../../../src/core/encoding/bytes.ts";
-import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
 import {
   findRecent,
@@ -15,8 +14,8 @@ import {
   RECENT_MAX,
   RECENT_MS,
   recentOf,
+  type RecentWrites,
 } from "../../../../src/core/version/recent-writes.ts";
-import type { RecentWrites } from "../../../../src/core/version/recent-writes.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { forAll } from "../support/for-all.ts";
 

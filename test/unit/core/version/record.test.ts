@@ -4,8 +4,7 @@ import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { crc32 } from "../../../../src/core/encoding/hash.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
-import { recordKey } from "../../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../../src/core/record-key.ts";
+import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import type { RecentWrites } from "../../../../src/core/version/recent-writes.ts";
 import { encodeRecord, withRecent } from "../../../../src/core/version/lww/lww-record.ts";
 import {

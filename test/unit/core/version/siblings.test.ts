@@ -4,14 +4,17 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";
-import type { CausalContext } from "../../../../src/core/causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/causal-context.ts";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { crc32 } from "../../../../src/core/encoding/hash.ts";
-import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
-import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
-import type { ActorId } from "../../../../src/core/ids.ts";
+import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
+import {
+  parseActorId,
+  parseBucketName,
+  parseKey,
+  parseWriteId,
+  type ActorId,
+} from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { withoutExpired } from "../../../../src/core/version/gc-eligibility.ts";
 import { merge as mergeRecords } from "../../../../src/core/version/merge.ts";

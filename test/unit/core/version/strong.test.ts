@@ -12,13 +12,15 @@ import {
   ballotOf,
   dotOfBallot,
   NO_BALLOT,
+  type Ballot,
 } from "../../../../src/core/version/strong/ballot.ts";
-import type { Ballot } from "../../../../src/core/version/strong/ballot.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { decodeRecord, digestOf, NO_RECORD } from "../../../../src/core/version/record.ts";
 import { accept, mergeStrong, promise } from "../../../../src/core/version/strong/strong.ts";
-import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
-import type { StrongRecord } from "../../../../src/core/version/strong/strong-record.ts";
+import {
+  encodeStrong,
+  type StrongRecord,
+} from "../../../../src/core/version/strong/strong-record.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { newLwwRecord, timestamp, version } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";

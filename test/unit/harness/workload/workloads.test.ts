@@ -13,11 +13,13 @@ import { Load } from "../../../../src/harness/workload/load.ts";
 import { LockHolder } from "../../../../src/harness/workload/lock-holder.ts";
 import { readBack } from "../../../../src/harness/workload/read-back.ts";
 import { Session } from "../../../../src/harness/workload/session.ts";
-import { requireSupport, TEST_WORKLOADS } from "../../../../src/harness/workload/workloads.ts";
-import type { Workload } from "../../../../src/harness/workload/workloads.ts";
+import {
+  requireSupport,
+  TEST_WORKLOADS,
+  type Workload,
+} from "../../../../src/harness/workload/workloads.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { MemoryStore } from "./memory-store.ts";
-import type { Bug } from "./memory-store.ts";
+import { MemoryStore, type Bug } from "./memory-store.ts";
 
 const OPERATIONS = 600;
 const TICK_NS = 10_000_000;

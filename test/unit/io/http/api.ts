@@ -5,15 +5,15 @@ import { parsePeers } from "../../../../src/core/config/config.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import type { Console } from "../../../../src/node/io/http/console/console.ts";
 import { Diagnostics } from "../../../../src/node/io/debug/diagnostics.ts";
-import { HttpApi } from "../../../../src/node/io/http/http-api.ts";
+import { HttpApi, type HttpApiOptions } from "../../../../src/node/io/http/http-api.ts";
 import type { Certificates } from "../../../../src/node/io/certificates.ts";
-import type { HttpApiOptions } from "../../../../src/node/io/http/http-api.ts";
 import type { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import { RequestCounts } from "../../../../src/node/io/traffic/request-counts.ts";

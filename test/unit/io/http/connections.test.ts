@@ -1,8 +1,7 @@
 // Connection handling of the HTTP API, over raw sockets. The byte budget (clientBytesMax) limits the memory that large
 // requests and responses hold.
 import { once } from "node:events";
-import { connect } from "node:net";
-import type { Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";

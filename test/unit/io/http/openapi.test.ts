@@ -11,11 +11,14 @@ import type { Key } from "../../../../src/core/ids.ts";
 import { encodeSiteRequest } from "../../../../src/core/messages/mirror.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
-import { parseRaw, send } from "../../../support/http/raw-http.ts";
-import type { RawRequest, RawResponse } from "../../../support/http/raw-http.ts";
+import {
+  parseRaw,
+  send,
+  type RawRequest,
+  type RawResponse,
+} from "../../../support/http/raw-http.ts";
 import { repeatsTitle } from "../../../support/wording.ts";
-import { OpenApiDocument } from "./openapi-document.ts";
-import type { Operation, Parameter } from "./openapi-document.ts";
+import { OpenApiDocument, type Operation, type Parameter } from "./openapi-document.ts";
 import {
   failingNode,
   nodeWithChangeFeed,
@@ -23,8 +26,8 @@ import {
   nodeWithoutQuorum,
   planningNode,
   realNode,
+  type TestNode,
 } from "./openapi-worlds.ts";
-import type { TestNode } from "./openapi-worlds.ts";
 
 const api = new OpenApiDocument();
 const { operations } = api;

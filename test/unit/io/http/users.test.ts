@@ -8,8 +8,7 @@ import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-pro
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
-import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";

@@ -1,12 +1,10 @@
 // Long polling of a single key.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { send } from "../../../support/http/raw-http.ts";
-import type { RawResponse } from "../../../support/http/raw-http.ts";
+import { send, type RawResponse } from "../../../support/http/raw-http.ts";
 import type { Operations, ReadResult } from "../../../../src/ports/operations.ts";
 import { waitFor as until } from "../../../support/processes/real-kv.ts";
 import { fetchFrom, openApi } from "./api.ts";
-import { realNode } from "./openapi-worlds.ts";
-import type { TestNode } from "./openapi-worlds.ts";
+import { realNode, type TestNode } from "./openapi-worlds.ts";
 
 const LONG_WAIT = "wait&timeout=20000";
 

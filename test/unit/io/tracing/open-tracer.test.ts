@@ -2,8 +2,7 @@ import { gunzipSync } from "node:zlib";
 import { afterEach, expect, test, vi } from "vitest";
 import { openTracer } from "../../../../src/node/io/tracing/open-tracer.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { openCollector } from "../../../support/collector.ts";
-import type { Collector } from "../../../support/collector.ts";
+import { openCollector, type Collector } from "../../../support/collector.ts";
 
 const SECRET = "hunter2";
 const HEADERS = "OTEL_EXPORTER_OTLP_HEADERS";

@@ -1,7 +1,6 @@
 // TrafficLog keeps a node's recent request counts and latencies for the console, in intervals of 10 s.
 import { expect, test } from "vitest";
-import { systemTelemetry } from "../../../../src/node/io/telemetry.ts";
-import type { SystemTelemetry } from "../../../../src/node/io/telemetry.ts";
+import { systemTelemetry, type SystemTelemetry } from "../../../../src/node/io/telemetry.ts";
 import { TrafficLog } from "../../../../src/node/io/traffic/traffic-log.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";

@@ -3,8 +3,10 @@ import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { encodeConfigResponse } from "../../../../src/core/messages/cluster-config.ts";

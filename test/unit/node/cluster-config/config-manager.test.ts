@@ -9,8 +9,11 @@ import { FIRST_FINAL_RELEASE } from "../../../../src/core/layout/finalisation.ts
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { ConfigManager } from "../../../../src/node/cluster-config/config-manager.ts";
 import { CurrentConfig } from "../../../../src/node/store/current-config.ts";
-import { findClusterConfig, isMember } from "../../../../src/node/store/stored-config.ts";
-import type { FoundConfig } from "../../../../src/node/store/stored-config.ts";
+import {
+  findClusterConfig,
+  isMember,
+  type FoundConfig,
+} from "../../../../src/node/store/stored-config.ts";
 import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";

@@ -4,10 +4,11 @@
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
-import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import { readClusterConfig } from "../../../../src/core/messages/cluster-config.ts";
 import { ConfigChanges } from "../../../../src/node/cluster-config/config-changes.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";

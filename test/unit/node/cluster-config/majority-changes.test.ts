@@ -1,6 +1,5 @@
 import { expect, test } from "vitest";
-import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import type { ConfigVote, VoteRequest } from "../../../../src/core/messages/config-vote.ts";
 import { MajorityChanges } from "../../../../src/node/cluster-config/majority-changes.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";

@@ -4,8 +4,10 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { MemberConvergence } from "../../../../src/core/convergence.ts";
 import { TreeStore } from "../../../../src/node/store/trees/tree-store.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import { keysOfPartitionZero } from "../support.ts";
 
 /** Without hints and background rounds, only a requested repair changes a replica. */

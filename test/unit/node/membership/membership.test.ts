@@ -5,12 +5,14 @@ import { describe, expect, test } from "vitest";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import { parseNodeId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
+import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { encodeFailure } from "../../../../src/core/messages/response.ts";
-import { encodeHeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
-import type { Heartbeat, HeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
+import {
+  encodeHeartbeatResponse,
+  type Heartbeat,
+  type HeartbeatResponse,
+} from "../../../../src/core/messages/heartbeat.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { Heartbeats } from "../../../../src/node/membership/heartbeats.ts";
 import { Membership } from "../../../../src/node/membership/membership.ts";

@@ -2,8 +2,11 @@ import { describe, expect, test } from "vitest";
 import type { Config } from "../../../../src/core/config/config.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Message } from "../../../../src/testing/in-process-network.ts";
-import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { SentRequest } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  LATENCY_MS,
+  VirtualCluster,
+  type SentRequest,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const CLIENTS = 8;

@@ -11,8 +11,8 @@ import {
   valueOf,
   VirtualCluster,
   writeIdOf,
+  type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const OFFSET_MS_MAX = 500;

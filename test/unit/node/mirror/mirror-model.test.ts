@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { MirrorModel, RULES } from "./mirror-model.ts";
-import type { Rule } from "./mirror-model.ts";
+import { MirrorModel, RULES, type Rule } from "./mirror-model.ts";
 
 const SEEDS = 3_000;
 

@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { RULES, SiblingsModel } from "./siblings-model.ts";
-import type { Rule } from "./siblings-model.ts";
+import { RULES, SiblingsModel, type Rule } from "./siblings-model.ts";
 
 const SEEDS = 150;
 

@@ -1,11 +1,17 @@
 import { EMPTY_BYTES, equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NO_TIMESTAMP, timestampAfter, timestampOfMs } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import {
+  NO_TIMESTAMP,
+  timestampAfter,
+  timestampOfMs,
+  type HlcTimestamp,
+} from "../../../../src/core/hlc.ts";
 import type { ActorId, BucketName, Key, WriteId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { withoutExpired } from "../../../../src/core/version/gc-eligibility.ts";
-import { encodeSiblings } from "../../../../src/core/version/siblings/siblings-record.ts";
-import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
+import {
+  encodeSiblings,
+  type SiblingsRecord,
+} from "../../../../src/core/version/siblings/siblings-record.ts";
 import { mergeSiblings, supersede } from "../../../../src/core/version/siblings/siblings.ts";
 import { newestKnown } from "../../../../src/core/version/siblings/successor.ts";
 import type { Version } from "../../../../src/core/version/version.ts";

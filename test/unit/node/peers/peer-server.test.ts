@@ -6,9 +6,14 @@ import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import type { NodeInfo } from "../../../../src/core/releases/features.ts";
-import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import { parseBucketName, parseKey, parseNodeId, parseWriteId } from "../../../../src/core/ids.ts";
-import type { ActorId } from "../../../../src/core/ids.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
+import {
+  parseBucketName,
+  parseKey,
+  parseNodeId,
+  parseWriteId,
+  type ActorId,
+} from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import {
   decodeTimestampQueryResponse,
@@ -17,14 +22,10 @@ import {
 } from "../../../../src/core/messages/response.ts";
 import { decodeHeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
 import type { SequencerRequest } from "../../../../src/core/messages/sequencer.ts";
-import { encodeRequest } from "../../../../src/core/messages/request.ts";
-import type { PeerRequest } from "../../../../src/core/messages/request.ts";
+import { encodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
-import type { WriteIdHash } from "../../../../src/core/version/write-identity.ts";
 import type { Sequencer } from "../../../../src/ports/sequencer.ts";
-import { requestVote } from "../../../../src/ports/peer-handler.ts";
-import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { requestVote, type PeerHandler } from "../../../../src/ports/peer-handler.ts";
 import { FutureTimestamps } from "../../../../src/node/membership/future-timestamps.ts";
 import { gather } from "../../../../src/core/response.ts";
 import { PeerServer } from "../../../../src/node/peers/peer-server.ts";
@@ -33,7 +34,7 @@ import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { newerFormatRecord } from "../../../support/fakes/newer-version.ts";
 import { addressOf, writeOf } from "../support.ts";
-import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
+import { writeIdentity, type WriteIdHash } from "../../../../src/core/version/write-identity.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
 const KEY = addressOf("k");

@@ -9,8 +9,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** A corrupt record is repaired only after every write that the replica acknowledged has finished. */
 const REPAIR_DELAY_MS = OPTIONS.requestTimeoutMaxMs.default ?? 0;

@@ -6,14 +6,15 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
-import { recordKey } from "../../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../../src/core/record-key.ts";
+import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Replicas } from "../../../../src/ports/replicas.ts";
 import { Hints } from "../../../../src/node/repair/hints.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 
 /** Slow enough that an anti-entropy pass does not reach the MISSED keys during a test. */
 const options = { antiEntropyKeysPerSecond: 20, antiEntropyEveryMs: 3_600_000 };

@@ -2,8 +2,7 @@
 
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import type { BucketName } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseKey, type BucketName } from "../../../../src/core/ids.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import { partitionsOf } from "../../../../src/core/resync/sources.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";

@@ -4,8 +4,10 @@
 import { expect, test, vi } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { AntiEntropy } from "../../../../src/node/repair/anti-entropy.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf, keysOfPartitionZero, writeOf } from "../support.ts";
 
 const EXCHANGE_INTERVAL_MS = 10_000;

@@ -6,13 +6,11 @@ import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import { parseKey } from "../../../../src/core/ids.ts";
-import type { Key } from "../../../../src/core/ids.ts";
+import { parseKey, type Key } from "../../../../src/core/ids.ts";
 import type { ListResponse, ListRequest } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { addressOf, refused, ReplicaHarness, writeOf } from "../support.ts";
-import type { ReplicaOptions } from "../support.ts";
+import { addressOf, refused, ReplicaHarness, writeOf, type ReplicaOptions } from "../support.ts";
 
 const PARTITIONS = Array.from({ length: 256 }, (_, partition) => partition);
 const DEFAULT_TIMEOUT_MS = 60_000;

@@ -5,14 +5,14 @@ import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { parseNodeId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import { Copier, RESTART_MS_MAX } from "../../../../src/node/resync/copier.ts";
-import type { CopierModules } from "../../../../src/node/resync/copier.ts";
+import { Copier, RESTART_MS_MAX, type CopierModules } from "../../../../src/node/resync/copier.ts";
 import { ValueSeparatingStorage } from "../../../../src/node/store/value-separation.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";

@@ -4,17 +4,22 @@
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
-import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
-import { parseBucketName, parseClusterId, parseNodeId } from "../../../../src/core/ids.ts";
+import {
+  parseBucketName,
+  parseClusterId,
+  parseNodeId,
+  type NodeId,
+} from "../../../../src/core/ids.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 import { partitionsOf } from "../../../../src/core/resync/sources.ts";
 import { Directory } from "../../../../src/node/store/directory.ts";
 import { parseResyncEntry, RESYNC_KEY } from "../../../../src/node/resync/resync-entry.ts";

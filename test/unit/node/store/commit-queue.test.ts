@@ -12,8 +12,15 @@ import {
 import { decodeRecord } from "../../../../src/core/version/record.ts";
 import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 import { decodeMeta, metaKey } from "../../../../src/node/store/meta.ts";
-import { addressOf, APPLIED, refused, ReplicaHarness, unknown, writeOf } from "../support.ts";
-import type { Write } from "../support.ts";
+import {
+  addressOf,
+  APPLIED,
+  refused,
+  ReplicaHarness,
+  unknown,
+  writeOf,
+  type Write,
+} from "../support.ts";
 
 /** Size thresholds for key-value separation. */
 const [ALL_SEPARATED, ALL_INLINE] = [1, Infinity];

@@ -3,8 +3,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const CARTS = parseBucketName("carts");
 const MiB = 1024 * 1024;

@@ -3,16 +3,18 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { NO_TIMESTAMP, timestampOfMs, TIMESTAMPS_PER_MS } from "../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import {
+  NO_TIMESTAMP,
+  timestampOfMs,
+  TIMESTAMPS_PER_MS,
+  type HlcTimestamp,
+} from "../../../../src/core/hlc.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
-import { dotText } from "../../../../src/core/version/dot.ts";
-import type { Dot } from "../../../../src/core/version/dot.ts";
+import { dotText, type Dot } from "../../../../src/core/version/dot.ts";
 import { TimestampLease } from "../../../../src/node/store/timestamp-lease.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
-import type { VirtualClock } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime, type VirtualClock } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { ACTOR } from "../support.ts";
 

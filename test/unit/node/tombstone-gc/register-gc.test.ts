@@ -11,10 +11,12 @@ import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
-import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import {
+  valueOf,
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
+import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const FAST_GC = {
   antiEntropyKeysPerSecond: 1_000_000,

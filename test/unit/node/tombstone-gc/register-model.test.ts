@@ -3,8 +3,7 @@
 
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { RegisterModel, RULES } from "./register-model.ts";
-import type { Rule } from "./register-model.ts";
+import { RegisterModel, RULES, type Rule } from "./register-model.ts";
 
 const SEEDS = 2_000;
 

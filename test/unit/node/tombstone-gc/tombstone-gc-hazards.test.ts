@@ -4,13 +4,19 @@
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
-import type { RecordKey } from "../../../../src/core/record-key.ts";
+import {
+  partitionOfRecordKey,
+  recordKey,
+  type RecordKey,
+} from "../../../../src/core/record-key.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { valueOf, VirtualCluster, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import {
+  valueOf,
+  VirtualCluster,
+  writeIdOf,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
+import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** Tombstones are collected as early as is safe, and resyncs start quickly. */
 const FAST_GC = {

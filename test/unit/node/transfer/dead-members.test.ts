@@ -1,8 +1,7 @@
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { Member } from "../../../../src/core/layout/layout.ts";
-import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import type { PlanChange } from "../../../../src/core/layout/plan.ts";
+import { NO_PLAN, type PlanChange } from "../../../../src/core/layout/plan.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";

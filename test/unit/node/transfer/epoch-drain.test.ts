@@ -10,16 +10,18 @@ import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { decodeHeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
-import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import type { PeerRequest } from "../../../../src/core/messages/request.ts";
+import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
 import { suspendAwareClock } from "../../../../src/node/io/suspend-aware-clock.ts";
 import { EpochDrain } from "../../../../src/node/transfer/epoch-drain.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualClock, VirtualTime } from "../../../../src/testing/virtual-clock.ts";
-import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  LATENCY_MS,
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** The default of `requestTimeoutMaxMs`. */

@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { InboundTransfers } from "../../../../src/node/transfer/inbound-transfers.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";

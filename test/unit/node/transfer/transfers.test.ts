@@ -2,10 +2,8 @@
 // are ready. Normally one member, the configuration sequencer, does this.
 
 import { describe, expect, test } from "vitest";
-import { parseNodeId } from "../../../../src/core/ids.ts";
-import type { NodeId } from "../../../../src/core/ids.ts";
-import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
+import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
+import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import type { HeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
 import { Stage } from "../../../../src/node/transfer/stage.ts";
 import { Transfers } from "../../../../src/node/transfer/transfers.ts";

@@ -8,8 +8,10 @@ import { Node } from "../../../../src/node/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** One of each kind of token that clients carry. */

@@ -10,8 +10,12 @@ import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { encodeMeta, decodeMeta } from "../../../../src/node/store/meta.ts";
-import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  failureOf,
+  valueOf,
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** The delay before automatic finalisation, in the tests that enable it. */

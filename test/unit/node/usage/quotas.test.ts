@@ -3,8 +3,10 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { clusterConfigText } from "../../../../src/core/layout/config-json.ts";
 import { clusterUsage } from "../../../../src/core/usage/cluster-usage.ts";
 import { bucketSize } from "../../../../src/core/usage/quota.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { get, put, summaryOf } from "../../coordinator/batching/support.ts";
 import { changedBuckets } from "../../../../src/core/layout/bucket-change.ts";

@@ -1,7 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { clusterUsage } from "../../../../src/core/usage/cluster-usage.ts";
-import type { ClusterUsage } from "../../../../src/core/usage/cluster-usage.ts";
+import { clusterUsage, type ClusterUsage } from "../../../../src/core/usage/cluster-usage.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** 100 keys of 3 bytes. */

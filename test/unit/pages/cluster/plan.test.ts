@@ -6,8 +6,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { copiedShare } from "../../../../src/pages/console/cluster/plan/copied.ts";
 import { copyingText } from "../../../../src/pages/console/cluster/plan/shares.ts";
-import { planFrom } from "../../../../src/pages/console/cluster/plan/steps.ts";
-import type { Step } from "../../../../src/pages/console/cluster/plan/steps.ts";
+import { planFrom, type Step } from "../../../../src/pages/console/cluster/plan/steps.ts";
 
 const MEMBERS = [
   { id: "n1", zone: "a", weight: 1 },

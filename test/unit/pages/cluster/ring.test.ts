@@ -2,8 +2,7 @@
 // Angles are fractions of a turn, and `pointAt` takes (radius, angle).
 import { describe, expect, test } from "vitest";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
-import { Layout } from "../../../../src/core/layout/layout.ts";
-import type { Member } from "../../../../src/core/layout/layout.ts";
+import { Layout, type Member } from "../../../../src/core/layout/layout.ts";
 import { focusAt } from "../../../../src/pages/console/cluster/ring/model/at-point.ts";
 import { captionOf } from "../../../../src/pages/console/cluster/ring/caption.ts";
 import {

@@ -7,8 +7,12 @@ import {
   containing,
   inFolder,
 } from "../../../../src/pages/console/keys/browse/collectors.ts";
-import { Listing, ROWS_MAX } from "../../../../src/pages/console/keys/browse/listing.ts";
-import type { RowCollector, ReadPage } from "../../../../src/pages/console/keys/browse/listing.ts";
+import {
+  Listing,
+  ROWS_MAX,
+  type RowCollector,
+  type ReadPage,
+} from "../../../../src/pages/console/keys/browse/listing.ts";
 import { foldersOf, separatorOf } from "../../../../src/pages/console/keys/browse/separator.ts";
 
 /** A fake page reader over these keys, which counts its requests. */

@@ -1,7 +1,10 @@
 import { describe, expect, test } from "vitest";
 import { changeOf } from "../../../../src/pages/console/keys/changes/change.ts";
-import { CHANGES_MAX, Subscriber } from "../../../../src/pages/console/keys/changes/subscriber.ts";
-import type { ChangesResponse } from "../../../../src/pages/console/keys/changes/subscriber.ts";
+import {
+  CHANGES_MAX,
+  Subscriber,
+  type ChangesResponse,
+} from "../../../../src/pages/console/keys/changes/subscriber.ts";
 
 const SIGNAL = new AbortController().signal;
 const written = (key: string, second: number, value = "v") => ({

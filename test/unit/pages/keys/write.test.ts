@@ -10,8 +10,11 @@ import {
   ttlSecondsOf,
 } from "../../../../src/pages/console/keys/write/expiry/expiry.ts";
 import { guardOf, isSame } from "../../../../src/pages/console/keys/write/guard.ts";
-import { WriteConflict, Write } from "../../../../src/pages/console/keys/write/write.ts";
-import type { Attempt } from "../../../../src/pages/console/keys/write/write.ts";
+import {
+  WriteConflict,
+  Write,
+  type Attempt,
+} from "../../../../src/pages/console/keys/write/write.ts";
 import { editable, edited } from "../../../../src/pages/console/keys/write/line-ends.ts";
 import { forAll } from "../../core/support/for-all.ts";
 

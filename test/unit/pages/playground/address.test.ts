@@ -1,8 +1,11 @@
 // The playground simulates a cluster in the browser, and encodes a run in a shareable link (its "address"). A "cut"
 // step breaks the link between two nodes, and "crowd" starts background clients.
 import { expect, test } from "vitest";
-import { addressOf, parseAddress } from "../../../../src/pages/playground/model/address/address.ts";
-import type { Recording } from "../../../../src/pages/playground/model/address/address.ts";
+import {
+  addressOf,
+  parseAddress,
+  type Recording,
+} from "../../../../src/pages/playground/model/address/address.ts";
 import { replay } from "../../../../src/pages/playground/model/address/replay.ts";
 import { pictureOf } from "../../../../src/pages/playground/model/run/picture.ts";
 import type { Run } from "../../../../src/pages/playground/model/run/run.ts";

@@ -1,5 +1,7 @@
-import { DEFAULT_SETTINGS } from "../../../../src/pages/playground/model/cluster/settings.ts";
-import type { Settings } from "../../../../src/pages/playground/model/cluster/settings.ts";
+import {
+  DEFAULT_SETTINGS,
+  type Settings,
+} from "../../../../src/pages/playground/model/cluster/settings.ts";
 import { Run } from "../../../../src/pages/playground/model/run/run.ts";
 import type { Step } from "../../../../src/pages/playground/model/run/step.ts";
 import type { Verdict } from "../../../../src/pages/playground/model/verdicts/verdict.ts";

@@ -3,8 +3,7 @@ import { expect, test } from "vitest";
 import type { Settings } from "../../../../src/pages/playground/model/cluster/settings.ts";
 import type { Run } from "../../../../src/pages/playground/model/run/run.ts";
 import { STORIES } from "../../../../src/pages/playground/model/stories/stories.ts";
-import { isOver } from "../../../../src/pages/playground/model/stories/story.ts";
-import type { Story } from "../../../../src/pages/playground/model/stories/story.ts";
+import { isOver, type Story } from "../../../../src/pages/playground/model/stories/story.ts";
 import { lastVerdict, open } from "./play.ts";
 
 async function playStory(

@@ -1,5 +1,9 @@
-import { ANYBODY, checkAllowed } from "../../../../core/access/users.ts";
-import type { Permission, User } from "../../../../core/access/users.ts";
+import {
+  ANYBODY,
+  checkAllowed,
+  type Permission,
+  type User,
+} from "../../../../core/access/users.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { KnownUsers } from "../known-users.ts";
 import type { AuditedRequest, AuditLog } from "./audit-log.ts";

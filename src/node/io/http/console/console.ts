@@ -3,12 +3,11 @@ import { existsSync } from "node:fs";
 import { createHash } from "node:crypto";
 import { dirname, extname, join } from "node:path";
 import type { Logger } from "../../../../ports/telemetry.ts";
-import { codingFor, compressed } from "../response/coding.ts";
+import { codingFor, compressed, type Coding } from "../response/coding.ts";
 import { readerHas } from "../request/conditions.ts";
 import { splitTarget } from "../request/target.ts";
 import type { Exchange } from "../exchange.ts";
 import type { Route } from "../routes/routes.ts";
-import type { Coding } from "../response/coding.ts";
 
 const TYPES: ReadonlyMap<string, string> = new Map([
   [".css", "text/css; charset=utf-8"],

@@ -3,8 +3,7 @@ import type { Socket } from "node:net";
 import { concatBytes } from "../../../../core/encoding/bytes.ts";
 import { ResponseHeads } from "./response-heads.ts";
 import { BufferedResponse } from "./buffered-response.ts";
-import { RequestReader } from "./buffered-request.ts";
-import type { BufferedRequest } from "./buffered-request.ts";
+import { RequestReader, type BufferedRequest } from "./buffered-request.ts";
 
 interface DirectOptions {
   readonly clientHeadersTimeoutMs: number;

@@ -1,6 +1,5 @@
 import { concatBytes, EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
-import { KvError } from "../../../../core/errors.ts";
-import type { Outcome } from "../../../../core/errors.ts";
+import { KvError, type Outcome } from "../../../../core/errors.ts";
 import { UNCOUNTED_BYTES_MAX } from "./client-bytes.ts";
 import type { Exchange } from "../exchange.ts";
 

@@ -1,11 +1,9 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import { KvError } from "../../../../core/errors.ts";
-import type { Outcome } from "../../../../core/errors.ts";
+import { KvError, type Outcome } from "../../../../core/errors.ts";
 import { ByteBudget } from "../../../../core/limits/byte-budget.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
-import { TenantShares } from "../../../../core/limits/tenant-shares.ts";
-import type { Tenant } from "../../../../core/limits/tenant-shares.ts";
+import { TenantShares, type Tenant } from "../../../../core/limits/tenant-shares.ts";
 
 /**
  * Bodies and responses up to this size are not counted, because the connection limit caps their total. A response that

@@ -1,18 +1,19 @@
 import type { Durability } from "../../../../core/buckets/bucket.ts";
 import { integerOf } from "../../../../core/encoding/integer-text.ts";
 import { KvError, excerpt } from "../../../../core/errors.ts";
-import { KEY_BYTES_MAX, parseWriteId } from "../../../../core/ids.ts";
-import type { Key, WriteId } from "../../../../core/ids.ts";
+import { KEY_BYTES_MAX, parseWriteId, type Key, type WriteId } from "../../../../core/ids.ts";
 import { EXCLUSIVE_MS_MAX } from "../../../../core/version/strong/lease.ts";
 import { TTL_FORM, ttlSecondsOf } from "../../../../core/version/ttl-text.ts";
 import { CONTENT_HEADER_LENGTH_MAX } from "../../../../core/version/version.ts";
 import { DEBUG_SECONDS_MAX, debugSecondsOf } from "../../../../ports/debug.ts";
-import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
-import type { QuorumChoice } from "../../../../ports/operations.ts";
+import { LIST_LIMIT_MAX, type QuorumChoice } from "../../../../ports/operations.ts";
 import { queryBytes } from "./percent.ts";
 import type { RequestHead } from "./request-head.ts";
-import { isKeyOperation, KEY_OPERATIONS } from "../../../../core/key-operations.ts";
-import type { KeyOperation } from "../../../../core/key-operations.ts";
+import {
+  isKeyOperation,
+  KEY_OPERATIONS,
+  type KeyOperation,
+} from "../../../../core/key-operations.ts";
 
 export interface Parameters {
   readonly r: QuorumChoice | undefined;

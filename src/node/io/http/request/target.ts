@@ -1,7 +1,6 @@
 import { fromBase64url } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
-import { parseBucketName, parseKey } from "../../../../core/ids.ts";
-import type { BucketName, Key } from "../../../../core/ids.ts";
+import { parseBucketName, parseKey, type BucketName, type Key } from "../../../../core/ids.ts";
 import { percentBytes } from "./percent.ts";
 
 /** Bucket, key and the raw query of a key route's request target. */

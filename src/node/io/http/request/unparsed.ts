@@ -1,7 +1,6 @@
 import type { Socket } from "node:net";
 import { KvError } from "../../../../core/errors.ts";
-import { VALUE_SECURITY_HEADERS } from "../exchange.ts";
-import type { Exchange } from "../exchange.ts";
+import { VALUE_SECURITY_HEADERS, type Exchange } from "../exchange.ts";
 import { closeLingering } from "../lingering-close.ts";
 import { PROBLEM_TYPE, problemBody } from "../response/problem.ts";
 

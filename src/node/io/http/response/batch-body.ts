@@ -6,8 +6,7 @@ import { keyNotFound } from "./key-not-found.ts";
 import { listBody } from "./list-body.ts";
 import { problemJson } from "./problem.ts";
 import { isConflict } from "./sibling-responses.ts";
-import { addValue } from "./value-json.ts";
-import type { EntryJson } from "./value-json.ts";
+import { addValue, type EntryJson } from "./value-json.ts";
 
 /** The body of a batch's 207 response. */
 export function batchBody(results: readonly BatchResult[], requestId: string): Promise<Uint8Array> {

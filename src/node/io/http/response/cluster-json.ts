@@ -1,11 +1,9 @@
 import { addressText } from "../../../../core/address.ts";
-import { mayUse } from "../../../../core/access/users.ts";
-import type { User } from "../../../../core/access/users.ts";
+import { mayUse, type User } from "../../../../core/access/users.ts";
 import type { BucketName } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../../core/layout/finalisation.ts";
-import { epochHashText } from "../../../../core/layout/layout.ts";
-import type { Member } from "../../../../core/layout/layout.ts";
+import { epochHashText, type Member } from "../../../../core/layout/layout.ts";
 import { finalisationBlocker } from "../../../../core/layout/member-releases.ts";
 import { refusalKindOf } from "../../../../core/membership/refusal-kind.ts";
 import type { MirrorStatus } from "../../../../core/mirror/status.ts";

@@ -3,8 +3,7 @@ import { utf8, utf8Text } from "../../../../core/encoding/bytes.ts";
 import type { Report } from "../../../../core/messages/report.ts";
 import type { NodeView, PeerReport, ProcessView } from "../../../../ports/node-view.ts";
 import type { Traffic } from "../../traffic/traffic-log.ts";
-import { clusterJson } from "./cluster-json.ts";
-import type { ClusterJson } from "./cluster-json.ts";
+import { clusterJson, type ClusterJson } from "./cluster-json.ts";
 
 const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
   ["starting", "the node is new and has not reached its cluster yet"],

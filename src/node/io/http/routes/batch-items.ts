@@ -7,8 +7,8 @@ import {
   parseKey,
   parseWriteId,
   WRITE_ID_LENGTH_MAX,
+  type WriteId,
 } from "../../../../core/ids.ts";
-import type { WriteId } from "../../../../core/ids.ts";
 import { BATCH_ITEMS_MAX } from "../../../../core/limits/batch-limits.ts";
 import type { Content } from "../../../../core/version/version.ts";
 import type { BatchItem, Traced } from "../../../../ports/operations.ts";
@@ -18,17 +18,16 @@ import {
   parseAttempt,
   parseInteger,
   parseQuery,
+  type Parameters,
 } from "../request/parameters.ts";
-import type { Parameters } from "../request/parameters.ts";
-import { touchOf, incrementOf } from "../request/updates.ts";
-import type { Attempts } from "../request/updates.ts";
+import { touchOf, incrementOf, type Attempts } from "../request/updates.ts";
 import {
   alternatives,
   isKeyOperation,
   KEY_OPERATION_NAMES,
   KEY_OPERATIONS,
+  type KeyOperation,
 } from "../../../../core/key-operations.ts";
-import type { KeyOperation } from "../../../../core/key-operations.ts";
 import type { Update } from "../../../../core/version/strong/update.ts";
 
 const PUT_FIELDS = ["value", "value64", "contentType", "contentEncoding"] as const;

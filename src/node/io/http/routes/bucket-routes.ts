@@ -1,19 +1,20 @@
 import { parseProperties } from "../../../../core/buckets/bucket-properties.ts";
 import { bucketNotFound } from "../../../../core/buckets/bucket.ts";
 import { KvError } from "../../../../core/errors.ts";
-import { parseBucketName } from "../../../../core/ids.ts";
-import type { BucketName } from "../../../../core/ids.ts";
+import { parseBucketName, type BucketName } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { propertiesJson } from "../../../../core/layout/config-json.ts";
-import { mayUse } from "../../../../core/access/users.ts";
-import type { User } from "../../../../core/access/users.ts";
+import { mayUse, type User } from "../../../../core/access/users.ts";
 import { clusterUsage } from "../../../../core/usage/cluster-usage.ts";
 import { checkConditionals } from "../request/conditions.ts";
-import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
-import type { ConfigRouteModules } from "./config-request.ts";
+import {
+  changeConfig,
+  parseConfigRequest,
+  readJson,
+  type ConfigRouteModules,
+} from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { respondJson } from "./node-routes.ts";
-import type { NodeRouteModules } from "./node-routes.ts";
+import { respondJson, type NodeRouteModules } from "./node-routes.ts";
 
 const ONE = "/v1/buckets/";
 

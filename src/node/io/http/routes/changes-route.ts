@@ -1,14 +1,12 @@
 import { EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
-import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
-import type { ChangesRequest } from "../../../../ports/operations.ts";
+import { LIST_LIMIT_MAX, type ChangesRequest } from "../../../../ports/operations.ts";
 import { changeJson } from "../response/change-json.ts";
 import { listBody } from "../response/list-body.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { parseChangesTarget } from "../request/target.ts";
-import { streamChanges, STREAM_TYPE } from "./changes-stream.ts";
-import type { StreamModules } from "./changes-stream.ts";
+import { streamChanges, STREAM_TYPE, type StreamModules } from "./changes-stream.ts";
 
 /** The default timeout of a long poll. */
 const TIMEOUT_MS = 2_000;

@@ -1,9 +1,7 @@
 import { utf8Text } from "../../../../core/encoding/bytes.ts";
-import { KvError } from "../../../../core/errors.ts";
-import type { ErrorCode } from "../../../../core/errors.ts";
+import { KvError, type ErrorCode } from "../../../../core/errors.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
-import { changeJson } from "../../../../core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../core/layout/config-change.ts";
+import { changeJson, type ConfigChange } from "../../../../core/layout/config-change.ts";
 import type { PlanChange } from "../../../../core/layout/plan.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
@@ -12,8 +10,7 @@ import type { Telemetry } from "../../../../ports/telemetry.ts";
 import { readBody } from "../request/body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
-import type { Parameters } from "../request/parameters.ts";
+import { checkKvHeaders, parseQuery, type Parameters } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 
 const BODY_BYTES_MAX = 16 * 1024;

@@ -1,12 +1,17 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { KvError } from "../../../../core/errors.ts";
-import { ACTIVITY_SECONDS, PROFILE_SECONDS } from "../../../../ports/debug.ts";
-import type { Activity, DebugState, ProfileKind, HotKey } from "../../../../ports/debug.ts";
+import {
+  ACTIVITY_SECONDS,
+  PROFILE_SECONDS,
+  type Activity,
+  type DebugState,
+  type ProfileKind,
+  type HotKey,
+} from "../../../../ports/debug.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
-import { MEASUREMENTS_MAX } from "../../debug/hot-keys.ts";
-import type { KeyCount } from "../../debug/hot-keys.ts";
+import { MEASUREMENTS_MAX, type KeyCount } from "../../debug/hot-keys.ts";
 import type { SystemTelemetry } from "../../telemetry.ts";
 import { BOUNDS_MS, difference } from "../../traffic/request-counts.ts";
 import type { Exchange } from "../exchange.ts";

@@ -1,7 +1,6 @@
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
-import { DEV_ACTIONS } from "../../../../ports/dev-nodes.ts";
-import type { DevAction, DevNodes } from "../../../../ports/dev-nodes.ts";
+import { DEV_ACTIONS, type DevAction, type DevNodes } from "../../../../ports/dev-nodes.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";

@@ -25,8 +25,8 @@ import {
   parseQuery,
   sessionOf,
   writeIdOf,
+  type Parameters,
 } from "../request/parameters.ts";
-import type { Parameters } from "../request/parameters.ts";
 import { incrementOf, touchOf } from "../request/updates.ts";
 import { quorumText } from "../response/quorum-text.ts";
 import {
@@ -36,11 +36,13 @@ import {
   siblingsEtag,
   siblingsType,
 } from "../response/sibling-responses.ts";
-import { parseKeyTarget } from "../request/target.ts";
-import type { KeyTarget } from "../request/target.ts";
+import { parseKeyTarget, type KeyTarget } from "../request/target.ts";
 import type { RequestHead } from "../request/request-head.ts";
-import { KEY_OPERATION_NAMES, KEY_OPERATIONS } from "../../../../core/key-operations.ts";
-import type { KeyOperation } from "../../../../core/key-operations.ts";
+import {
+  KEY_OPERATION_NAMES,
+  KEY_OPERATIONS,
+  type KeyOperation,
+} from "../../../../core/key-operations.ts";
 
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /**

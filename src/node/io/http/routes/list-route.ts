@@ -1,11 +1,9 @@
 import { EMPTY_BYTES, compareBytes } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { Key } from "../../../../core/ids.ts";
-import { beginsWith } from "../../../../core/listing/key-range.ts";
-import type { KeySelection } from "../../../../core/listing/key-range.ts";
+import { beginsWith, type KeySelection } from "../../../../core/listing/key-range.ts";
 import type { ListedMetadata } from "../../../../core/listing/listed-metadata.ts";
-import { LIST_LIMIT_MAX } from "../../../../ports/operations.ts";
-import type { Operations, ReadResult } from "../../../../ports/operations.ts";
+import { LIST_LIMIT_MAX, type Operations, type ReadResult } from "../../../../ports/operations.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
@@ -13,8 +11,7 @@ import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts"
 import { keyJson } from "../response/key-json.ts";
 import { listBody } from "../response/list-body.ts";
 import { quorumText } from "../response/quorum-text.ts";
-import { addValue, metadataJson } from "../response/value-json.ts";
-import type { EntryJson } from "../response/value-json.ts";
+import { addValue, metadataJson, type EntryJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
 
 interface ListRouteModules {

@@ -1,6 +1,5 @@
 import { KvError } from "../../../../core/errors.ts";
-import { parseNodeId } from "../../../../core/ids.ts";
-import type { NodeId } from "../../../../core/ids.ts";
+import { parseNodeId, type NodeId } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import type { Layout, Member } from "../../../../core/layout/layout.ts";
 import type { ConfigChange } from "../../../../core/layout/config-change.ts";
@@ -9,8 +8,12 @@ import { parseMember } from "../../../../core/layout/member-change.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import type { Parameters } from "../request/parameters.ts";
 import { asRequestError } from "../request/plan-request.ts";
-import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
-import type { ConfigRouteModules } from "./config-request.ts";
+import {
+  changeConfig,
+  parseConfigRequest,
+  readJson,
+  type ConfigRouteModules,
+} from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
 import { memberFacts } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";

@@ -1,14 +1,16 @@
-import { mayUse } from "../../../../core/access/users.ts";
-import type { Role } from "../../../../core/access/users.ts";
+import { mayUse, type Role } from "../../../../core/access/users.ts";
 import { base64, base64url, fromBase64url } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { msOfTimestamp } from "../../../../core/hlc.ts";
-import { parseBucketName, parseKey } from "../../../../core/ids.ts";
-import type { BucketName, Key } from "../../../../core/ids.ts";
+import { parseBucketName, parseKey, type BucketName, type Key } from "../../../../core/ids.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
 import type { KvRecord } from "../../../../core/version/record.ts";
-import { MIRROR_CONTENT_TYPE, MIRROR_REQUEST_BYTES_MAX } from "../../../../ports/mirrors.ts";
-import type { MirrorDifference, Mirrors } from "../../../../ports/mirrors.ts";
+import {
+  MIRROR_CONTENT_TYPE,
+  MIRROR_REQUEST_BYTES_MAX,
+  type MirrorDifference,
+  type Mirrors,
+} from "../../../../ports/mirrors.ts";
 import type { LogFields, Telemetry } from "../../../../ports/telemetry.ts";
 import type { Exchange } from "../exchange.ts";
 import { readBody } from "../request/body.ts";

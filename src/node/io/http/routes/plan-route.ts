@@ -8,8 +8,13 @@ import { TRANSFER_LIMITS, transferLimitChange } from "../../../../core/limits/tr
 import { checkConditionals } from "../request/conditions.ts";
 import { parsePlanRequest } from "../request/plan-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { changeConfig, checkDead, parseConfigRequest, readJson } from "./config-request.ts";
-import type { ConfigRouteModules } from "./config-request.ts";
+import {
+  changeConfig,
+  checkDead,
+  parseConfigRequest,
+  readJson,
+  type ConfigRouteModules,
+} from "./config-request.ts";
 import { memberFacts } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";
 

@@ -3,8 +3,7 @@ import { KvError } from "../../../../core/errors.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { parseConfigRequest, readJson } from "./config-request.ts";
-import { respondJson } from "./node-routes.ts";
-import type { NodeRouteModules } from "./node-routes.ts";
+import { respondJson, type NodeRouteModules } from "./node-routes.ts";
 
 /** `GET /v1/repair` shows which members are behind, and `POST` also starts a repair. Neither needs a quorum. */
 export async function handleRepair(exchange: Exchange, { view }: NodeRouteModules): Promise<void> {

@@ -1,23 +1,34 @@
 import { handleBatch } from "./batch-route.ts";
 import { handleBucket, handleBuckets, showUsage } from "./bucket-routes.ts";
-import { handleChanges } from "./changes-route.ts";
-import type { ChangesRouteModules } from "./changes-route.ts";
-import { profileHandler, showActivity, showDebugState } from "./debug-routes.ts";
-import type { DebugRouteModules } from "./debug-routes.ts";
-import { handleDev } from "./dev-route.ts";
-import type { DevRouteModules } from "./dev-route.ts";
+import { handleChanges, type ChangesRouteModules } from "./changes-route.ts";
+import {
+  profileHandler,
+  showActivity,
+  showDebugState,
+  type DebugRouteModules,
+} from "./debug-routes.ts";
+import { handleDev, type DevRouteModules } from "./dev-route.ts";
 import type { ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { handleKey } from "./key-routes.ts";
-import type { KeyRouteModules } from "./key-routes.ts";
+import { handleKey, type KeyRouteModules } from "./key-routes.ts";
 import { handleList } from "./list-route.ts";
 import { handleMember, handleMembers } from "./member-routes.ts";
-import { handleMirror, handleReplication, showDifferences, showMirrors } from "./mirror-routes.ts";
-import type { MirrorRouteModules } from "./mirror-routes.ts";
-import { livez, metrics, readyz, showCluster, showError } from "./node-routes.ts";
-import type { NodeRouteModules } from "./node-routes.ts";
-import { showNodes } from "./nodes-route.ts";
-import type { NodesRouteModules } from "./nodes-route.ts";
+import {
+  handleMirror,
+  handleReplication,
+  showDifferences,
+  showMirrors,
+  type MirrorRouteModules,
+} from "./mirror-routes.ts";
+import {
+  livez,
+  metrics,
+  readyz,
+  showCluster,
+  showError,
+  type NodeRouteModules,
+} from "./node-routes.ts";
+import { showNodes, type NodesRouteModules } from "./nodes-route.ts";
 import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import { handleRepair } from "./repair-route.ts";

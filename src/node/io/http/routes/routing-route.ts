@@ -4,8 +4,7 @@ import type { NodeRoutes } from "../../../../core/node-routes.ts";
 import type { Exchange } from "../exchange.ts";
 import { looksProxied } from "../request/origin-guard.ts";
 import { splitTarget } from "../request/target.ts";
-import { checkPlain, respondJson } from "./node-routes.ts";
-import type { NodeRouteModules } from "./node-routes.ts";
+import { checkPlain, respondJson, type NodeRouteModules } from "./node-routes.ts";
 
 const PATH = "/v1/routing/";
 

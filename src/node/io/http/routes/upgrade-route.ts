@@ -9,8 +9,7 @@ import {
 import { isEarlier, isRelease } from "../../../../core/releases/release.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import { checkConditionals } from "../request/conditions.ts";
-import { changeConfig, parseConfigRequest } from "./config-request.ts";
-import type { ConfigRouteModules } from "./config-request.ts";
+import { changeConfig, parseConfigRequest, type ConfigRouteModules } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
 import { upgradeJson } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";

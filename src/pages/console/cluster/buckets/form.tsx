@@ -1,7 +1,10 @@
 import { useState } from "preact/hooks";
 import type { Bucket, BucketSettings } from "../../../../client/calls/bucket-calls.ts";
-import { hasProperty, PROPERTIES } from "../../../../core/buckets/bucket-properties.ts";
-import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts";
+import {
+  hasProperty,
+  PROPERTIES,
+  type PropertyName,
+} from "../../../../core/buckets/bucket-properties.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
 import { leaveFor, linkTo } from "../../frame/place.ts";
 import { useUnsaved } from "../../frame/unsaved.ts";
@@ -11,8 +14,7 @@ import { newest } from "../known.ts";
 import { drafted } from "../plan/drafted.ts";
 import { putBucket } from "./bucket-list.ts";
 import { guaranteesOf } from "./guarantees.ts";
-import { propertiesFrom, NAMES, outcomeOf } from "./typed.ts";
-import type { Typed } from "./typed.ts";
+import { propertiesFrom, NAMES, outcomeOf, type Typed } from "./typed.ts";
 
 /** The properties that are shown outside of "Advanced properties". */
 const FIRST: readonly PropertyName[] = ["mode", "n", "r", "w", "ttlSeconds", "changes"];

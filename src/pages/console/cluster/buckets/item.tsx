@@ -1,7 +1,10 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { hasProperty, PROPERTIES } from "../../../../core/buckets/bucket-properties.ts";
-import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts";
+import {
+  hasProperty,
+  PROPERTIES,
+  type PropertyName,
+} from "../../../../core/buckets/bucket-properties.ts";
 import { go, linkTo } from "../../frame/place.ts";
 import { newest } from "../known.ts";
 import { ReadOnlyMark } from "../../node/read-only-mark.tsx";

@@ -5,8 +5,8 @@ import {
   newBucket,
   parseProperties,
   PROPERTIES,
+  type PropertyName,
 } from "../../../../core/buckets/bucket-properties.ts";
-import type { PropertyName } from "../../../../core/buckets/bucket-properties.ts";
 import type { BucketProperties } from "../../../../core/buckets/bucket.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { parseBucketName } from "../../../../core/ids.ts";

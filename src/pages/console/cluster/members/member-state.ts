@@ -2,10 +2,8 @@ import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import { LATE_PEER } from "../../../../core/membership/failure-detector.ts";
 import { resyncProgressText } from "../../../../health/progress.ts";
 import { durationText } from "../../../../health/usage-text.ts";
-import { majorityProblem, nodeStateOf } from "../../node/node-state.ts";
-import type { NodeState } from "../../node/node-state.ts";
-import { unreachableReport } from "../../node/nodes-response.ts";
-import type { Nodes } from "../../node/nodes-response.ts";
+import { majorityProblem, nodeStateOf, type NodeState } from "../../node/node-state.ts";
+import { unreachableReport, type Nodes } from "../../node/nodes-response.ts";
 
 export interface MemberState extends NodeState {
   /** An explanation without a full stop; undefined if the label is enough. */

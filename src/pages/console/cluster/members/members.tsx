@@ -10,11 +10,10 @@ import { newest, statuses } from "../known.ts";
 import { isFocus, pin, pinned, pointed } from "../ring/focus.ts";
 import { ring } from "../ring/shown.ts";
 import { tintStyle } from "../ring/tint-style.ts";
-import { memberStateOf } from "./member-state.ts";
+import { memberStateOf, type MemberState } from "./member-state.ts";
 import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import type { Nodes } from "../../node/nodes-response.ts";
 import type { Owner, Ring } from "../ring/model/owners.ts";
-import type { MemberState } from "./member-state.ts";
 import { byName } from "../format.ts";
 import { listed } from "../../../../health/names.ts";
 

@@ -7,17 +7,15 @@ import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
 import { weakenedBuckets } from "../../../../health/plans/lost-guarantees.ts";
 import { newest } from "../known.ts";
-import type { Preview } from "./plan-requests.ts";
 import { Confirm } from "./confirm.tsx";
 import { discard, drafted } from "./drafted.ts";
 import { Ownership } from "./ownership.tsx";
 import { copyingText } from "./shares.ts";
 import { StepFields } from "./step-fields.tsx";
-import { planFrom } from "./steps.ts";
+import { planFrom, type Step } from "./steps.ts";
 import type { PlanRequest } from "../../../../client/calls/plan-calls.ts";
-import { previewOf } from "./plan-requests.ts";
+import { previewOf, type Preview } from "./plan-requests.ts";
 import { previewed } from "./previewed.ts";
-import type { Step } from "./steps.ts";
 
 /** The debounce delay while the user types. */
 const DEBOUNCE_MS = 250;

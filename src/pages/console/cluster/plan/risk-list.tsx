@@ -4,8 +4,7 @@ import { listed } from "../../../../health/names.ts";
 import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import { newBucket } from "../../../../core/buckets/bucket-properties.ts";
 import { parseBucketName, parseNodeId } from "../../../../core/ids.ts";
-import { dataAtRisk } from "../../../../core/layout/data-at-risk.ts";
-import type { DataRisk } from "../../../../core/layout/data-at-risk.ts";
+import { dataAtRisk, type DataRisk } from "../../../../core/layout/data-at-risk.ts";
 import type { Layout } from "../../../../core/layout/layout.ts";
 
 /** Lists the data at risk, by bucket. */

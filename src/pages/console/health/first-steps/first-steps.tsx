@@ -3,8 +3,7 @@ import { Card } from "../../../parts/card.tsx";
 import { linkTo } from "../../frame/place.ts";
 import { nodes } from "../../node/nodes.ts";
 import { canWrite } from "../../node/user.ts";
-import { BUCKET, hasNoKeys, pathOf, read, store } from "./store.ts";
-import type { Stored } from "./store.ts";
+import { BUCKET, hasNoKeys, pathOf, read, store, type Stored } from "./store.ts";
 import { ErrorNotice } from "../../../parts/notice.tsx";
 
 /** Invites the user of a new, empty cluster to store a first key. Other clusters never show it. */

@@ -1,5 +1,9 @@
-import { unreachableReport } from "../../node/nodes-response.ts";
-import type { DevNode, NodeReport, Nodes } from "../../node/nodes-response.ts";
+import {
+  unreachableReport,
+  type DevNode,
+  type NodeReport,
+  type Nodes,
+} from "../../node/nodes-response.ts";
 
 export interface NodeWithProcess {
   readonly report: NodeReport;

@@ -1,5 +1,4 @@
-import { rateText, timeText } from "../../../../health/traffic/figures.ts";
-import type { Figures } from "../../../../health/traffic/figures.ts";
+import { rateText, timeText, type Figures } from "../../../../health/traffic/figures.ts";
 
 /** One line of a chart. */
 export interface Measure {

@@ -1,7 +1,6 @@
 import type { Traffic } from "../../node/nodes-response.ts";
 import type { Slot } from "../../../../health/traffic/figures.ts";
-import { added, onBounds } from "../../../../health/traffic/histogram.ts";
-import type { Counts } from "../../../../health/traffic/histogram.ts";
+import { added, onBounds, type Counts } from "../../../../health/traffic/histogram.ts";
 
 export interface Merged {
   readonly intervalMs: number;

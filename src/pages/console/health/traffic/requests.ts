@@ -1,9 +1,7 @@
 import { computed, effect, signal } from "@preact/signals";
 import { nodes } from "../../node/nodes.ts";
-import { figuresOf } from "../../../../health/traffic/figures.ts";
-import type { Figures } from "../../../../health/traffic/figures.ts";
-import { remember } from "./history.ts";
-import type { History } from "./history.ts";
+import { figuresOf, type Figures } from "../../../../health/traffic/figures.ts";
+import { remember, type History } from "./history.ts";
 import { merge } from "./merge.ts";
 
 /** Five minutes, at the sample interval of 10 s. */

@@ -2,11 +2,9 @@ import "./traffic.css";
 import { useMemo, useState } from "preact/hooks";
 import { Card } from "../../../parts/card.tsx";
 import { nodes } from "../../node/nodes.ts";
-import { GROUPS } from "./measures.ts";
-import { requests, shownNode } from "./requests.ts";
-import type { Requests } from "./requests.ts";
+import { GROUPS, type Group } from "./measures.ts";
+import { requests, shownNode, type Requests } from "./requests.ts";
 import { Chart } from "./chart.tsx";
-import type { Group } from "./measures.ts";
 
 const TIME = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 

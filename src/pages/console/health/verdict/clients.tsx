@@ -2,8 +2,7 @@ import "./clients.css";
 import { readOnlyCaveat } from "../../../../health/convergence/mirrors.ts";
 import { mirrors } from "../../node/mirrors.ts";
 import { nodes } from "../../node/nodes.ts";
-import { abilitiesText } from "./abilities.ts";
-import type { Trouble } from "./abilities.ts";
+import { abilitiesText, type Trouble } from "./abilities.ts";
 import { abilities } from "./current.ts";
 
 /** The maximum number of bucket names in a row. */

@@ -3,8 +3,7 @@ import { NoResponse } from "../../../parts/request.ts";
 import { nodes, nodesError } from "../../node/nodes.ts";
 import { abilitiesOf } from "./abilities.ts";
 import { healthOf } from "./reports.ts";
-import { verdictOf } from "./verdict.ts";
-import type { Verdict } from "./verdict.ts";
+import { verdictOf, type Verdict } from "./verdict.ts";
 
 /** The health according to the last response; undefined before the first one. */
 export const health = computed(() => nodes.value && healthOf(nodes.value));

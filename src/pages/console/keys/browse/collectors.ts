@@ -1,11 +1,8 @@
-import { percentOf } from "../names/byte-text.ts";
-import type { ByteText } from "../names/byte-text.ts";
+import { percentOf, type ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
-import { behind, fold } from "./folding.ts";
-import type { KeyRow } from "./folding.ts";
+import { behind, fold, type KeyRow } from "./folding.ts";
 import type { RowCollector } from "./listing.ts";
-import { separatorOf } from "./separator.ts";
-import type { Separator } from "./separator.ts";
+import { separatorOf, type Separator } from "./separator.ts";
 
 /**
  * The longest prefix that can be skipped. The request URL contains both `prefix` and `from`, so both must be short

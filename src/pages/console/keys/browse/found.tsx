@@ -1,6 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import { byteText } from "../names/byte-text.ts";
-import type { ByteText } from "../names/byte-text.ts";
+import { byteText, type ByteText } from "../names/byte-text.ts";
 import { each, containing } from "./collectors.ts";
 import { pagesOf } from "./read-page.ts";
 import { Rows } from "./rows.tsx";

@@ -1,5 +1,4 @@
-import { signal } from "@preact/signals";
-import type { ReadonlySignal } from "@preact/signals";
+import { signal, type ReadonlySignal } from "@preact/signals";
 import type { KeyMetadata } from "../../../../client/calls/list-page.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import type { Row } from "./folding.ts";

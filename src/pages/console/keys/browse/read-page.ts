@@ -1,10 +1,8 @@
 import type { KeyMetadata } from "../../../../client/calls/list-page.ts";
 import { requestJson } from "../../../parts/request.ts";
-import { byteTextOf, percentOf } from "../names/byte-text.ts";
-import type { ByteText, NamedKey } from "../names/byte-text.ts";
+import { byteTextOf, percentOf, type ByteText, type NamedKey } from "../names/byte-text.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
-import { PAGE_KEYS } from "./listing.ts";
-import type { ReadPage } from "./listing.ts";
+import { PAGE_KEYS, type ReadPage } from "./listing.ts";
 
 interface ListResponse {
   readonly keys: readonly (NamedKey & KeyMetadata)[];

@@ -3,10 +3,9 @@ import { useEffect, useMemo, useRef } from "preact/hooks";
 import { ErrorNotice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import type { Row } from "./folding.ts";
-import type { Listed, Listing } from "./listing.ts";
 import { RowLink } from "./row-link.tsx";
 import { scheduleRetry } from "../retry.ts";
-import { ROWS_MAX } from "./listing.ts";
+import { ROWS_MAX, type Listed, type Listing } from "./listing.ts";
 
 /** The number of rows that are rendered as one memoised group. */
 const GROUP_ROWS = 200;

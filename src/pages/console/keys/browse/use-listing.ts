@@ -1,6 +1,5 @@
 import { useEffect, useMemo } from "preact/hooks";
-import { Listing } from "./listing.ts";
-import type { RowCollector, ReadPage } from "./listing.ts";
+import { Listing, type RowCollector, type ReadPage } from "./listing.ts";
 
 /** Creates a listing, loads its first rows, and stops it when the component unmounts or the inputs change. */
 export function useListing(

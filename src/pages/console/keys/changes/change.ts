@@ -1,8 +1,7 @@
 import { contentsIn } from "../../../../client/responses/value-fields.ts";
 import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
-import { byteTextOf } from "../names/byte-text.ts";
-import type { ByteText, NamedKey } from "../names/byte-text.ts";
+import { byteTextOf, type ByteText, type NamedKey } from "../names/byte-text.ts";
 import { sizeText } from "../value/format.ts";
 
 const PREVIEW_LENGTH = 160;

@@ -1,14 +1,13 @@
 import "./changes.css";
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { Badge } from "../../../parts/badge.tsx";
+import { Badge, type Tone } from "../../../parts/badge.tsx";
 import { Card } from "../../../parts/card.tsx";
 import { Empty, ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { useVisible } from "../use-visible.ts";
 import { CHANGES_MAX } from "./subscriber.ts";
-import type { Tone } from "../../../parts/badge.tsx";
 import { linkToKey } from "../names/place.ts";
 import type { Change } from "./change.ts";
 import { requestJson } from "../../../parts/request.ts";

@@ -1,9 +1,7 @@
-import { signal } from "@preact/signals";
-import type { ReadonlySignal } from "@preact/signals";
+import { signal, type ReadonlySignal } from "@preact/signals";
 import { RecentlyDelivered } from "../../../../core/limits/recently-delivered.ts";
 import type { NamedKey } from "../names/byte-text.ts";
-import { changeOf } from "./change.ts";
-import type { Change } from "./change.ts";
+import { changeOf, type Change } from "./change.ts";
 
 /** The maximum number of changes kept. Older ones are dropped. */
 export const CHANGES_MAX = 300;

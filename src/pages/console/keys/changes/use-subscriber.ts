@@ -1,10 +1,8 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { requestJson, Refusal } from "../../../parts/request.ts";
-import { percentOf } from "../names/byte-text.ts";
-import type { ByteText } from "../names/byte-text.ts";
+import { percentOf, type ByteText } from "../names/byte-text.ts";
 import { pause } from "../pause.ts";
-import { Subscriber } from "./subscriber.ts";
-import type { ChangesResponse, ReadChanges } from "./subscriber.ts";
+import { Subscriber, type ChangesResponse, type ReadChanges } from "./subscriber.ts";
 
 const WAIT_MS = 25_000;
 /** The maximum number of changes per request. They include their values. */

@@ -1,5 +1,4 @@
-import { textOf } from "./byte-text.ts";
-import type { ByteText } from "./byte-text.ts";
+import { textOf, type ByteText } from "./byte-text.ts";
 
 /** Invisible characters, including those that change the text direction. */
 const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu;

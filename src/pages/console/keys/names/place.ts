@@ -1,5 +1,4 @@
-import { fromPercent, percentOf } from "./byte-text.ts";
-import type { ByteText } from "./byte-text.ts";
+import { fromPercent, percentOf, type ByteText } from "./byte-text.ts";
 
 /** The panes that can be open beside the key list. */
 const PANES = ["value", "replicas", "lock", "changes", "new"] as const;

@@ -1,8 +1,6 @@
 import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
-import { editable } from "../write/line-ends.ts";
-import type { Editable } from "../write/line-ends.ts";
-import { mergeJson } from "./merge-json.ts";
-import type { DroppedValue } from "./merge-json.ts";
+import { editable, type Editable } from "../write/line-ends.ts";
+import { mergeJson, type DroppedValue } from "./merge-json.ts";
 
 /** Comparing two texts takes a step for each pair of their lines. */
 const PAIRS_MAX = 4_000_000;

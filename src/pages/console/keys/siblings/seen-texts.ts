@@ -1,7 +1,6 @@
 import type { Sibling } from "../../../../client/responses/reading.ts";
 import { formattedJson } from "../value/content/json-parts.ts";
-import { seen } from "../value/content/kind.ts";
-import type { Seen } from "../value/content/kind.ts";
+import { seen, type Seen } from "../value/content/kind.ts";
 
 /** @returns undefined for a tombstone or a value with a content encoding */
 export function seenOf({ value, contentType, contentEncoding }: Sibling): Seen | undefined {

@@ -1,11 +1,9 @@
 import { refusalOfProblem } from "../../../../client/responses/response.ts";
-import { absentOf } from "../../../../client/responses/reading.ts";
-import type { ReadResult } from "../../../../client/responses/reading.ts";
+import { absentOf, type ReadResult } from "../../../../client/responses/reading.ts";
 import { readingIn } from "../../../../client/responses/value-fields.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { requestJson, Refusal } from "../../../parts/request.ts";
-import { base64urlOf } from "../names/byte-text.ts";
-import type { ByteText } from "../names/byte-text.ts";
+import { base64urlOf, type ByteText } from "../names/byte-text.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 
 /** A key of a bucket. */

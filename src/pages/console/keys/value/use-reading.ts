@@ -1,10 +1,8 @@
 import { useEffect } from "preact/hooks";
 import type { ReadResult } from "../../../../client/responses/reading.ts";
-import { useResponse } from "../use-response.ts";
-import type { ResponseState } from "../use-response.ts";
+import { useResponse, type ResponseState } from "../use-response.ts";
 import { useVisible } from "../use-visible.ts";
-import { readKey } from "./read-key.ts";
-import type { KeyAddress } from "./read-key.ts";
+import { readKey, type KeyAddress } from "./read-key.ts";
 import { sendRequest } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import { pause } from "../pause.ts";

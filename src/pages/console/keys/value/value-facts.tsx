@@ -1,9 +1,7 @@
 import type { Found, Sibling } from "../../../../client/responses/reading.ts";
 import { useNow } from "../use-now.ts";
-import { Facts } from "./facts.tsx";
-import type { Fact } from "./facts.tsx";
-import { seen } from "./content/kind.ts";
-import type { Kind } from "./content/kind.ts";
+import { Facts, type Fact } from "./facts.tsx";
+import { seen, type Kind } from "./content/kind.ts";
 import { sizeText, whenText } from "./format.ts";
 
 const KINDS: Readonly<Record<Kind, string>> = {

@@ -1,13 +1,11 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { contentsOf } from "../../../../client/responses/reading.ts";
-import type { Conflict, Found } from "../../../../client/responses/reading.ts";
+import { contentsOf, type Conflict, type Found } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
 import { textDraft } from "./draft.ts";
-import { edited } from "./line-ends.ts";
-import type { Editable } from "./line-ends.ts";
+import { edited, type Editable } from "./line-ends.ts";
 import { TextField } from "./text-field.tsx";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";

@@ -1,6 +1,5 @@
 import { sendRequest } from "../../../parts/request.ts";
-import { base64urlOf } from "../names/byte-text.ts";
-import type { ByteText } from "../names/byte-text.ts";
+import { base64urlOf, type ByteText } from "../names/byte-text.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { kindOf, newWriteId } from "./start-write.ts";
 

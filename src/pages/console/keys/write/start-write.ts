@@ -3,8 +3,7 @@ import { sendRequest, NoResponse, Refusal } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { readKey } from "../value/read-key.ts";
-import { Write } from "./write.ts";
-import type { Attempt, WriteCalls, WritePlan } from "./write.ts";
+import { Write, type Attempt, type WriteCalls, type WritePlan } from "./write.ts";
 
 const CALLS: WriteCalls = {
   read: (plan) => readKey(plan),

@@ -1,8 +1,7 @@
 import { useRef, useState } from "preact/hooks";
 import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { startWrite } from "./start-write.ts";
-import { WriteConflict } from "./write.ts";
-import type { Write, WritePlan } from "./write.ts";
+import { WriteConflict, type Write, type WritePlan } from "./write.ts";
 
 export interface Writing {
   readonly isBusy: boolean;

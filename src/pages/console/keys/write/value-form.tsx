@@ -2,14 +2,18 @@ import "./write.css";
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { contentsOf } from "../../../../client/responses/reading.ts";
-import type { ReadResult } from "../../../../client/responses/reading.ts";
+import { contentsOf, type ReadResult } from "../../../../client/responses/reading.ts";
 import { useUnsaved } from "../../frame/unsaved.ts";
 import { useNow } from "../use-now.ts";
 import type { Draft } from "./draft.ts";
 import { ExpiryFields } from "./expiry/expiry-fields.tsx";
-import { defaultExpiry, hasPassed, latestExpiry, ttlSecondsOf } from "./expiry/expiry.ts";
-import type { Expiry } from "./expiry/expiry.ts";
+import {
+  defaultExpiry,
+  hasPassed,
+  latestExpiry,
+  ttlSecondsOf,
+  type Expiry,
+} from "./expiry/expiry.ts";
 import type { Writing } from "./use-write.ts";
 import type { Content } from "./write.ts";
 import { WriteProblem } from "./write-problem.tsx";

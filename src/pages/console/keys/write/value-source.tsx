@@ -6,8 +6,7 @@ import { seen } from "../value/content/kind.ts";
 import { useResponse } from "../use-response.ts";
 import { sizeText } from "../value/format.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
-import { bytesDraft, guessContentType, textDraft } from "./draft.ts";
-import type { Draft } from "./draft.ts";
+import { bytesDraft, guessContentType, textDraft, type Draft } from "./draft.ts";
 import { TextField } from "./text-field.tsx";
 
 const SOURCES = ["Text", "File"] as const;

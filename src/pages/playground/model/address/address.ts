@@ -1,11 +1,8 @@
-import { HABITS, MODES, possible } from "../cluster/settings.ts";
-import type { Settings } from "../cluster/settings.ts";
-import { RUN_MS_MAX, STEPS_MAX } from "../run/run.ts";
-import type { Run } from "../run/run.ts";
-import type { Step, Taken } from "../run/step.ts";
+import { HABITS, MODES, possible, type Settings } from "../cluster/settings.ts";
+import { RUN_MS_MAX, STEPS_MAX, type Run } from "../run/run.ts";
 import { STORIES } from "../stories/stories.ts";
 import type { Story } from "../stories/story.ts";
-import { AHEAD_MS_MAX, NODE_ACTIONS } from "../run/step.ts";
+import { AHEAD_MS_MAX, NODE_ACTIONS, type Step, type Taken } from "../run/step.ts";
 
 /** The version of the link format. A playground rejects links of other versions instead of guessing. */
 const VERSION = "1";

@@ -4,10 +4,8 @@ import { etagOf } from "../../../../core/version/etag.ts";
 import type { ReadResult, WriteResult } from "../../../../ports/operations.ts";
 import type { ClientOp } from "./history.ts";
 import { cartWith, itemsIn } from "./names.ts";
-import { get, put, shown } from "./requests.ts";
-import type { Basis } from "./requests.ts";
-import { done } from "./work.ts";
-import type { Work } from "./work.ts";
+import { get, put, shown, type Basis } from "./requests.ts";
+import { done, type Work } from "./work.ts";
 
 /** The maximum number of read-modify-write attempts when other clients change the cart concurrently. */
 const ROUNDS_MAX = 8;

@@ -6,8 +6,7 @@ import type { ReadResult } from "../../../../ports/operations.ts";
 import { textOf } from "../cluster/stored-values.ts";
 import type { ClientOp } from "./history.ts";
 import { get, put, shown } from "./requests.ts";
-import { done } from "./work.ts";
-import type { Facts, Work } from "./work.ts";
+import { done, type Facts, type Work } from "./work.ts";
 
 /** Reads the value of the key, or all of its siblings. */
 export async function readValue(work: Work): Promise<ClientOp> {

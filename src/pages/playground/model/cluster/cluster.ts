@@ -1,19 +1,16 @@
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
-import { parseNodeId } from "../../../../core/ids.ts";
-import type { NodeId } from "../../../../core/ids.ts";
+import { parseNodeId, type NodeId } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { partitionOfRecordKey } from "../../../../core/record-key.ts";
 import { clusterConfigOf } from "../../../../simulation/founders.ts";
-import { InProcessNetwork } from "../../../../testing/in-process-network.ts";
-import type { Message } from "../../../../testing/in-process-network.ts";
+import { InProcessNetwork, type Message } from "../../../../testing/in-process-network.ts";
 import { SeededRng } from "../../../../testing/seeded-rng.ts";
 import { VirtualTime } from "../../../../testing/virtual-clock.ts";
 import { ADDRESS, storedValues } from "./stored-values.ts";
 import { PlayingMachine } from "./playing-machine.ts";
 import { summaryOf } from "./message-summary.ts";
 import type { Settings } from "./settings.ts";
-import { Traffic } from "./traffic.ts";
-import type { Flight } from "./traffic.ts";
+import { Traffic, type Flight } from "./traffic.ts";
 
 /** The latency and maximum jitter of messages about the key, long enough to be animated. */
 const LATENCY_MS = 10;

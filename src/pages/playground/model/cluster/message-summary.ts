@@ -8,8 +8,7 @@ import {
   decodeWriteResponse,
 } from "../../../../core/messages/response.ts";
 import { equalBytes } from "../../../../core/encoding/bytes.ts";
-import { decodeRequest } from "../../../../core/messages/request.ts";
-import type { PeerRequest } from "../../../../core/messages/request.ts";
+import { decodeRequest, type PeerRequest } from "../../../../core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../core/record-key.ts";
 import type { Message } from "../../../../testing/in-process-network.ts";
 import { ADDRESS, valuesOf } from "./stored-values.ts";

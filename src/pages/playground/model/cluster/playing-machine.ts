@@ -3,8 +3,7 @@ import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { Node } from "../../../../node/node.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../node/resync/resync.ts";
 import { sleep } from "../../../../ports/clock.ts";
-import { Machine } from "../../../../simulation/machine.ts";
-import type { MachineModules } from "../../../../simulation/machine.ts";
+import { Machine, type MachineModules } from "../../../../simulation/machine.ts";
 import type { NodeId } from "../../../../core/ids.ts";
 import { MemoryDisk } from "../../../../testing/memory-storage.ts";
 

@@ -1,5 +1,4 @@
-import { majority } from "../../../../core/buckets/bucket.ts";
-import type { Mode } from "../../../../core/buckets/bucket.ts";
+import { majority, type Mode } from "../../../../core/buckets/bucket.ts";
 
 /** The data type of the key: a value that each write replaces, or a cart to which each write adds an item. */
 export type Habit = "value" | "cart";

@@ -1,7 +1,6 @@
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../../core/encoding/bytes.ts";
-import { parseKey } from "../../../../core/ids.ts";
-import type { Key } from "../../../../core/ids.ts";
+import { parseKey, type Key } from "../../../../core/ids.ts";
 import { recordKey } from "../../../../core/record-key.ts";
 import { decodeRecord } from "../../../../core/version/record.ts";
 import type { Version } from "../../../../core/version/version.ts";

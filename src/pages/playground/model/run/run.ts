@@ -1,12 +1,10 @@
 import { assert } from "../../../../core/assert.ts";
-import { Cluster } from "../cluster/cluster.ts";
-import type { Drain } from "../cluster/cluster.ts";
+import { Cluster, type Drain } from "../cluster/cluster.ts";
 import type { PlayingMachine } from "../cluster/playing-machine.ts";
 import type { Settings } from "../cluster/settings.ts";
 import { Client } from "../clients/client.ts";
 import { Workload } from "../clients/workload.ts";
-import { History } from "../clients/history.ts";
-import type { ClientOp } from "../clients/history.ts";
+import { History, type ClientOp } from "../clients/history.ts";
 import { Names } from "../clients/names.ts";
 import type { Sizes } from "../clients/requests.ts";
 import { storedNow } from "../clients/work.ts";

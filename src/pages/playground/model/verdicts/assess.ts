@@ -1,12 +1,9 @@
 import type { ClientOp } from "../clients/history.ts";
 import { newestIn } from "../clients/names.ts";
-import { faultOf, lostWrite } from "./faults.ts";
-import type { Fault } from "./faults.ts";
+import { faultOf, lostWrite, type Fault } from "./faults.ts";
 import { missedBy } from "./missed.ts";
-import { diskWith, replicasWith } from "./scene.ts";
-import type { Scene } from "./scene.ts";
-import { TONES } from "./verdict.ts";
-import type { Verdict } from "./verdict.ts";
+import { diskWith, replicasWith, type Scene } from "./scene.ts";
+import { TONES, type Verdict } from "./verdict.ts";
 import { listed } from "../../../../health/names.ts";
 import { named } from "./format.ts";
 import type { ErrorCode, KvError } from "../../../../core/errors.ts";

@@ -2,8 +2,7 @@ import { majority } from "../../../../core/buckets/bucket.ts";
 import type { Settings } from "../cluster/settings.ts";
 import type { ClientOp } from "../clients/history.ts";
 import type { Missed } from "./missed.ts";
-import { diskWith, replicasWith } from "./scene.ts";
-import type { Scene } from "./scene.ts";
+import { diskWith, replicasWith, type Scene } from "./scene.ts";
 import type { Verdict } from "./verdict.ts";
 import { counted, named } from "./format.ts";
 

@@ -1,7 +1,11 @@
 import { asIfStrict } from "../../../../checker/collections/as-if-strict.ts";
 import { setFull } from "../../../../checker/collections/set-full.ts";
-import { isOfCollection } from "../../../../checker/history.ts";
-import type { AnyOperation, Checker, History } from "../../../../checker/history.ts";
+import {
+  isOfCollection,
+  type AnyOperation,
+  type Checker,
+  type History,
+} from "../../../../checker/history.ts";
 import { lostSiblings } from "../../../../checker/guarantees/lost-siblings.ts";
 import { regular } from "../../../../checker/guarantees/regular.ts";
 import type { Mode } from "../../../../core/buckets/bucket.ts";

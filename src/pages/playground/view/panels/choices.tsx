@@ -1,6 +1,5 @@
 import type { Mode } from "../../../../core/buckets/bucket.ts";
-import { HABITS, MODES } from "../../model/cluster/settings.ts";
-import type { Habit, Settings } from "../../model/cluster/settings.ts";
+import { HABITS, MODES, type Habit, type Settings } from "../../model/cluster/settings.ts";
 import type { Picture } from "../../model/run/picture.ts";
 import type { Session } from "../play/session.ts";
 import { Sizes } from "./sizes.tsx";

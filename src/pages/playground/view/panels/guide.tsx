@@ -1,6 +1,5 @@
 import { STORIES } from "../../model/stories/stories.ts";
-import { isLastChapter } from "../play/scene.ts";
-import type { Scene, StoryScene } from "../play/scene.ts";
+import { isLastChapter, type Scene, type StoryScene } from "../play/scene.ts";
 import type { Session } from "../play/session.ts";
 
 interface GuideProps {

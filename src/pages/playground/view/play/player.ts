@@ -1,8 +1,7 @@
 import { batch, signal } from "@preact/signals";
 import type { Flight } from "../../model/cluster/traffic.ts";
 import type { Entry } from "../../model/run/log.ts";
-import { pictureOf } from "../../model/run/picture.ts";
-import type { Picture } from "../../model/run/picture.ts";
+import { pictureOf, type Picture } from "../../model/run/picture.ts";
 import type { Run } from "../../model/run/run.ts";
 import type { Script } from "../../model/run/script.ts";
 import type { Step } from "../../model/run/step.ts";

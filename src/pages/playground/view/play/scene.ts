@@ -1,6 +1,5 @@
 import type { Run } from "../../model/run/run.ts";
-import { isOver } from "../../model/stories/story.ts";
-import type { Story } from "../../model/stories/story.ts";
+import { isOver, type Story } from "../../model/stories/story.ts";
 
 /** The playground's current mode. */
 export type Scene =

@@ -1,17 +1,19 @@
 import { batch, signal } from "@preact/signals";
-import { addressOf, addressOfStory, parseAddress } from "../../model/address/address.ts";
-import type { Recording } from "../../model/address/address.ts";
+import {
+  addressOf,
+  addressOfStory,
+  parseAddress,
+  type Recording,
+} from "../../model/address/address.ts";
 import { replay } from "../../model/address/replay.ts";
-import { possible, DEFAULT_SETTINGS } from "../../model/cluster/settings.ts";
-import type { Settings } from "../../model/cluster/settings.ts";
+import { possible, DEFAULT_SETTINGS, type Settings } from "../../model/cluster/settings.ts";
 import { Run } from "../../model/run/run.ts";
 import { Script } from "../../model/run/script.ts";
 import type { Step } from "../../model/run/step.ts";
 import { STORIES } from "../../model/stories/stories.ts";
 import type { Story } from "../../model/stories/story.ts";
 import { Player } from "./player.ts";
-import { isLastChapter, isIdle } from "./scene.ts";
-import type { Scene } from "./scene.ts";
+import { isLastChapter, isIdle, type Scene } from "./scene.ts";
 
 /** The pause between chapters during autoplay. */
 const READING_MS = 1_800;

@@ -1,7 +1,6 @@
 import type { Flight } from "../../model/cluster/traffic.ts";
 import type { Session } from "../play/session.ts";
-import { between, lane } from "./geometry.ts";
-import type { Geometry, Point } from "./geometry.ts";
+import { between, lane, type Geometry, type Point } from "./geometry.ts";
 import { Token } from "./token.tsx";
 
 /** The sideways offset of a message from its link. */

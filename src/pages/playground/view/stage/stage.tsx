@@ -4,8 +4,7 @@ import type { LinkPicture, Picture } from "../../model/run/picture.ts";
 import type { Session } from "../play/session.ts";
 import { Client } from "./client.tsx";
 import { Flights } from "./flights.tsx";
-import { between, geometryOf } from "./geometry.ts";
-import type { Geometry, Point } from "./geometry.ts";
+import { between, geometryOf, type Geometry, type Point } from "./geometry.ts";
 import { NodeMenu } from "./node-menu.tsx";
 import { Node, stateText } from "./node.tsx";
 

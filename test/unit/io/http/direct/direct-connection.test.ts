@@ -1,8 +1,7 @@
 // Connections on the HTTP fast path (the "direct" path), which serves simple requests without node:http.
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { connect } from "node:net";
-import type { AddressInfo, Socket } from "node:net";
+import { connect, type AddressInfo, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { afterEach, expect, test } from "vitest";
 import { latin1Text } from "../../../../../src/core/encoding/bytes.ts";

@@ -1,7 +1,6 @@
 // A differential test of the HTTP fast path (the "direct" path) against node:http.
 import { once } from "node:events";
-import { connect } from "node:net";
-import type { Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import fc from "fast-check";
 import { expect, test } from "vitest";

@@ -1,7 +1,6 @@
 import { afterEach, expect, test } from "vitest";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { send } from "../../../../support/http/raw-http.ts";
-import type { RawRequest, RawResponse } from "../../../../support/http/raw-http.ts";
+import { send, type RawRequest, type RawResponse } from "../../../../support/http/raw-http.ts";
 import { openApi } from "../api.ts";
 
 const APP = "https://app.example.com";

@@ -1,9 +1,8 @@
 // HTTP responses for a key with siblings: concurrent versions, as in Dynamo.
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
-import { DEFAULT_BUCKET } from "../../../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type Mode } from "../../../../../src/core/buckets/bucket.ts";
 import { defaultBucketProperties } from "../../../../../src/core/buckets/bucket-properties.ts";
-import type { Mode } from "../../../../../src/core/buckets/bucket.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import { dotText } from "../../../../../src/core/version/dot.ts";

@@ -1,6 +1,5 @@
 // The change feed as server-sent events. `isCurrent` means that the subscriber has caught up.
-import { request } from "node:http";
-import type { IncomingMessage } from "node:http";
+import { request, type IncomingMessage } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";

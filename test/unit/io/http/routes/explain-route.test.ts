@@ -2,8 +2,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { defaultBucketProperties } from "../../../../../src/core/buckets/bucket-properties.ts";
 import { utf8Text } from "../../../../../src/core/encoding/bytes.ts";
-import { timestampOfMs } from "../../../../../src/core/hlc.ts";
-import type { HlcTimestamp } from "../../../../../src/core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseNodeId, parseWriteId, parseZone } from "../../../../../src/core/ids.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type {

@@ -1,7 +1,6 @@
 // A plan describes a rebalance. Its `holdings` say how many of the 256 partitions each member owns now and afterwards.
 import { afterEach, describe, expect, test } from "vitest";
-import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
-import type { ConfigChange } from "../../../../../src/core/layout/config-change.ts";
+import { changedConfig, type ConfigChange } from "../../../../../src/core/layout/config-change.ts";
 import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { configWithVoters, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "../api.ts";

@@ -8,8 +8,7 @@ import { ttlSecondsOf } from "../../../../../src/core/version/ttl-text.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { BatchItemParser } from "../../../../../src/node/io/http/routes/batch-items.ts";
 import type { WriteRequest } from "../../../../../src/ports/operations.ts";
-import { send } from "../../../../support/http/raw-http.ts";
-import type { RawRequest } from "../../../../support/http/raw-http.ts";
+import { send, type RawRequest } from "../../../../support/http/raw-http.ts";
 import { openApi } from "../api.ts";
 
 function parseBatchItem(item: unknown, attempt?: number): unknown {

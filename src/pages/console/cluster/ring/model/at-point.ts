@@ -1,7 +1,6 @@
 import { RADIUS } from "./drawing.ts";
 import type { Focus } from "../focus.ts";
-import { turnOf } from "./geometry.ts";
-import type { Point } from "./geometry.ts";
+import { turnOf, type Point } from "./geometry.ts";
 import type { Ring } from "./owners.ts";
 
 /**

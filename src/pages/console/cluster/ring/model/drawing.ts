@@ -1,5 +1,4 @@
-import { PARTITION_TURN, sectorPath, shorterWay, swirlPath } from "./geometry.ts";
-import type { Sector } from "./geometry.ts";
+import { PARTITION_TURN, sectorPath, shorterWay, swirlPath, type Sector } from "./geometry.ts";
 import type { Owner, Ring, Slot } from "./owners.ts";
 
 /** Radii, in a view box of 1000 by 1000. */

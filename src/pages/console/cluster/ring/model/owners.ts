@@ -1,10 +1,8 @@
 import type { Layout } from "../../../../../core/layout/layout.ts";
 import type { Bucket } from "../../../../../core/layout/replica-set.ts";
-import { arcsOf } from "./member-arcs.ts";
-import type { MemberArc } from "./member-arcs.ts";
+import { arcsOf, type MemberArc } from "./member-arcs.ts";
 import { labelsOf } from "./labels.ts";
-import { tintsOf } from "./tints.ts";
-import type { Tint } from "./tints.ts";
+import { tintsOf, type Tint } from "./tints.ts";
 
 /** The replicas of one partition. */
 export interface Slot {

@@ -4,10 +4,8 @@ import { Choice } from "../choice.tsx";
 import { sizeText } from "../format.ts";
 import { decompressed } from "./decompress.ts";
 import { hexLines } from "./hex-lines.ts";
-import { formattedJson, jsonParts } from "./json-parts.ts";
-import type { JsonPart } from "./json-parts.ts";
-import { seen } from "./kind.ts";
-import type { Seen } from "./kind.ts";
+import { formattedJson, jsonParts, type JsonPart } from "./json-parts.ts";
+import { seen, type Seen } from "./kind.ts";
 import "./content.css";
 
 /** Longer values are truncated until the user expands them. */

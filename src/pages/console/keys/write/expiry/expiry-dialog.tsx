@@ -5,8 +5,7 @@ import { Dialog } from "../../../../parts/dialog.tsx";
 import { Refusal } from "../../../../parts/request.ts";
 import type { ByteText } from "../../names/byte-text.ts";
 import { ExpiryFields } from "./expiry-fields.tsx";
-import { ttlSecondsOf } from "./expiry.ts";
-import type { Expiry } from "./expiry.ts";
+import { ttlSecondsOf, type Expiry } from "./expiry.ts";
 import { KeyUpdate } from "../key-update.ts";
 import { sendFromDialog, startWrite } from "../start-write.ts";
 

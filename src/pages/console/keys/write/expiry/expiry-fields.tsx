@@ -1,8 +1,7 @@
 import type { Bucket } from "../../../../../client/calls/bucket-calls.ts";
 import { useNow } from "../../use-now.ts";
 import { spanText, whenText } from "../../value/format.ts";
-import { UNITS } from "./expiry.ts";
-import type { Expiry } from "./expiry.ts";
+import { UNITS, type Expiry } from "./expiry.ts";
 
 interface ExpiryFieldsProps {
   readonly bucket: Bucket;
