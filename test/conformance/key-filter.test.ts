@@ -107,3 +107,19 @@ test.each([
     expect(intact.filter(({ key }) => !filter.mayHave(key))).toHaveLength(0);
   },
 );
+
+test.for(["nextv", "close"] as const)(
+  "lookups still go to the storage if the scan's iterator fails in %s()",
+  async (method) => {
+    const db = new Level<Uint8Array, Uint8Array>(temporaryFolder(), { keyEncoding: "buffer" });
+    await db.open();
+    onTestFinished(() => db.close());
+    const iterator = db.keys();
+    vi.spyOn(iterator, method).mockRejectedValueOnce(new Error("read failed"));
+    vi.spyOn(db, "keys").mockReturnValueOnce(iterator);
+    const filter = new KeyFilter(1024, db);
+    for (const key of ABSENT_KEYS) filter.missed(key);
+    await filter.idle();
+    expect(ABSENT_KEYS.every((key) => filter.mayHave(key))).toBe(true);
+  },
+);

@@ -15,13 +15,13 @@ const HANG_FACTOR = 3;
 
 const USAGE = `Usage: npm run mutation -- [options] [AREA | AREA-NUMBER]...
 
-Picks ${MUTANTS_PER_AREA} random mutants in each area and runs the area's unit tests on them.
+Picks ${MUTANTS_PER_AREA} random mutants in each area and runs the area's tests on them.
 Areas: ${AREAS.map(({ name }) => name).join(", ")}
 
   --commit REV     the commit whose code and tests are used (default HEAD, without uncommitted changes)
   --seed TEXT      selects the sample (default 1)
   --list           print the mutants and run nothing
-  --tests PREFIX   run these files of test/unit instead of the area's; may be repeated
+  --tests PREFIX   run these files under test/ instead of the area's; may be repeated
 
 Exit code 0: all mutants ran, even if some survived. Exit code 1: the run is incomplete.`;
 
@@ -53,7 +53,7 @@ async function* runArea(checkout: Checkout, area: Area, options: Options): Async
     for (const { id, mutant } of mutants) console.log(describe(id, mutant));
     return;
   }
-  const files = checkout.files("test/unit", options.tests ?? area.tests, ".test.ts");
+  const files = checkout.files("test", options.tests ?? area.tests, ".test.ts");
   const unmutated = await checkout.test(files, UNMUTATED_CPU_SECONDS_MAX);
   if (!unmutated.passed) throw new Error(`the unmutated tests fail:\n${unmutated.output}`);
   console.log(

@@ -143,3 +143,13 @@ test.each([false, true])(
     expect(savedGarbage).toHaveLength(isStopped ? 1 : 0);
   },
 );
+
+test("a write without records schedules a check only if counts were restored", async () => {
+  compactor.restore([]);
+  compactor.written([]);
+  expect(await time.step(), "a timer was set").toBe(false);
+  compactor.restore([[1, 50 * MiB]]);
+  compactor.written([]);
+  await time.advance(60_000);
+  expect(compacted).toEqual(["1-1"]);
+});

@@ -1,0 +1,55 @@
+import { expect, test } from "vitest";
+import { OperationOrder } from "../../../../src/client/adapters/operation-order.ts";
+import { IncrementHistory } from "../../../../src/client/calls/increment-history.ts";
+import type { EarlierAttempts } from "../../../../src/client/calls/increment-history.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+function increment(
+  history: IncrementHistory,
+  key: string,
+  writeId: string,
+): Promise<EarlierAttempts> {
+  return history.track(
+    async (begin) => begin({ key }, writeId),
+    () => [{ kind: "counted", etag: "etag" }],
+  );
+}
+
+/** Its tasks start in a later turn of the event loop, as if queued behind a request. */
+function delayedOrder(): OperationOrder {
+  return new OperationOrder({
+    runInOrder: (_key, _access, task) => drain().then(task),
+    operations: new Set(),
+  });
+}
+
+test("the client remembers the ETags of exactly the last 1,024 counters", async () => {
+  const history = new IncrementHistory({ exclusiveWriteIds: true });
+  for (let i = 0; i <= 1_024; i++) await increment(history, `k${i}`, "first");
+  expect((await increment(history, "k1", "second")).after).toBe("etag");
+  expect((await increment(history, "k0", "second")).after).toBeUndefined();
+});
+
+test("an adapter coalesces up to 256 queued overwrites of a key into one request", async () => {
+  const order = delayedOrder();
+  const sent: number[] = [];
+  await Promise.all(
+    Array.from({ length: 257 }, (_, i) => order.overwrite("k", async () => sent.push(i + 1))),
+  );
+  expect(sent).toEqual([256, 257]);
+});
+
+test("an adapter's clear() deletes each page of keys before it lists the next or returns", async () => {
+  const events: string[] = [];
+  await delayedOrder().clear({
+    prefix: "",
+    async *pages() {
+      for (const key of ["a", "b"]) {
+        events.push(`list ${key}`);
+        yield [key];
+      }
+    },
+    delete: async (key) => events.push(`delete ${key}`),
+  });
+  expect(events).toEqual(["list a", "delete a", "list b", "delete b"]);
+});

@@ -1,0 +1,49 @@
+import { expect, onTestFinished, test, vi } from "vitest";
+import { EndpointSet } from "../../../../src/client/endpoints/endpoints.ts";
+import { Router } from "../../../../src/client/endpoints/router.ts";
+import { Topology } from "../../../../src/client/endpoints/topology.ts";
+import { limitsOf, MODULES } from "../../../../src/client/options.ts";
+import { FakeNode } from "../../../support/fakes/fake-node.ts";
+import { manualClock } from "../../../support/manual-clock.ts";
+
+function endpointsOf(url: string): EndpointSet {
+  const limits = limitsOf({ endpoints: url });
+  const endpoints = new EndpointSet({ urls: [url], limits, credentials: {} }, MODULES);
+  onTestFinished(() => endpoints.close());
+  return endpoints;
+}
+
+test.each([
+  { status: 404, hasOthers: true },
+  { status: 429, hasOthers: false },
+  { status: 499, hasOthers: true },
+  { status: 500, hasOthers: false },
+  { status: 503, hasOthers: false },
+])(
+  "only a permanent failure of the routing request marks an endpoint as a proxy or older node (status $status)",
+  async ({ status, hasOthers }) => {
+    await manualClock();
+    await using node = await FakeNode.open(() => ({ status, body: "" }));
+    const topology = new Topology({ discoverNodes: false }, endpointsOf(node.url));
+    expect(await topology.probe("default")).toEqual({ nodes: [], hasOthers });
+  },
+);
+
+test("the router caches the routes of 1,024 buckets, and clears the cache for the next one", async () => {
+  const probe = vi.spyOn(Topology.prototype, "probe");
+  probe.mockResolvedValue({ nodes: [], hasOthers: false });
+  onTestFinished(() => probe.mockRestore());
+  const endpoints = endpointsOf(await FakeNode.closedUrl());
+  const router = new Router({ tokenAware: true, discoverNodes: true }, { endpoints, now: () => 0 });
+  const isCached = async (bucket: number): Promise<boolean> => {
+    probe.mockClear();
+    router.preferred({ method: "GET", target: `/v1/kv64/b${bucket}/aw` });
+    return (await probe.mock.results[0]?.value) === undefined;
+  };
+  for (let bucket = 1; bucket <= 1_024; bucket++) await isCached(bucket);
+  expect([await isCached(1), await isCached(1_025), await isCached(1)]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});

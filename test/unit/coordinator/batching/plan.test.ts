@@ -1,0 +1,27 @@
+import { expect, test } from "vitest";
+import { Planner } from "../../../../src/coordinator/batching/plan.ts";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  GROUP_BYTES_MAX,
+  GROUPED_VALUE_BYTES_MAX,
+} from "../../../../src/core/limits/batch-limits.ts";
+import { put } from "./support.ts";
+
+const CONFIG = firstClusterConfig(parsePeers("n1=h:1"));
+
+/** The bytes in each group, for a batch of puts with these value sizes. */
+function groupSizes(valueSizes: readonly number[]): readonly number[] {
+  const items = valueSizes.map((bytes, at) => ({ at, item: put(`k${at}`, new Uint8Array(bytes)) }));
+  return new Planner().plan(items, CONFIG).writes.map(({ valueBytes }) => valueBytes);
+}
+
+test("a value at the size limit is grouped, and a larger one is not", () => {
+  expect(groupSizes([GROUPED_VALUE_BYTES_MAX])).toEqual([GROUPED_VALUE_BYTES_MAX]);
+  expect(groupSizes([GROUPED_VALUE_BYTES_MAX + 1])).toEqual([]);
+});
+
+test("a group fills exactly to its byte limit, and the next byte starts a new group", () => {
+  const fullGroup = Array.from({ length: 32 }, () => GROUP_BYTES_MAX / 32);
+  expect(groupSizes([...fullGroup, 1])).toEqual([GROUP_BYTES_MAX, 1]);
+});

@@ -1,0 +1,48 @@
+import { expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { TAKEOVER_MS } from "../../../../src/node/mirror/mirror-member.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
+import { TwoSites } from "../../../support/virtual/two-sites.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import { writeAt } from "./support.ts";
+
+test("if the peer is down, 1 of 4 members tries to run the mirror at once, and 3 after the takeover delay", async () => {
+  const sites = await TwoSites.open({ a: { nodes: 4 }, b: { nodes: 1 } });
+  sites.b.node(1).kill();
+  await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
+  const workers = (): number =>
+    sites.a.nodes.filter(({ telemetry }) =>
+      telemetry.lines.some(({ message }) => message === "a mirror cannot make progress"),
+    ).length;
+  await sites.time.advance(TAKEOVER_MS / 2);
+  expect(workers()).toBe(1);
+  await sites.time.advance(2 * TAKEOVER_MS);
+  expect(workers()).toBe(3);
+});
+
+test("a member without a configuration lease rejects every operator request about mirrors", async () => {
+  const cluster = await VirtualCluster.open();
+  cluster.silence([cluster.node(1)]);
+  await cluster.time.advance(10_000);
+  const { mirrors } = cluster.node(1);
+  const requests = [
+    () => mirrors.list(),
+    () => mirrors.status(DEFAULT_BUCKET),
+    () => mirrors.compare(DEFAULT_BUCKET, undefined),
+    () => mirrors.apply(DEFAULT_BUCKET, { action: "pause" }),
+    () => mirrors.remove(DEFAULT_BUCKET),
+  ];
+  for (const request of requests)
+    expect((await cluster.errorOf(request())).code).toBe("starting-or-draining");
+});
+
+test("the target counts a record as received only after storing it", async () => {
+  const sites = await TwoSites.open({ nodes: 1 });
+  await sites.mirror();
+  const target = sites.b.node(1);
+  target.disk.pause = (work) =>
+    work === "getMany" ? sleep(target.clock, 1_500) : Promise.resolve();
+  await writeAt(sites, "a", { k: "1" });
+  await sites.until("b", ({ receivedRecords }) => receivedRecords > 0);
+  expect(sites.b.stored("k")).toEqual(["1"]);
+});

@@ -1,0 +1,38 @@
+import { expect, test } from "vitest";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { Pauses } from "../../../../src/node/pauses.ts";
+import { Throttle } from "../../../../src/node/resync/throttle.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
+import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+const CONFIG = firstClusterConfig(parsePeers("n1=h:1"));
+
+test.each([
+  { clients: "idle", bytes: 16_384, tookMs: 100, pauseMs: 0 },
+  { clients: "idle", bytes: 400_000, tookMs: 100, pauseMs: 250 },
+  { clients: "busy", bytes: 16_384, tookMs: 100, pauseMs: 200 },
+  { clients: "busy", bytes: 4_096, tookMs: 100, pauseMs: 50 },
+  { clients: "busy", bytes: 16_384, tookMs: 900, pauseMs: 1_000 },
+])(
+  "a transfer limited to 1 MB/s pauses $pauseMs ms after a page of $bytes bytes that took $tookMs ms (clients: $clients)",
+  async ({ clients, bytes, tookMs, pauseMs }) => {
+    const time = new VirtualTime({ drain });
+    const clock = time.clock();
+    const throttle = new Throttle(
+      { resyncBytesPerSecond: 1_000_000 },
+      { clientLoad: { checkBusy: () => clients === "busy" }, clock, clusterConfig: () => CONFIG },
+      new Pauses(clock),
+    );
+    const transferPage = async (): Promise<number> => {
+      const startedAt = clock.now();
+      await sleep(clock, tookMs);
+      return startedAt;
+    };
+    const nextStart = (): Promise<number> =>
+      time.settled(throttle.run(transferPage, () => ({ bytes, limitedBytes: bytes })));
+    const [first, second] = [await nextStart(), await nextStart()];
+    expect(second - first).toBe(tookMs + pauseMs);
+  },
+);
