@@ -112,8 +112,10 @@ export class JsonBucket<T = unknown> {
     options: InBucket<UpdateOptions> = {},
   ): Promise<WriteResult | undefined> {
     const merge = async (contents: readonly SiblingContent[]) => {
-      const next = await modify(this.#decode(key, contents));
-      if (next === undefined) return undefined;
+      const current = this.#decode(key, contents);
+      const next = await modify(current);
+      // Returning another client's stored null unchanged must not delete the key.
+      if (next === undefined || (next === null && current === null)) return undefined;
       return next === null ? null : strictJsonText(next);
     };
     return this.#client.update(key, merge, { ...this.#scoped(options), contentType: JSON_TYPE });
@@ -176,10 +178,22 @@ export class JsonBucket<T = unknown> {
     } catch (cause) {
       throw new TypeError(`${subject} is not JSON: read it with the client's get()`, { cause });
     }
+    const rounded = contents.flatMap((content) => roundedIntegers(content.text() ?? ""))[0];
+    if (rounded !== undefined)
+      throw new TypeError(
+        `${subject} has ${rounded}, which would be rounded: use the client's get()`,
+      );
     if (values.length <= 1) return values[0];
     const merged = this.#merge?.(values);
     if (merged !== undefined && merged !== null && !(merged instanceof Promise)) return merged;
     const advice = "pass jsonBucket() a synchronous merge function that returns one value";
     throw new TypeError(`${subject} has ${values.length} siblings: ${advice}`);
   }
+}
+
+/** The integers in a JSON text that would change if it were parsed and written back. */
+function roundedIntegers(json: string): readonly string[] {
+  if (!/\d{16}/.test(json)) return [];
+  const tokens = json.match(/"(?:[^"\\]|\\.)*"|[\d.eE+-]+/g) ?? [];
+  return tokens.filter((token) => /^-?\d{16,}$/.test(token) && String(Number(token)) !== token);
 }

@@ -33,7 +33,6 @@ export function addProfileCommands(program: KvCommand, shell: Shell): void {
 function addSave(group: KvCommand, { env }: Shell): void {
   const command = group
     .command("save <NAME>")
-    .aliases(["create", "add"])
     .summary("save the given flags under a name")
     .description(
       "Saves the flags that are given here under a name, and replaces any profile of that name.",

@@ -115,7 +115,6 @@ test.for([
   ["mirror del", "mirror rm", "b"],
   ["mirror create", "mirror add", "b --to http://127.0.0.1:1"],
   ["plan create", "plan make", "--dry-run=true"],
-  ["profile add", "profile save", "p"],
 ])("`kv %s` is an alias of `kv %s`, also in `kv help`", async ([alias, name, args]) => {
   expect(await commandOf(`${alias} ${args}`.split(" "))).toBe(`kv ${name}`);
   const help = await kv(`help ${alias}`.split(" "));

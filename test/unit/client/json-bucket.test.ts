@@ -163,3 +163,21 @@ test("a handle rejects a missing name, an invalid merge function and the option 
   const put = client.jsonBucket("b").put("k", 1, { bucket: "other" } as object);
   await expect(put).rejects.toThrow("does not take the option bucket");
 });
+
+test.for(READS)("%s throws rather than round a stored 64-bit integer", async ([, read]) => {
+  const { client } = await connect(servesSiblings('{"id":-9007199254740993}', null));
+  await expect(read(client.jsonBucket("b"))).rejects.toThrow("has -9007199254740993");
+});
+
+test("get returns long digit strings, fractions and large numbers that put stored", async () => {
+  const { client } = await connect(storesValues());
+  const value = ['"9007199254740993', 0.1 + 0.2, 2 ** 60, 1e21, "\\".repeat(400_000)];
+  await client.jsonBucket("b").put("k", value);
+  expect(await client.jsonBucket("b").get("k")).toEqual(value);
+});
+
+test("update does not delete a stored null that the callback returns unchanged", async () => {
+  const { node, client } = await connect(servesSiblings("null", null));
+  await client.jsonBucket("b").update("k", (value) => value);
+  expect(node.requests.map(({ method }) => method)).toEqual(["GET"]);
+});
