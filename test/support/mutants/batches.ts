@@ -18,7 +18,7 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/sessions/client-read",
     find: 'if (action?.kind !== "respond")',
     replace:
-      "if (action?.kind === 'fetch') action = { kind: 'answer', record: replies.find(({ response }) => response.value?.record)?.response.value.record }; if (action?.kind !== 'answer')",
+      "if (action?.kind === 'fetch') action = { kind: 'respond', record: replies.find(({ response }) => response.value?.record)?.response.value.record }; if (action?.kind !== 'respond')",
     also: [
       {
         file: "src/coordinator/sessions/client-read",
