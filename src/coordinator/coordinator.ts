@@ -277,10 +277,10 @@ export class Coordinator implements Operations {
     return this.#changeFeed.changes(request);
   }
 
-  /** The change feeds as mirrors read them. */
+  /** The change feeds as mirrors read them. Their repairs wait for no more replicas than they read. */
   recordFeed(scan: RecordFeedModules["scan"]): RecordFeed {
     const settle: RecordFeedModules["settle"] = (key, replicas) =>
-      this.#readAndRepair(key, replicas);
+      this.#readAndRepair(key, replicas, replicas);
     return new RecordFeed({ ...this.#modules, changeFeed: this.#changeFeed, scan, settle });
   }
 
@@ -319,7 +319,11 @@ export class Coordinator implements Operations {
     return record?.bytes.length ?? 0;
   }
 
-  async #readAndRepair(key: RecordKey, replicas: number): Promise<KvRecord | undefined> {
+  async #readAndRepair(
+    key: RecordKey,
+    replicas: number,
+    wMax = Infinity,
+  ): Promise<KvRecord | undefined> {
     const { clock, clusterConfig, running } = this.#modules;
     const bucket = propertiesOf(clusterConfig(), bucketOfRecordKey(key));
     const { mode } = bucket;
@@ -330,7 +334,7 @@ export class Coordinator implements Operations {
     const deadline = new Deadline(clock, this.#admission.timeoutMs(undefined));
     const cohort = running.begin();
     try {
-      const plan = { key, preferenceList, extra, r, w, deadline };
+      const plan = { key, preferenceList, extra, r, w: Math.min(w, wMax), deadline };
       return await PROTOCOLS[mode].repair(plan, this.#modules);
     } finally {
       running.end(cohort);

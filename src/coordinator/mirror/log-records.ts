@@ -1,5 +1,5 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { partitionsMissed } from "../../core/changes/coverage.ts";
+import { membersNeeded, partitionsMissed } from "../../core/changes/coverage.ts";
 import { without, type LogShare } from "../../core/changes/share.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
@@ -42,17 +42,21 @@ export async function readLogRecords(
   const counts = countsIn(responses);
   if (partitionsMissed(replicasOf, counts).length > 0) return { page: undefined, queried, silent };
   const missed = partitionsMissed(complete, counts);
+  const haveResponded = missed
+    .map(complete)
+    .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
   // A member that is in sync but cannot resume from the cursor rejoins it through a snapshot.
-  if (missed.length > 0 && silent.length === 0 && (await areInSync(plan, complete, modules)))
+  if (missed.length > 0 && haveResponded && (await areInSync(plan, complete, modules)))
     return { page: undefined, queried, silent };
 
-  const done = await readEntries(responses, plan, records, modules);
+  const { done, unreadable } = await readEntries(responses, plan, records, modules);
   const ended = new Map([...counts].filter(([node]) => done.get(node)?.ended === true));
   const isAtEnd = partitionsMissed(replicasOf, ended).length === 0;
   const isCurrent = isAtEnd && partitionsMissed(complete, ended).length === 0;
   const missing = missed.flatMap((partition) =>
     complete(partition).list.filter((node) => counts.get(node)?.has(partition) !== true),
   );
+  if (!isCurrent) missing.push(...unreadable);
   const missingMembers = isAtEnd && missing.length > 0 ? [...new Set(missing)] : undefined;
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
   const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, done) };
@@ -79,7 +83,7 @@ async function readEntries(
   plan: ChangesPlan,
   records: KeyedRecord[],
   modules: ChangesModules,
-): Promise<ReadonlyMap<NodeId, LogShare>> {
+): Promise<{ done: ReadonlyMap<NodeId, LogShare>; unreadable: Iterable<NodeId> }> {
   const { bucket, partitionSegments } = plan.followed;
   const requested = new Set<string>();
   const unreadable = new Map<NodeId, Set<string>>();
@@ -120,7 +124,7 @@ async function readEntries(
     );
     records.push(...records.splice(first).filter(({ key }) => passed.has(idOf(key))));
   }
-  return done;
+  return { done, unreadable: unreadable.keys() };
 }
 
 function idOf(key: RecordKey): string {

@@ -1,8 +1,10 @@
 import { cursorText, parseCursor, type ChangeCursor } from "../../core/changes/change-cursor.ts";
+import { membersNeeded } from "../../core/changes/coverage.ts";
 import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
 import { bucketWatermark, type Mirror } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord, RecordPage } from "../../core/mirror/site-messages.ts";
@@ -112,20 +114,22 @@ export class RecordFeed {
     records: KeyedRecord[],
   ): Promise<ChangesPage & { readonly next: string }> {
     return this.#run(bucket, async (usual) => {
-      const replicasOf: ChangesPlan["replicasOf"] = (partition) => {
+      // With an R or W of 1 or N, the bucket's own quorums would stop the mirror when one replica fails.
+      const quorums = (partition: number, isComplete: boolean): ReplicaSet => {
         const replicas = usual.replicasOf(partition);
         // A drain reads every replica. An unacknowledged write on one of them would later appear at this site alone.
         if (isDrain) return { ...replicas, r: replicas.n };
-        // With an R or W of 1 or N, the bucket's own quorums would stop the mirror when one replica fails.
         const majority = Math.floor(replicas.n / 2) + 1;
-        return { ...replicas, r: majority, w: majority };
+        const needed = isComplete ? membersNeeded(replicas) - replicas.extra : 0;
+        return { ...replicas, r: Math.max(majority, needed), w: majority };
       };
+      const logPlan = { ...usual, replicasOf: (partition: number) => quorums(partition, false) };
       const plan: ChangesPlan = {
         ...usual,
-        replicasOf,
+        replicasOf: (partition) => quorums(partition, true),
         readPage: ({ snapshot, ...cursor }) =>
           snapshot === undefined
-            ? readLogRecords(cursor, plan, usual.replicasOf, records, this.#modules)
+            ? readLogRecords(cursor, logPlan, plan.replicasOf, records, this.#modules)
             : partitionSnapshotPage({ ...cursor, snapshot }, plan, records, this.#modules),
       };
       const from =

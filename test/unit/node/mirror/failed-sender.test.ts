@@ -66,12 +66,23 @@ test("finishes a first copy with W=1 once a node that was down throughout has re
   await sites.apply("b", { action: "add", direction: "from", peerUrls: sites.urls("a") });
   await sites.until("a", ({ state }) => state === "active");
   sites.a.node(3).kill();
-  const incomplete = await sites.until("b", ({ problem }) =>
-    /only the peer's n3/.test(problem ?? ""),
-  );
+  const incomplete = await sites.until("b", ({ problem }) => /too few/.test(problem ?? ""));
   expect(incomplete.state).toBe("copying");
 
   await sites.a.run(sites.a.node(3).start());
   await sites.until("b", ({ state }) => state === "active");
+  expect(await valuesAt(sites, "b", "key")).toEqual(["1"]);
+});
+
+test("copies a key whose remaining replicas differ while a node of a sender with W=3 is down", async () => {
+  const sites = await TwoSites.open({ a: { bucket: { r: 1, w: 3 } } });
+  const { a } = sites;
+  await sites.mirror();
+  a.node(3).kill();
+  a.cut([a.node(1)], [a.node(2)]);
+  await a.run(a.node(1).put("key", "1", { w: 1 }));
+  a.heal([a.node(1)], [a.node(2)]);
+  await sites.time.advance(10_000);
+
   expect(await valuesAt(sites, "b", "key")).toEqual(["1"]);
 });
