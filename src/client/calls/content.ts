@@ -92,8 +92,9 @@ function jsonText(value: unknown): string {
 
 /** @throws TypeError for a value that would not read back as the same type, such as NaN, a Map or a Date */
 export function strictJsonText(value: unknown): string {
-  if (value === null) throw new TypeError("a value must not be null; use delete() to remove a key");
   const text: string | undefined = JSON.stringify(value, checkedField);
+  if (text === "null")
+    throw new TypeError("a value must not be null; use delete() to remove a key");
   if (text === undefined) throw new TypeError("JSON cannot represent undefined");
   return text;
 }
