@@ -54,7 +54,10 @@ function withoutHidden(text, offered) {
     mentions(offered, name) > 0 || mentions(text, name) > 1 ? statement : "",
   );
   return rest.replaceAll(IMPORT, (statement, list, from) => {
-    const names = list.split(", ").filter((name) => mentions(rest, name) > 1);
+    const names = list
+      .split(", ")
+      .map((name) => name.replace(/^type /, ""))
+      .filter((name) => mentions(rest, name) > 1);
     if (names.length === 0) return "";
     if (from.startsWith(".")) return statement;
     // No public type is built from those of undici, which would require users to install @types/node.
