@@ -151,12 +151,13 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
     );
 
     test.each(["before", "after"])(
-      "a half-close %s the first event ends a stream after that event",
+      "if the client half-closes %s the first server-sent event, it gets that event and the stream ends",
       async (when) => {
         const { client } = await open(transport);
         client.write(get("/v1/changes/default", "Accept: text/event-stream\r\n"));
         if (when === "after") await once(client, "readable");
         client.end();
+        // The event, then the empty chunk that ends the response.
         expect(await readToEnd(client)).toMatch(/^id: c1$[^]*\r\n0\r\n\r\n$/m);
       },
     );
@@ -197,7 +198,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       },
     );
 
-    test("a request that follows a refused body is not served", async () => {
+    test("a request pipelined after an oversized write is not executed", async () => {
       const write = vi.fn<Operations["write"]>();
       const { client, connections } = await open(transport, { write });
       await send(client, PUT + HUGE_LENGTH);

@@ -5,8 +5,9 @@ import { VirtualTime } from "../../src/testing/virtual-clock.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
 import { clockSuite } from "./clock.suite.ts";
 
+// A warning would break the node's JSON log.
 // First in the file, because Node.js emits this warning only once per process.
-test("a negative delay causes no Node.js warning, which would break the JSON log", async () => {
+test("systemClock.after() with a negative delay prints no Node.js warning", async () => {
   const warnings: string[] = [];
   const record = ({ name }: Error): void => void warnings.push(name);
   process.on("warning", record);

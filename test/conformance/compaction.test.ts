@@ -16,7 +16,7 @@ import { addressOf } from "../unit/node/support.ts";
 
 const MiB = 1024 * 1024;
 
-test("the space of data deleted just before a restart is reclaimed after it", async () => {
+test("LevelStorage reclaims the disk space of a key that was deleted just before a restart", async () => {
   const path = temporaryFolder();
   const time = new VirtualTime({ drain });
   const open = (): Promise<LevelStorage> => LevelStorage.open(path, {}, { clock: time.clock() });
@@ -28,6 +28,7 @@ test("the space of data deleted just before a restart is reclaimed after it", as
   await beforeRestart.close();
 
   const afterRestart = await open();
+  // An unrelated write of node metadata.
   await afterRestart.batch([{ key: utf8("midentity"), value: utf8("{}") }], { sync: false });
   expect(afterRestart.stats().tableBytes).toBeGreaterThan(7 * MiB);
   // Long enough for the background compaction to start.
@@ -46,7 +47,7 @@ test.each(["[[1,", "{}", '[null,[1],[1,"2"],[-1,2]]'])(
   },
 );
 
-test("trial compactions that time out still make progress, until one reaches the corrupt table", async () => {
+test("repeated trial compactions find a corrupt LevelDB table, even with a time limit of 0 ms each", async () => {
   const path = temporaryFolder();
   const ranges = 6;
   const db = new Level<string, Uint8Array>(path, { valueEncoding: "buffer" });

@@ -63,7 +63,7 @@ test.skipIf(!needsSmallDisks())(
 );
 
 test.skipIf(!needsSmallDisks())(
-  "if a large log does not fit on the disk as a table, reopening fails and reads continue",
+  "if the disk is too full to flush LevelDB's log, reopen() fails and reads still work",
   async () => {
     using disk = new SmallDisk({ mebibytes: 64 });
     const storage = await LevelStorage.open(disk.data);

@@ -37,6 +37,7 @@ async function createDatabase(
   return path;
 }
 
+/** Reports a miss for each of the 100 absent keys, and waits for any scan that this starts. */
 async function filterAfterMisses(path: string, partitionBytes = 0): Promise<KeyFilter> {
   const db = new Level<Uint8Array, Uint8Array>(path, { keyEncoding: "buffer" });
   await db.open();
@@ -48,16 +49,18 @@ async function filterAfterMisses(path: string, partitionBytes = 0): Promise<KeyF
   return filter;
 }
 
-test("after many misses, absent keys skip LevelDB, and old and new keys are still found", async () => {
+test("after many reads of absent keys, such reads skip LevelDB, and stored keys are still found", async () => {
   const storage = await LevelStorage.open(await createDatabase(STORED_ENTRIES));
   onTestFinished(() => storage.close());
   const lookups = vi.spyOn(Level.prototype, "getMany");
   onTestFinished(() => lookups.mockRestore());
+  // Repeat the read until none of its keys is passed to LevelDB.
   await expect
     .poll(() => storage.getMany(ABSENT_KEYS).then(() => lookups.mock.lastCall?.[0]), {
       timeout: 30_000,
     })
     .toEqual([]);
+  // Now write the second of the absent keys.
   const { key, record } = writeOf(NAMES[301] ?? "", "new");
   await storage.batch([{ key, value: record.bytes }], { sync: false });
 
@@ -73,26 +76,33 @@ test("after many misses, absent keys skip LevelDB, and old and new keys are stil
   ]);
 });
 
-test("100 misses do not build a filter for a 100 MB partition", async () => {
+test("100 reads of absent keys are too few to build the key filter of a 100 MB partition", async () => {
   const filter = await filterAfterMisses(await createDatabase(STORED_ENTRIES), 100e6);
   expect(ABSENT_KEYS.every((key) => filter.mayHave(key))).toBe(true);
 });
 
-test("100 misses build a filter for a 12 MB partition (a node of 3 GB)", async () => {
+test("100 reads of absent keys build the key filter of a 12 MB partition", async () => {
   const filter = await filterAfterMisses(await createDatabase(STORED_ENTRIES), 12e6);
   expect(ABSENT_KEYS.some((key) => filter.mayHave(key))).toBe(false);
 });
 
-// The numbers are the offset of the corrupted byte in the storage key, and its new value.
+// A storage key is 'r', the partition (2 bytes), the bucket and the key. Each case overwrites one byte of it on disk,
+// so that the scan which builds the filter meets a key that is out of order.
+const PARTITION_OFFSET = 1;
+const BUCKET_OFFSET = 3;
+const HIGH_BYTE = 0x7f;
+const LOW_BYTE = 0x01;
+
 test.each([
-  ["record", "after its partition", 1, 0x7f],
-  ["record", "at the end of its partition", 3, 0x7f],
-  ["record", "at the start of its partition", 3, 0x01],
-  ["deletion marker", "after its partition", 1, 0x7f],
-  ["deletion marker", "at the end of its partition", 3, 0x7f],
+  ["record", "after its partition", PARTITION_OFFSET, HIGH_BYTE],
+  ["record", "at the end of its partition", BUCKET_OFFSET, HIGH_BYTE],
+  ["record", "at the start of its partition", BUCKET_OFFSET, LOW_BYTE],
+  ["deletion marker", "after its partition", PARTITION_OFFSET, HIGH_BYTE],
+  ["deletion marker", "at the end of its partition", BUCKET_OFFSET, HIGH_BYTE],
 ])(
-  "if the corrupt key of a %s sorts %s, the filter still admits every intact key",
+  "the key filter hides no intact key if corruption makes the key of a %s sort %s",
   async (kind, _, offset, byte) => {
+    // The corruption falls within entries 100 to 149, which are records or LevelDB deletion markers.
     const writes = STORED_ENTRIES.map(({ key, value }, at) => ({
       key,
       value: kind !== "record" && at >= 100 && at < 150 ? undefined : value,
@@ -109,7 +119,7 @@ test.each([
 );
 
 test.for(["nextv", "close"] as const)(
-  "lookups still go to the storage if the scan's iterator fails in %s()",
+  "the key filter rules out no key if the scan that builds it fails in iterator.%s()",
   async (method) => {
     const db = new Level<Uint8Array, Uint8Array>(temporaryFolder(), { keyEncoding: "buffer" });
     await db.open();

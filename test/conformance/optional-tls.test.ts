@@ -32,7 +32,7 @@ describe.skipIf(!needs("openssl"))(
       return { server, port, ca: certificates.credentials.ca ?? "" };
     }
 
-    test("detects the protocol and echoes bodies intact over both", async () => {
+    test("serves HTTP and HTTPS on one port without corrupting bodies", async () => {
       const { port, ca } = await listen();
       const body = Buffer.alloc(3 * 1024 * 1024, "quorate");
       for (const [protocol, isSecure] of [

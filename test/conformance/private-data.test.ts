@@ -40,18 +40,21 @@ test.each([
   ["that is world-readable becomes private", 0o755, "700"],
   ["with mode 750 keeps its group access", 0o750, "750"],
   ["on a setgid volume keeps group access and loses world access", 0o2775, "2770"],
-])("a database %s, and its parent directory is unchanged", async (_what, mode, expectedMode) => {
-  const data = join(folder, "data");
-  await mkdir(join(data, "db"), { recursive: true });
-  await chmod(join(data, "db"), mode);
-  await chmod(data, 0o755);
-  expect(await openAndClose(data)).toEqual([]);
-  expect(await modeOf(join(data, "db"))).toBe(expectedMode);
-  expect(await modeOf(data)).toBe("755");
-});
+])(
+  "when opened, a database %s, and its parent directory is unchanged",
+  async (_what, mode, expectedMode) => {
+    const data = join(folder, "data");
+    await mkdir(join(data, "db"), { recursive: true });
+    await chmod(join(data, "db"), mode);
+    await chmod(data, 0o755);
+    expect(await openAndClose(data)).toEqual([]);
+    expect(await modeOf(join(data, "db"))).toBe(expectedMode);
+    expect(await modeOf(data)).toBe("755");
+  },
+);
 
 test.skipIf(process.getuid?.() !== 0)(
-  "a world-readable database owned by another user is opened, and the exposure is logged",
+  "a world-readable database of another user still opens, and the node logs that others can read it",
   async () => {
     const data = join(folder, "data");
     await mkdir(join(data, "db"), { recursive: true });

@@ -140,8 +140,9 @@ describe("an intact database", () => {
     expect(await readdir(data)).toEqual(["db"]);
   });
 
-  test("is salvaged once on request, keeping every record but not its identity", async () => {
+  test("is salvaged once if marked for salvage, keeps every record, and then counts as a new data directory", async () => {
     await fillDatabase();
+    // Creates the marker file `salvage`, which the next open acts on.
     await markForSalvage(data);
     const storage = await openStorage();
     expect(await countRecords(storage)).toBe(RECORD_COUNT);
@@ -227,6 +228,7 @@ describe("salvage of corrupt data", () => {
       await mkdir(data);
       await copyFolder(join(before, "db"), join(data, "db"));
       for (const file of await filesMatching(/\.ldb$/)) {
+        // A different position in each round, within the first 80% of the file.
         await flipBits(file, (size) => (size * ((round * 37) % 80)) / 100);
       }
       await markForSalvage(data);
@@ -284,11 +286,12 @@ describe("salvage of corrupt data", () => {
     await storage.close();
   });
 
-  test("drops a record with a flipped bit, and keeps an unconfirmed record as a normal one", async () => {
+  test("drops a record with a flipped bit, and keeps an intact record that was awaiting repair", async () => {
     await fillDatabase();
     const { key, record } = writeOf("doubtful", "v");
     const corrupt = writeOf("rotten", "v");
     const storage = await openStorage();
+    // An unconfirmed record has overwritten a corrupt one, and is not served until it is merged with other replicas.
     const unconfirmed = { key, value: unconfirmedBytes(record) };
     const flipped = Uint8Array.from(corrupt.record.bytes);
     flipped[20] = (flipped[20] ?? 0) ^ 1;
@@ -339,7 +342,7 @@ describe("an interrupted salvage", () => {
     expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
   });
 
-  test("only archives the damaged database if the copy was already complete", async () => {
+  test("is not repeated if its copy was complete, and the damaged database is archived", async () => {
     await fillDatabase();
     await copyFolder(join(data, "db"), join(data, "db.damaged"));
     const storage = await openStorage();
@@ -462,7 +465,7 @@ describe("a database whose corrupt, out-of-order keys make LevelDB abort", () =>
    */
   const RESTART_INTERVAL = 16;
 
-  test("is salvaged in parts at the next start, losing only the corrupt keys", async () => {
+  test("is salvaged file by file at the next start, losing only the corrupt keys", async () => {
     const { length: corrupt } = await fillAndAbort();
     expect(corrupt).toBeGreaterThan(0);
     const storage = await openStorage();
@@ -482,7 +485,7 @@ describe("a database whose corrupt, out-of-order keys make LevelDB abort", () =>
     await (await openStorage()).close();
   });
 
-  test("is salvaged in parts even after an interrupted attempt", async () => {
+  test("is salvaged file by file after an interrupted attempt", async () => {
     const { length: corrupt } = await fillAndAbort();
     await markForSalvage(data, "in parts");
     await rename(join(data, "db"), join(data, "db.damaged"));
@@ -494,7 +497,7 @@ describe("a database whose corrupt, out-of-order keys make LevelDB abort", () =>
     await storage.close();
   });
 
-  test("is salvaged in parts if an ordinary salvage had already begun", async () => {
+  test("is salvaged file by file if an ordinary salvage had already begun", async () => {
     await fillAndAbort();
     await markForSalvage(data);
     await rename(join(data, "db"), join(data, "db.damaged"));
@@ -525,11 +528,13 @@ test("an intact database is opened without a salvage after a kill during compact
   ]);
 });
 
+// LOG is LevelDB's log of the last run, and LOG.old of the run before. A database over 64 MiB gets a trial compaction
+// in a child process only if both runs ended during a compaction. A trial logs one line.
 test.each([
   [["LOG"], 0],
   [["LOG", "LOG.old"], 1],
 ])(
-  "a large database with an unfinished compaction in %j gets %i trial compactions",
+  "if the LevelDB logs %j show an unfinished compaction, opening a large database runs %i trial compactions",
   async (logs, trials) => {
     await fillDatabase();
     const padding = join(data, "db", "padding");
@@ -541,7 +546,8 @@ test.each([
   },
 );
 
-test("salvage keeps the newer version of a key found in two parts, in either order", async () => {
+test("salvage keeps the newer version of a key found in two files, in either order", async () => {
+  // The arguments are key, value, timestamp and write id.
   const [older, newer] = [writeOf("k", "older", 1, "a"), writeOf("k", "newer", 2, "b")];
   for (const order of [
     [older, newer],
@@ -634,7 +640,7 @@ describe("salvage with key-value separation", () => {
     return record?.kind === "record" ? textOf(record) : record?.kind;
   }
 
-  test("restores a value that is in a different part of the database than its metadata", async () => {
+  test("restores a value that is in a different file than its metadata", async () => {
     const [older, olderValue] = await entriesOf(`${LARGE}1`, 1);
     const [metadata, value] = await entriesOf(`${LARGE}2`, 2);
     const orders = [

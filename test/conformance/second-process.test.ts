@@ -49,7 +49,7 @@ describe("two processes with the same node id", () => {
     ]);
   });
 
-  test("a duplicate that connected first is dropped once the configured address responds", async () => {
+  test("a duplicate that connected first is disconnected once the real node starts at the configured address", async () => {
     const { all, member1, member2, second: duplicateMember } = await membersWithDuplicate();
     await using n1 = await openPeer(member1, all, { handler: echo });
     await using duplicate = await openPeer(duplicateMember, all);

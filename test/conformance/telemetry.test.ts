@@ -39,7 +39,7 @@ telemetrySuite("recording", () => {
 });
 
 test.each([new Error("why"), "why"])(
-  "err is logged as an object, whatever was thrown: %o",
+  "the log field `err` is an object with a message when %o is thrown",
   (err) => {
     const file = join(temporaryFolder(), "log");
     systemTelemetry({ level: "info", base: {}, file }).log.error({ err }, "bug");
@@ -64,6 +64,7 @@ describe("the Prometheus scrape output", () => {
       ...METRICS.commitBatch.buckets.map(String),
       "+Inf",
     ]);
+    // The buckets are cumulative, and the observed 3 exceeds only the first two bounds.
     expect(bounds.map(([, , count]) => Number(count))).toEqual([0, 0, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
   });
 

@@ -143,7 +143,7 @@ async function statesOf(storage: Storage, keys: readonly string[]): Promise<read
   );
 }
 
-test("LevelDB: a truncated log never yields a partial separated record", async () => {
+test("LevelDB: after log truncation, a record has both its metadata and its value, or neither", async () => {
   const keys = ["a", "b"];
   const written = await openStorage();
   for (const timeMs of [1, 2]) {
@@ -172,6 +172,7 @@ test("LevelDB: a corrupt value block affects only its own records, and scans con
   const keys = Array.from({ length: 60 }, (_, i) => `k${i}`);
   const written = await openStorage();
   const writes = keys.map((name) => {
+    // 7 is the record's time in ms, which `statesOf` returns if the record is intact.
     const { key, record } = writeOf(name, VALUE, 7);
     return { key, value: record.bytes };
   });
@@ -208,6 +209,7 @@ test.each([
   });
   await storage.batch(writes, SYNC);
   await storage.flush();
+  // The space reserved for compactions shows that the records are on disk.
   expect((await storage.space()).headroomBytes).toBeGreaterThan(4_000_000);
   const removals = writes.map(({ key, value }) => ({
     key,
@@ -215,6 +217,7 @@ test.each([
     replacedBytes: value.length,
   }));
   await storage.batch(removals.slice(1), SYNC);
+  // Long enough for the background compaction to start.
   await time.advance(5_000);
   await expect.poll(() => level.stats().tableBytes, { timeout: 30_000 }).toBe(0);
   expect(await statesOf(storage, ["k0", "k1"])).toEqual([7, undefined]);

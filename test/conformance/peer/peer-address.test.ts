@@ -21,7 +21,7 @@ import {
   until,
 } from "../support/peers.ts";
 
-test("connects to a member once its wrong address is corrected", async () => {
+test("a node connects to a member once the member's wrong address is corrected", async () => {
   const { members, member1, member2 } = await twoMembers();
   await using _listener = await openPeer(member2, members, { handler: echo });
   const wrongMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
@@ -32,7 +32,7 @@ test("connects to a member once its wrong address is corrected", async () => {
   expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
 });
 
-test("connects to a member that left and rejoined at another address", async () => {
+test("a node connects to a member that left and rejoined at another address", async () => {
   const { members, member1, member2 } = await twoMembers();
   await using _listener = await openPeer(member2, members, { handler: echo });
   // The peer list is stale, because `--peers` must not change once the node has data.
@@ -44,7 +44,7 @@ test("connects to a member that left and rejoined at another address", async () 
   expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
 });
 
-test("distinguishes a stopped member from an unresponsive one", async () => {
+test("a node distinguishes a stopped member from an unresponsive one", async () => {
   const { members, member1, member2 } = await twoMembers();
   await using dialler = await openPeer(member1, members, { peerConnectTimeoutMs: 50 });
   const hasEnded = (): boolean | undefined => {
@@ -58,7 +58,7 @@ test("distinguishes a stopped member from an unresponsive one", async () => {
   silent.close();
 });
 
-test("connects to a moved member at the address that it announces", async () => {
+test("a node connects to a member at the new address that the member announces", async () => {
   const { members, member1, member2 } = await twoMembers();
   const staleMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(member1, staleMembers);
@@ -67,7 +67,7 @@ test("connects to a moved member at the address that it announces", async () => 
   expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
 });
 
-test("two members that have moved find each other through a third that has not", async () => {
+test("two members whose addresses have both changed find each other through a third member", async () => {
   const three = parseNodeId("n3");
   const members = await membersOnLoopback([N1, N2, three]);
   const [member1, member2, unmoved] = members;
@@ -91,7 +91,7 @@ test("two members that have moved find each other through a third that has not",
   expect(await sendEcho(second.transport, N1)).toBe(ECHO_TEXT);
 });
 
-test("a connection stays open when the configuration catches up with the member's new address", async () => {
+test("a connection to a member's new address stays open when that address is added to the configuration", async () => {
   const { members, member1, member2 } = await twoMembers();
   const staleMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(member1, staleMembers);
@@ -122,9 +122,10 @@ test("a connection stays open when the configuration replaces a host name with i
   expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(0);
 });
 
-test("logs a connection failure once for each address of a peer", async () => {
+test("a node logs a connection failure once for each address of a peer", async () => {
   const { members, member1 } = await twoMembers();
   const staleMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
+  // n1 knows two addresses of n2, and nothing listens at either.
   await using dialler = await openPeer(member1, staleMembers, { peers: members });
   const failed = (): number => dialler.telemetry.count("peerConnections", N2, "failed");
   await until("each was tried three times", () => failed() >= 6);
@@ -133,7 +134,7 @@ test("logs a connection failure once for each address of a peer", async () => {
 });
 
 test.skipIf(!needs("openssl"))(
-  "with TLS, a moved member is accepted only with a certificate for its new address",
+  "with TLS, a member that changes its address needs a certificate for the new address",
   async () => {
     const [ownCertificates, clientCertificates, movedCertificates] = await issueCertificates(
       "IP:127.0.0.1",

@@ -40,8 +40,8 @@ describe("the peer handshake", () => {
 
   test.each([
     ["the secrets differ", { secret: "guess" }, { secret: "right" }, /secret/],
-    ["only the listener has a secret", {}, { secret: "right" }, /secret/],
-    ["only the dialler has a secret", { secret: "right" }, {}, /secret/],
+    ["only the accepting node has a secret", {}, { secret: "right" }, /secret/],
+    ["only the connecting node has a secret", { secret: "right" }, {}, /secret/],
     ["the clusters differ", blue, green, /this is cluster 'green', not 'blue'/],
   ])("is rejected when %s", async (_name, diallerOptions, listenerOptions, reason) => {
     const { members, member1, member2 } = await twoMembers();
@@ -87,8 +87,9 @@ describe("the peer handshake", () => {
     expect(unreachableReason(dialler.transport, N2)).toMatch(/^refused: epoch 1-/);
   });
 
-  test("rejects an unknown dialler, and reports its newer epoch only if it knows the secret", async () => {
+  test("rejects a non-member, and believes its newer epoch only if it knows the secret", async () => {
     const { members, member1, member2 } = await twoMembers();
+    // `onLaterEpoch` warns a node that its own member list may be out of date. Nodes start at epoch 1.
     let laterEpochCalls = 0;
     const onLaterEpoch = (): void => void (laterEpochCalls += 1);
     await using _listener = await openPeer(member2, [member2], { secret: "right", onLaterEpoch });
@@ -104,16 +105,17 @@ describe("the peer handshake", () => {
     expect(laterEpochCalls).toBe(1);
   });
 
+  // The columns: the case, what the dialler announces about the listener, and the expected calls of `onLaterEpoch`.
   test.each([
     ["only asks this node to join, and ignores its newer epoch", { established: false }, 0],
-    ["counts this node as a member, and reports its newer epoch", { established: true }, 1],
+    ["counts this node as a member, and believes its newer epoch", { established: true }, 1],
     ["runs 0.5.0 and has never met this node, and ignores its newer epoch", {}, 0],
     [
-      "runs 0.5.0 and remembers this node, and reports its newer epoch",
+      "runs 0.5.0 and remembers this node, and believes its newer epoch",
       { remembered: ["c".repeat(16)] },
       1,
     ],
-  ])("rejects a dialler of another cluster that %s", async (_name, fields, expectedCalls) => {
+  ])("rejects a node of another cluster that %s", async (_name, fields, expectedCalls) => {
     const { members, member1, member2 } = await twoMembers();
     let laterEpochCalls = 0;
     await using _listener = await openPeer(member2, [member2], {
@@ -142,7 +144,7 @@ describe("the peer handshake", () => {
     ["other-node", { id: parseNodeId("n9") }],
     ["peer-list", { weight: 2 }],
   ] as const)(
-    "classifies the rejection as '%s' when the listener has %j",
+    "classifies the rejection as '%s' when the accepting node is configured with %j",
     async (kind, differing) => {
       const { members, member1, member2 } = await twoMembers();
       const other = {
@@ -159,7 +161,7 @@ describe("the peer handshake", () => {
     },
   );
 
-  test("is rejected when the dialler is not a member", async () => {
+  test("is rejected when the connecting node is not a member", async () => {
     const { members, member2 } = await twoMembers();
     const [nonMember] = await membersOnLoopback([parseNodeId("n9")]);
     if (nonMember === undefined) throw new Error("expected one member");
@@ -171,10 +173,12 @@ describe("the peer handshake", () => {
     expect(unreachableReason(dialler.transport, N2)).toBe("refused: 'n9' is not a member");
   });
 
-  test("is rejected when the listener left the cluster and was added back without a restart", async () => {
+  test("is rejected by a node that has left the cluster, with advice to restart it with an empty data directory", async () => {
     const { members, member1, member2 } = await twoMembers();
     await using left = await openPeer(member2, members);
+    // `reach` sets the member list. An empty one tells n2 that it has left the cluster.
     left.transport.reach([]);
+    // In n1's newer layout, n2 has been added back, but n2 has not restarted.
     await using dialler = await openPeer(member1, members, { epoch: 2 });
     await until("the handshake is rejected", () =>
       /has left/.test(unreachableReason(dialler.transport, N2)),
@@ -184,7 +188,7 @@ describe("the peer handshake", () => {
     );
   });
 
-  test("is rejected with 403 when the dialler has another protocol version", async () => {
+  test("is rejected with 403 when the connecting node has another protocol version", async () => {
     const { members, member2 } = await twoMembers();
     await using _listener = await openPeer(member2, members);
     using raw = await RawDialler.open(member2.address);
@@ -196,7 +200,7 @@ describe("the peer handshake", () => {
     );
   });
 
-  test("reports the listener's reason when the protocol versions differ", async () => {
+  test("reports the peer's reason for rejecting a different protocol version", async () => {
     const { members, member1 } = await twoMembers();
     await using old = await openFakePeer({ refusal: "protocol version 1 is not 7" });
     await using dialler = await openPeer(member1, withMemberAddress(members, N2, old.address));
@@ -206,7 +210,7 @@ describe("the peer handshake", () => {
     expect(unreachableReason(dialler.transport, N2)).toBe("refused: protocol version 1 is not 7");
   });
 
-  test("fails when the listener cannot prove that it knows the secret", async () => {
+  test("fails when the accepting node cannot prove that it knows the secret", async () => {
     const { members, member1 } = await twoMembers();
     await using impostor = await openFakePeer({ secret: "guess", serve: (s) => s.resume() });
     await using dialler = await openPeer(
@@ -254,7 +258,7 @@ describe("the peer handshake", () => {
     server.close();
   });
 
-  test("times out when the listener accepts the connection but never responds", async () => {
+  test("times out when the peer accepts the connection but never responds", async () => {
     const { members, member1 } = await twoMembers();
     const { createServer } = await import("node:net");
     const sockets: Socket[] = [];
@@ -318,7 +322,7 @@ describe("challenge-response authentication", () => {
     ["with", true],
     ["without", false],
   ])(
-    "rejects a challenge that an earlier upgrade used, %s a new offer",
+    "rejects a proof reused on a second connection, %s a request for a new challenge",
     async (_name, offersAgain) => {
       const { members, member2 } = await twoMembers();
       await using _listener = await openPeer(member2, members, { secret });
@@ -334,7 +338,7 @@ describe("challenge-response authentication", () => {
     },
   );
 
-  test("rejects an upgrade whose headers differ from those that the proof covers", async () => {
+  test("rejects an Upgrade request whose headers were changed after they were signed", async () => {
     const { members, member2 } = await twoMembers();
     await using _listener = await openPeer(member2, members, { secret });
     const headers = helloHeadersFor(N1, N2, members);
@@ -346,7 +350,7 @@ describe("challenge-response authentication", () => {
     expect((await raw.upgrade(tampered, proof)).status).toBe(403);
   });
 
-  test("rejects a listener's proof presented by a dialler", async () => {
+  test("rejects a connecting node whose proof was computed for the accepting side", async () => {
     const { members, member2 } = await twoMembers();
     await using _listener = await openPeer(member2, members, { secret });
     const headers = helloHeadersFor(N1, N2, members);
@@ -358,7 +362,7 @@ describe("challenge-response authentication", () => {
     ).toBe(403);
   });
 
-  test("rejects an upgrade request from a dialler that has not requested a challenge", async () => {
+  test("rejects an Upgrade request from a node that has not requested a challenge", async () => {
     const { members, member2 } = await twoMembers();
     await using _listener = await openPeer(member2, members, { secret });
     const headers = helloHeadersFor(N1, N2, members);
@@ -367,7 +371,7 @@ describe("challenge-response authentication", () => {
     expect((await raw.upgrade(headers, proof)).status).toBe(403);
   });
 
-  test("frames sent along with the upgrade, before the proof was checked, are refused", async () => {
+  test("rejects a connection that sends frames before it is authenticated", async () => {
     const { members, member2 } = await twoMembers();
     let requests = 0;
     await using _listener = await openPeer(member2, members, {

@@ -25,7 +25,7 @@ const nodeInfoFor = (release: string, identity?: string): NodeInfo => ({
   identity,
 });
 
-test("peers exchange release and features in the handshake, and handlers receive the sender's", async () => {
+test("peers learn each other's release and features in the handshake, and pass them to request handlers", async () => {
   const { members, member1, member2 } = await twoMembers();
   const senders: unknown[] = [];
   const handler: RequestHandler = (payload, respond, sender) => {
@@ -118,6 +118,7 @@ test("finalising an upgrade closes open connections to earlier releases", async 
   await untilConnected(old.transport, N2);
   await untilConnected(current.transport, N1);
   finality = { release: "0.6.0", identity: OWN_CLUSTER_IDENTITY };
+  // Setting the member list, as a configuration change does, makes n2 check its peers again.
   current.transport.reach(members);
   await until("n2 refuses n1", () => /is final/.test(unreachableReason(current.transport, N1)));
   await until("n1 is refused", () => /is final/.test(unreachableReason(old.transport, N2)));

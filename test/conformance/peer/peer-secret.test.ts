@@ -85,7 +85,7 @@ test.each<[string, Secret]>([
 );
 
 test.each(["new", "old"])(
-  "connects at the first attempt to a peer that has only the %s secret",
+  "during secret rotation, a node connects at the first attempt to a peer that has only the %s secret",
   async (peerSecret) => {
     const { members, member1, member2 } = await twoMembers();
     await using _listener = await openPeer(member2, members, { secret: peerSecret });
@@ -105,11 +105,12 @@ test("signing switches to the new secret when the last member with the old one l
   await using dialler = await openPeer(member1, members, { secret: "new", previous: ["old"] });
   await untilConnected(dialler.transport, N2);
   expect(dialler.secret.signer).toBe(1);
+  // Removes n2 from the member list.
   dialler.transport.reach([member1]);
   expect(dialler.secret.signer).toBe(0);
 });
 
-test("a node with neither secret is rejected, and the rejection is logged without the secrets", async () => {
+test("a node with neither the old nor the new secret is rejected, and no secret is logged", async () => {
   const { members, member1, member2 } = await twoMembers();
   await using listener = await openPeer(member2, members, { secret: "new", previous: ["old"] });
   await using dialler = await openPeer(member1, members, { secret: "s3cret" });

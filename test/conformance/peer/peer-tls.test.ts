@@ -43,6 +43,7 @@ describe.skipIf(!needs("openssl"))("migrating peer connections to TLS", () => {
       peers.set(member.id, await openPeer(member, members, { ...options, handler: echo }));
     };
     for (const index of [0, 1, 2]) await restart(index, undefined);
+    // Four rolling restarts: TLS optional, TLS required, TLS optional, no TLS.
     for (const tls of ["all", "none", "all", undefined] as const) {
       for (const index of [1, 0, 2]) {
         await restart(index, tls);

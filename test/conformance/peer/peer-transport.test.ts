@@ -63,21 +63,27 @@ describe("a peer port under invalid or excessive input", () => {
     ["HTTP text instead of a frame", Buffer.from("GET / HTTP/1.1\r\nHost: x\r\n\r\n")],
   ];
 
-  test.each(INVALID_FRAMES)("%s closes that connection and no other", async (_name, bytes) => {
-    const three = parseNodeId("n3");
-    const members = await membersOnLoopback([N1, N2, three]);
-    const [member1, member2] = members;
-    if (member1 === undefined || member2 === undefined) throw new Error("expected three members");
-    await using _listener = await openPeer(member2, members, { handler: echo });
-    await using dialler = await openPeer(member1, members);
-    await untilConnected(dialler.transport, N2);
-    using raw = await RawDialler.open(member2.address);
-    expect((await raw.handshake(helloHeadersFor(three, N2, members), undefined)).status).toBe(101);
-    raw.socket.write(bytes);
-    await until("the connection is closed", () => raw.closed);
-    expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
-    expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(0);
-  });
+  test.each(INVALID_FRAMES)(
+    "%s closes only the connection on which it arrived",
+    async (_name, bytes) => {
+      const three = parseNodeId("n3");
+      const members = await membersOnLoopback([N1, N2, three]);
+      const [member1, member2] = members;
+      if (member1 === undefined || member2 === undefined) throw new Error("expected three members");
+      await using _listener = await openPeer(member2, members, { handler: echo });
+      await using dialler = await openPeer(member1, members);
+      await untilConnected(dialler.transport, N2);
+      using raw = await RawDialler.open(member2.address);
+      // `undefined`: this cluster has no secret.
+      expect((await raw.handshake(helloHeadersFor(three, N2, members), undefined)).status).toBe(
+        101,
+      );
+      raw.socket.write(bytes);
+      await until("the connection is closed", () => raw.closed);
+      expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
+      expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(0);
+    },
+  );
 
   test.each(INVALID_FRAMES)(
     "%s in a response fails that connection's requests as connection-lost",
@@ -88,6 +94,7 @@ describe("a peer port under invalid or excessive input", () => {
       });
       await using dialler = await openPeer(member1, withMemberAddress(members, N2, fake.address));
       await untilConnected(dialler.transport, N2);
+      // `sendRequest` returns an array, to which the reply is added when it arrives.
       const replies = sendRequest(dialler.transport, N2, "hello");
       await until("the reply arrives", () => replies.length > 0);
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
@@ -122,6 +129,7 @@ describe("a peer port under invalid or excessive input", () => {
       return raw.received.length > 0;
     });
     expect(at).toBeLessThan(long.length);
+    // A frame's correlation id is at byte 8. A keepalive has an id that no request uses.
     expect(raw.received.readUInt32BE(8)).toBe(NOT_IN_FLIGHT);
     raw.socket.write(long.subarray(at));
     await until("the reply arrives", () => raw.received.length >= long.length);
@@ -201,7 +209,7 @@ describe("a peer port under invalid or excessive input", () => {
     ["unterminated headers", `GET /peer HTTP/1.1\r\n${"x-filler: 1234567890\r\n".repeat(1_000)}`],
   ];
 
-  describe.each(INVALID_REQUESTS)("%s", (_name, bytes) => {
+  describe.each(INVALID_REQUESTS)("after a client sends %s", (_name, bytes) => {
     test.each(["keeps its end open", "closes its end", "resets the connection"])(
       "the node keeps serving and can shut down if the client then %s",
       async (then) => {
@@ -233,8 +241,8 @@ describe("a peer port under invalid or excessive input", () => {
   });
 });
 
-describe("connections", () => {
-  test("a silent peer loses its connection after peerSilenceMs: open requests become unknown", async () => {
+describe("peer connections", () => {
+  test("if a peer does not respond for peerSilenceMs, its connection is closed and pending requests have an unknown outcome", async () => {
     const { members, member1 } = await twoMembers();
     await using silentPeer = await openFakePeer({ serve: (socket) => socket.resume() });
     await using dialler = await openPeer(
@@ -305,6 +313,7 @@ describe("connections", () => {
     await until("every request has a reply", () => asked.every((replies) => replies.length > 0));
     const { port } = member2.address;
     const counts = [...writes.byLocalPort].toSorted(([a], [b]) => +(a === port) - +(b === port));
+    // [local port, writes] of the requesting socket, then of the responding one.
     expect(counts).toEqual([
       [expect.any(Number), 1],
       [port, 1],
@@ -329,7 +338,7 @@ describe("connections", () => {
     expect(dialler.transport.peerState(N2).kind).toBe("connected");
   });
 
-  test("a small request overtakes queued large ones, which fail as not-sent on disconnect", async () => {
+  test("a small request is sent ahead of queued large requests", async () => {
     const { members, member1 } = await twoMembers();
     await using slow = await openFakePeer({ serve: (socket) => socket.pause() });
     await using dialler = await openPeer(member1, withMemberAddress(members, N2, slow.address), {
@@ -356,7 +365,7 @@ describe("connections", () => {
     expect([kinds[0], kinds.at(-1)]).toEqual(["unknown", "not-sent"]);
   });
 
-  test("on a reset connection, the first large request is unknown and the rest are not-sent", async () => {
+  test("after a connection reset, the request being written has an unknown outcome, and queued ones fail as not-sent", async () => {
     const { members, member1 } = await twoMembers();
     await using dying = await openFakePeer({ serve: (socket) => socket.resume() });
     await using dialler = await openPeer(member1, withMemberAddress(members, N2, dying.address));
@@ -370,7 +379,7 @@ describe("connections", () => {
     expect(kinds).toEqual(["unknown", "not-sent", "not-sent"]);
   });
 
-  test("stops producing responses for a peer that does not read them", async () => {
+  test("a node stops producing responses for a peer that does not read them", async () => {
     const { members, member2 } = await twoMembers();
     const answer = new Uint8Array(VALUE_BYTES_MAX);
     let responseCount = 0;
@@ -431,7 +440,7 @@ describe("connections", () => {
     expect(second.received).toEqual(frame(9, utf8("hello")));
   });
 
-  test("reassembles frames that arrive byte by byte", async () => {
+  test("a node reassembles frames that arrive byte by byte", async () => {
     const { members, member2 } = await twoMembers();
     await using _listener = await openPeer(member2, members, { handler: echo });
     using raw = await RawDialler.open(member2.address);
@@ -444,7 +453,7 @@ describe("connections", () => {
     expect(raw.received).toEqual(sent);
   });
 
-  test("an inbound connection triggers an immediate reconnect, skipping the backoff", async () => {
+  test("when an unreachable peer connects, the node connects back without waiting for its backoff", async () => {
     const { members, member1, member2 } = await twoMembers();
     await using early = await openPeer(member1, members, { peerReconnectDelayMs: 60_000 });
     await until("the dial has failed", () =>
