@@ -67,21 +67,21 @@ async function expectSameResults(
   }
 }
 
-test("coalesced calls return what single requests return, in every mode", async () => {
+test("auto-batched client calls return the same results as unbatched ones, in every bucket mode", async () => {
   await expectSameResults(undefined, ["siblings", "strong"]);
 });
 
 // bbc5f6d is release 0.1.0.
 for (const commit of [PREVIOUS_COMMIT, RELEASE_0_5_0, "bbc5f6d"]) {
   test.runIf(needsCommit(commit))(
-    `coalesced calls return what single requests return on a node built from the release commit ${commit}`,
+    `auto-batched client calls return the same results as unbatched ones on the earlier release ${commit}`,
     async () => {
       await expectSameResults(kvOfCommit(commit), ["siblings", "strong"]);
     },
   );
 }
 
-test("a node killed under 256 coalescing writers fails no call and loses no acknowledged write", async () => {
+test("with 256 auto-batched writers, no call fails and no acknowledged write is lost when a node is killed", async () => {
   await using cluster = await startCluster({ nodes: 3 });
   await using client = new KvClient({ endpoints: cluster.urls, ...LONG_TIMEOUT, attemptsMax: 10 });
   const acknowledged: string[] = [];

@@ -40,7 +40,7 @@ async function runConversionScript(content: string): Promise<readonly string[]> 
 describe.skipIf(!needsConda("redis-server"))(
   "the conversion script that kv import prints for a Redis file",
   () => {
-    test("keeps every byte of keys and values, and TTLs", async () => {
+    test("preserves binary keys, binary values and TTLs", async () => {
       const texts = STRINGS.map((bytes) => bytes.toString("latin1"));
       const lines = await runConversionScript(
         texts.map((text) => aofCommand("SET", text, text)).join("") +

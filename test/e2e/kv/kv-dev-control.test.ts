@@ -54,10 +54,11 @@ function expectResponds(node: string): Promise<true> {
   return waitFor(`a response from ${node}`, async () => (await responds(node)) || undefined);
 }
 
-test("kill terminates a node immediately, and start restarts it with its data", async () => {
+test("the console's kill action ends a node immediately, and its start action restarts the node with its data", async () => {
   const pid = await dev.pidOf("n3");
   await kv(["put", "kept", "v", "-e", dev.url(0)]);
   expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
+  // `commandOf` returns a process's command line, or undefined if it has exited.
   expect(commandOf(pid)).toBeUndefined();
   await dev.kv.waitForOutput(
     /n3 was killed in the console\n {2}start it again there, or .*n3\.json/,
@@ -94,7 +95,7 @@ test("/v1/nodes reports whether each node's process is running, paused or ended"
   ]);
 });
 
-test("a node paused through one node can be resumed through another, but not started", async () => {
+test("the console can resume a paused node, but refuses to start it", async () => {
   const pid = await dev.pidOf("n2");
   expect(await control("n1", "pause", "n2")).toEqual(NO_CONTENT);
   expect(await responds("n2")).toBe(false);
@@ -107,7 +108,7 @@ test("a node paused through one node can be resumed through another, but not sta
   expect(await dev.pidOf("n2")).toBe(pid);
 });
 
-test("resume also works on a node that was paused with SIGSTOP from a terminal", async () => {
+test("the console can resume a node that was paused with SIGSTOP from a terminal", async () => {
   process.kill(await dev.pidOf("n2"), "SIGSTOP");
   expect(await control("n1", "resume", "n2")).toEqual(NO_CONTENT);
   await expectResponds("n2");
@@ -136,7 +137,7 @@ test("the last running node cannot be killed or paused, because no console would
   }
 });
 
-test("Ctrl-C stops a paused node gracefully", async () => {
+test("Ctrl-C in kv dev stops a paused node gracefully", async () => {
   const pid = await dev.pidOf("n2");
   expect(await control("n1", "pause", "n2")).toEqual(NO_CONTENT);
   dev.kv.child.kill("SIGINT");
@@ -167,7 +168,7 @@ test("a node started from a terminal cannot be controlled from the console, and 
   expect(await control("n1", "start", "n3")).toEqual(NO_CONTENT);
 });
 
-test("a failed start reports the node's exit code and error", async () => {
+test("if a node fails to start, the console gets its exit code and error", async () => {
   expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);
   const config = join(dev.home, "data", "n3.json");
   const original = await readFile(config, "utf8");
@@ -181,7 +182,7 @@ test("a failed start reports the node's exit code and error", async () => {
   expect(await control("n1", "start", "n3")).toEqual(NO_CONTENT);
 });
 
-test("a cross-origin request is rejected and has no effect", async () => {
+test("a cross-origin request to kill a node is rejected and has no effect", async () => {
   const pid = await dev.pidOf("n3");
   const origin = "http://elsewhere.example";
   for (const headers of [{ origin }, { origin, "sec-fetch-site": "cross-site" }]) {
@@ -194,7 +195,7 @@ test("a cross-origin request is rejected and has no effect", async () => {
   expect(commandOf(pid)).toBeDefined();
 });
 
-test("a request fails while kv dev is suspended, and is not executed after it resumes", async () => {
+test("a request to kill a node fails while kv dev is suspended, and is not executed later", async () => {
   const pid = await dev.pidOf("n3");
   dev.kv.child.kill("SIGSTOP");
   const refused = await control("n1", "kill", "n3");

@@ -40,6 +40,7 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
     const secret = await readFile(join(dev.home, "data", "secret"), "utf8");
     expect(dev.kv.stdout + dev.kv.stderr).not.toContain(secret);
     for (const id of DEV_IDS) {
+      // `commandOf` returns a process's command line, or undefined if it has exited.
       expect(commandOf(await dev.pidOf(id))).not.toContain(secret);
       expect(await readFile(join(dev.home, "data", `${id}.log`), "utf8")).not.toContain(secret);
     }
@@ -76,6 +77,7 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
   });
 
   test("Ctrl-C kills a node that hangs while it stops", async () => {
+    // An unfinished request keeps n3 draining, so that the test can freeze it during its shutdown.
     const client = await KeepAliveConnection.open(dev.port + 2);
     await client.startUnfinishedRequest();
     dev.kv.child.kill("SIGINT");

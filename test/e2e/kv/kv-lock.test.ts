@@ -64,7 +64,7 @@ describe("kv lock", () => {
     expect(next?.token).toBeGreaterThan(Number(/^in (\d+)\n$/.exec(result.stdout.toString())?.[1]));
   });
 
-  test("waits for the holder, or exits with 4 after --wait or with --no-wait", async () => {
+  test("waits for a held lock, but exits with 4 if --wait expires or --no-wait is set", async () => {
     const held = await client.lock("b", { bucket, value: "me", ttlSeconds: 60 });
     const waiter = lock("b", "echo ran");
     await waiter.waitForOutput(/'b' is held by 'me'; waiting/);
@@ -95,8 +95,10 @@ describe("kv lock", () => {
     expect((await client.get("c", { bucket })).kind).toBe("absent");
   });
 
-  test("holds the lock while a script's worker cleans up after one SIGTERM", async () => {
+  test("after SIGTERM, holds the lock until the command's child process has exited too", async () => {
     const stdin = new PassThrough();
+    // SIGTERM ends the outer shell at once. Its child, the worker, stays until it has read a line from stdin.
+    // `; true` keeps the outer shell from replacing itself with the worker.
     const worker = `trap "echo term; head -n 1; exit" TERM; echo ready; while :; do sleep 0.05; done`;
     const run = start(["lock", "h", "--", "sh", "-c", `sh -c '${worker}'; true`], { stdin });
     await run.waitForOutput(/ready/);
@@ -104,10 +106,12 @@ describe("kv lock", () => {
     await run.waitForOutput(/waiting for the command's children/);
     expect(await client.tryLock("h", { bucket })).toBeUndefined();
     stdin.end("finished\n");
+    // 143 = 128 + SIGTERM, from the outer shell.
     expect([(await run.ended).exitCode, run.stdout]).toEqual([143, "ready\nterm\nfinished\n"]);
   });
 
-  test("sends SIGTERM to a background job that ignores SIGINT, and kills it at the next interrupt", async () => {
+  test("sends SIGTERM to the command's background job after one SIGINT, and kills the job after a second", async () => {
+    // A shell's background job ignores SIGINT. This one also survives SIGTERM.
     const job = 'trap "echo term" TERM; echo "child $$"; while :; do sleep 0.05; done';
     const run = lock("i", `sh -c '${job}' & wait`, "--ttl", "6");
     const child = await childPidOf(run);
@@ -153,6 +157,7 @@ describe("kv lock", () => {
       const stdin = new PassThrough();
       const script = `echo asking; read word </dev/tty; echo "got $word"; trap "" HUP; ${IGNORES_SIGTERM}`;
       const line = `exec "${KV_PATH}" lock f --ttl 6 -- sh -c '${script}'`;
+      // script(1) runs the line in a pseudo-terminal.
       const run = start(["-qec", line, "/dev/null"], { command: "script", stdin });
       await run.waitForOutput(/asking/);
       stdin.write("typed\n");
@@ -170,16 +175,19 @@ describe("kv lock", () => {
     [["lock", "g", "-b", "new"], 3, "kv bucket create new --mode strong"],
     [["elect", "g", "--listen", "-b", "default"], 4, "kv bucket create locks --mode strong"],
     [["discover", "g", "-b", "quiet"], 4, "kv bucket set quiet --changes on"],
-  ] as const)("%j exits with %i, and leaves the lock free", async ([argv, exitCode, text]) => {
-    expect(await start(argv).ended).toMatchObject({
-      exitCode,
-      stderr: expect.stringContaining(text),
-    });
-    expect((await client.get("g", { bucket })).kind).toBe("absent");
-  });
+  ] as const)(
+    "with the arguments %j, exits with %i and leaves the lock free",
+    async ([argv, exitCode, text]) => {
+      expect(await start(argv).ended).toMatchObject({
+        exitCode,
+        stderr: expect.stringContaining(text),
+      });
+      expect((await client.get("g", { bucket })).kind).toBe("absent");
+    },
+  );
 });
 
-test("a delayed acquire request cannot take the lock after its lock() call was aborted and cleaned up", async () => {
+test("an acquire request that arrives after its lock() call was aborted does not take the lock", async () => {
   const ids = ["delayed"];
   const mintWriteId = (): string => ids.pop() ?? crypto.randomUUID();
   const aborted = new KvClient({ endpoints: cluster.urls }, { mintWriteId });
@@ -188,12 +196,13 @@ test("a delayed acquire request cannot take the lock after its lock() call was a
   abort.abort("enough");
   await expect(locking).rejects.toBe("enough");
   await aborted.close();
+  // Imitates the delayed acquire request by sending its write id.
   const late = client.put("k", "", { bucket, ifAbsent: true, ttlSeconds: 10, writeId: "delayed" });
   await expect(late).rejects.toMatchObject({ code: "write-id-reused" });
   expect((await client.get("k", { bucket })).kind).toBe("absent");
 });
 
-test("kv elect: the second candidate leads once the first is interrupted, and a listener sees both", async () => {
+test("kv elect: the second candidate leads once the first is interrupted, and --listen reports each leader", async () => {
   const listener = start(["elect", "leader", "--listen", "-o", "jsonl"]);
   await listener.waitForOutput(/"leader":null/);
   const first = start(["elect", "leader", "one"]);
@@ -208,7 +217,7 @@ test("kv elect: the second candidate leads once the first is interrupted, and a 
   expect(ended.map(({ exitCode }) => exitCode)).toEqual([0, 0, 130]);
 });
 
-test("kv discover: an instance appears, comes back after its key is deleted, and expires after it is killed", async () => {
+test("kv register keeps an instance discoverable until it is killed, and recreates its key if that is deleted", async () => {
   const lists = client.discover("api", { bucket });
   const next = async () => (await lists.next()).value.map((one) => `${one.name}=${one.text()}`);
   expect(await next()).toEqual([]);

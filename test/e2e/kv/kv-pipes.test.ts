@@ -23,7 +23,7 @@ async function pipeline(line: string, url: string) {
   return { stdout: stdout.toString(), stderr };
 }
 
-describe("when the reader closes the pipe", () => {
+describe("when kv's output pipe is closed early", () => {
   test("kv export of 20,000 rows stops early and exits silently with 0", async () => {
     await using node = await FakeNode.open(() => found("x".repeat(1_000)));
     const result = await pipeline("kv export - --keys rows.jsonl | head -1", node.url);
@@ -49,7 +49,7 @@ describe("when the reader closes the pipe", () => {
   test.for([
     [["put", "k", "v"], 0],
     [["get", "nothing"], 3],
-  ] as const)("%j still exits with %i if only stderr is closed", async ([argv, code]) => {
+  ] as const)("kv %j still exits with %i if only stderr is closed", async ([argv, code]) => {
     await using node = await FakeNode.open(storesValues());
     const run = new Subprocess(argv, { env: { KV_ENDPOINTS: node.url } });
     run.child.stderr.destroy();

@@ -39,6 +39,7 @@ describe("kv serve", () => {
     await using cluster = await startCluster({ nodes: 1 });
     const [n1] = Object.values(cluster.nodes);
     const client = await KeepAliveConnection.open(Number(new URL(n1?.url ?? "").port));
+    // Keeps the drain from finishing.
     await client.startUnfinishedRequest();
     n1?.signal("SIGTERM");
     await waitFor("the drain", () => n1?.log().includes("draining") || undefined);
@@ -130,6 +131,7 @@ describe("kv serve", () => {
     );
     supervisor.kill("SIGKILL");
     try {
+      // `commandOf` returns undefined once the process has exited.
       await waitFor("the node's end", () => (commandOf(pid) === undefined ? true : undefined));
       expect(commandOf(pid)).toBeUndefined();
     } finally {
@@ -137,7 +139,7 @@ describe("kv serve", () => {
     }
   });
 
-  test("a node killed while a child process checks its database does not leave the database locked", async () => {
+  test("starts again after it was killed while its child process held the database lock", async () => {
     const [port, peerPort] = await freePorts(2);
     const argv = ["serve", "--id", "n1", "--listen", `127.0.0.1:${port}`, "--data", folder];
     argv.push("--peer-listen", `127.0.0.1:${peerPort}`, "--peers", `n1=127.0.0.1:${peerPort}`);

@@ -32,7 +32,7 @@ test("kv watch exits as soon as its pipe is closed, without waiting for the next
   expect(stderr).toBe("");
 });
 
-test("SIGHUP does not end a command without a terminal, as under nohup; SIGTERM still does", async () => {
+test("without a terminal, kv watch ignores SIGHUP but exits on SIGTERM", async () => {
   await using node = await nodeThatRespondsOnce("ready");
   const run = new Subprocess(["watch", "job"], { env: { KV_ENDPOINTS: node.url } });
   await run.waitForOutput(/ready/);

@@ -16,7 +16,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 const IDS = ["n1", "n2", "n3"];
 
 describe("kv test matrix on a temporary cluster", () => {
-  test("matches the prediction for all 9 R/W combinations, fails on a build with a quorum bug, and leaves no files", async () => {
+  test("confirms quorum theory for all 9 R/W combinations, and fails on a build with a quorum bug", async () => {
     const TMPDIR = temporaryFolder();
     const run = new Subprocess(["test", "matrix", "-o", "json"], { env: { TMPDIR } });
     // At the same time, because both mostly wait for a lease to expire.
@@ -96,10 +96,12 @@ describe("on a running cluster without background repair (N=3)", () => {
     await retryUntilSuccess("put", "user/bob", "new");
     await cluster.node("n2").kill();
     await retryUntilSuccess("put", "user/joe", "new", "-w", "1");
+    // Exit code 5: too few replicas are available.
     expect((await run("test", "quorum")).exitCode).toBe(5);
     expect((await run("test", "quorum", "user/joe", "--r", "1", "--w", "1")).exitCode).toBe(9);
     await cluster.recoverNodes();
     await retryUntilSuccess("test", "quorum");
+    // The second pass shows that the first has repaired nothing.
     for (let pass = 0; pass < 2; pass++) {
       const { exitCode, text } = await run("test", "quorum", "--prefix", "user/");
       const differences = text.match(/^'.*/gm) ?? [];

@@ -1,4 +1,5 @@
 // How `kv test run` exits. The store is an in-memory driver, and a fault is active while the file `fault` exists.
+// The file `namespace` stands for the test data. In JSON, the verdict is "true" (passed), "false" or "unknown".
 // Exit codes of kv: 2 = usage error, 9 = check failed, 130 = interrupted.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -55,7 +56,7 @@ function workspace(commands: object = {}) {
   };
 }
 
-test("a run of 1 s injects a fault, and passes although nobody reads its output", async () => {
+test("kv test run injects a fault and passes when its stdout and stderr are closed", async () => {
   const { cwd, remainingFiles, results } = workspace();
   const run = new Subprocess(SHORT_RUN, { cwd });
   run.child.stdout.destroy();
@@ -65,7 +66,7 @@ test("a run of 1 s injects a fault, and passes although nobody reads its output"
   expect(remainingFiles()).toEqual([]);
 });
 
-test("the verdict is UNDECIDED if a kill has no visible effect, in kv test report too", async () => {
+test("kv test run and kv test report say UNDECIDED if killing a node had no visible effect", async () => {
   const { cwd, folder } = workspace();
   const run = await kv([...SHORT_RUN, "--time", "3", "--driver-option", "bug=survives"], { cwd });
   for (const { exitCode, stdout } of [run, await kv(["test", "report", folder()], { cwd })]) {
@@ -74,7 +75,7 @@ test("the verdict is UNDECIDED if a kill has no visible effect, in kv test repor
   }
 });
 
-test("warns when there is no nemesis, and names what to remove after a failed cleanup", async () => {
+test("kv test run warns if it injects no faults, and names the test data that it failed to remove", async () => {
   const { cwd } = workspace();
   const { exitCode, stderr } = await kv([...RUN, "--time", "1", "--driver-option", "bug=keeps"], {
     cwd,
@@ -83,7 +84,7 @@ test("warns when there is no nemesis, and names what to remove after a failed cl
   expect(stderr).toMatch(/no faults will be injected[^]*not removed \(read-only\).*kv-test-\w+/);
 });
 
-test("a run that loses writes exits with 9, and reports the failure in JSON and JUnit XML", async () => {
+test("if the store loses writes, kv test run exits with 9 and reports the failure in JSON and JUnit XML", async () => {
   const { cwd } = workspace();
   const flags = ["--workload", "set", "--driver-option", "bug=loses", "--junit", "ci/junit.xml"];
   writeFileSync(join(cwd, "fault"), "");
@@ -92,7 +93,7 @@ test("a run that loses writes exits with 9, and reports the failure in JSON and 
   expect(readFileSync(join(cwd, "ci/junit.xml"), "utf8")).toContain("<failure");
 });
 
-test("SIGTERM heals the fault, writes the report and removes the test data", async () => {
+test("on SIGTERM, kv test run heals the injected fault, writes the report and removes the test data", async () => {
   const { cwd, waitForFile, remainingFiles, results } = workspace();
   const run = new Subprocess(LONG_RUN, { cwd });
   await waitForFile("fault");
@@ -112,7 +113,7 @@ os.close(terminal)
 os.waitpid(pid, 0)`;
 
 test.skipIf(!needs("python3"))(
-  "closing the terminal heals the fault, writes the report and removes the test data",
+  "when its terminal closes, kv test run heals the injected fault, writes the report and removes the test data",
   async () => {
     const { cwd, remainingFiles, results } = workspace();
     await kv(["-c", HANG_UP, KV_PATH, ...LONG_RUN], { cwd, command: "python3" });
@@ -121,7 +122,7 @@ test.skipIf(!needs("python3"))(
   },
 );
 
-test("repeated Ctrl-C to the whole process group does not interrupt the heal command", async () => {
+test("repeated Ctrl-C does not interrupt kv test run while it heals an injected fault", async () => {
   const start = "mkdir healing && until [ -e proceed ]; do sleep 0.05; done && rm fault";
   const { cwd, waitForFile, remainingFiles, results } = workspace({ start });
   const child = spawn(KV_PATH, LONG_RUN, {
@@ -147,7 +148,7 @@ test("repeated Ctrl-C to the whole process group does not interrupt the heal com
   expect(remainingFiles()).toEqual([]);
 });
 
-test("a failed fault command ends the run as UNDECIDED, and the fault is healed", async () => {
+test("if the command that injects a fault fails, kv test run heals the fault and says UNDECIDED", async () => {
   const { cwd, remainingFiles } = workspace({
     kill: "touch fault; echo no such host >&2; exit 255",
   });
@@ -159,7 +160,7 @@ test("a failed fault command ends the run as UNDECIDED, and the fault is healed"
   expect(remainingFiles()).toEqual([]);
 });
 
-test("a heal command that fails exits with 1, and names the command to try again", async () => {
+test("if a fault cannot be healed, kv test run exits with 1 and suggests kv test heal", async () => {
   const { cwd, results } = workspace({ start: "echo denied >&2; false" });
   const { exitCode, stderr } = await kv(SHORT_RUN, { cwd });
   expect(exitCode).toBe(1);
@@ -173,7 +174,7 @@ test.for([
   ["throws", 9, []],
   ["exits", 7, ["namespace"]],
 ] as const)(
-  "the fault is healed even if the driver %s during the run",
+  "kv test run heals the injected fault if the store's driver %s",
   async ([bug, exitCode, left]) => {
     const { cwd, remainingFiles } = workspace();
     const ended = await kv([...LONG_RUN, "--driver-option", `bug=${bug}`], { cwd });
@@ -181,7 +182,7 @@ test.for([
   },
 );
 
-test("after SIGKILL, kv test report lists the remaining fault, and kv test heal removes it", async () => {
+test("after kv test run is killed, kv test report lists the unhealed fault, and kv test heal removes it", async () => {
   const { cwd, folder, remainingFiles, results } = workspace();
   const run = new Subprocess(LONG_RUN, { cwd });
   await run.waitForOutput(/kill a/);
@@ -204,9 +205,12 @@ test.for([
   [["--r", "1"], "apply only to the driver quorate"],
   [["--driver-option", "x=1"], "has no option x; it takes:\n  bug: what goes wrong"],
   [["--workload", "lock"], "acquire"],
-] as const)("%j exits with 2, and leaves no fault or test data", async ([flags, message]) => {
-  const { cwd, remainingFiles } = workspace();
-  const { exitCode, stderr } = await kv([...SHORT_RUN, ...flags], { cwd });
-  expect([exitCode, remainingFiles()]).toEqual([2, []]);
-  expect(stderr).toContain(message);
-});
+] as const)(
+  "kv test run rejects %j with exit code 2, and leaves no fault or test data",
+  async ([flags, message]) => {
+    const { cwd, remainingFiles } = workspace();
+    const { exitCode, stderr } = await kv([...SHORT_RUN, ...flags], { cwd });
+    expect([exitCode, remainingFiles()]).toEqual([2, []]);
+    expect(stderr).toContain(message);
+  },
+);

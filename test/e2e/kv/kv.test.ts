@@ -98,13 +98,14 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
     ]);
     const repaired = await kv(["key", "repair", "away", "-e", cluster.node("n1").url]);
     expect(repaired.exitCode).toBe(0);
+    // Letters label versions: n3 had B before the repair, and has A after it.
     expect(repaired.stdout.toString()).toMatch(/^n3 +B +A +equal, repaired$/m);
     expect(relations(await inspect())).toEqual({ n1: "equal", n2: "equal", n3: "equal" });
     const localRead = await kv(["get", "away", "-r", "1", "-e", cluster.node("n3").url]);
     expect(localRead.stdout.toString()).toBe("new");
   });
 
-  test(`${ROWS} rows are imported although a node is killed, and an export reproduces the file`, async () => {
+  test(`kv import loads all ${ROWS} rows while a node is killed, and kv export reproduces the file`, async () => {
     const file = join(folder, "rows.jsonl");
     const rows = Array.from(
       { length: ROWS },

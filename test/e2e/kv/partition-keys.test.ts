@@ -66,7 +66,7 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
     expect(await top).toMatch(new RegExp(`HOT PARTITION KEY\\n.* ${bucket}/user/42$`));
   });
 
-  test("a restore uses the backup's partitionSegments, or that of the target bucket if it exists", async () => {
+  test("a restore keeps an existing bucket's partitionSegments, and gives a new bucket the value from the backup", async () => {
     const folder = temporaryFolder();
     await run(`backup create ${folder}/full.backup.gz`);
     await client.delete("user/42/a", { bucket });
@@ -78,6 +78,7 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
       expect(await client.admin.bucket(name)).toMatchObject({ partitionSegments });
       expect(await run(`ls -b ${name} ${prefix}`)).toBe(ITEMS.slice(1).join("\n"));
       const keys = await run(`ls -b ${name} -o jsonl`);
+      // The four remaining items, and user/420/a.
       expect((await run("export - --keys -", keys)).split("\n")).toHaveLength(5);
     }
   });

@@ -28,6 +28,7 @@ describe("kv status", () => {
       (await kv(argv, { env })).stdout.toString();
     await stdoutOf("bucket", "create", "sized", "--w", "3", "--ttl-seconds", "36000");
     await stdoutOf("put", "k", "12345", "-b", "sized", "--content-type", "text/csv");
+    // One key of 6 bytes: 1 for its name and 5 for its value.
     await waitForStatus(cluster.urls, /^sized +1 +6 B +0$/m);
     expect(await stdoutOf("bucket", "ls")).toMatch(/^sized .* 1 +6 B$/m);
     expect(await stdoutOf("bucket", "show", "sized")).toMatch(/^1 +6 B +0$/m);
@@ -36,7 +37,7 @@ describe("kv status", () => {
     expect(await stdoutOf("status")).not.toContain("sized");
   });
 
-  test("the availability that it reports matches what clients observe (N=3, one and two nodes killed, three buckets)", async () => {
+  test("reports the same read and write availability that clients observe, with one and two of three nodes down", async () => {
     const all = cluster.urls.join(",");
     const env = { KV_ENDPOINTS: all, KV_TIMEOUT: "2000" };
     await kv(["bucket", "create", "read-all", "--r", "3", "--w", "1"], { env });
