@@ -60,7 +60,7 @@ describe.skipIf(!needs("openssl"))(
     const nodesOf = async (id: string, token: string): Promise<Nodes> =>
       (await (await get(id, "/v1/nodes", token)).json()) as Nodes;
 
-    test("a reader of one bucket sees the size of that bucket only, also in the metrics", async () => {
+    test("a user who may read one bucket sees only that bucket's size in /v1/usage and /metrics", async () => {
       const usageOf = async (token: string): Promise<ClusterUsage> =>
         (await (await get("n1", "/v1/usage", token)).json()) as ClusterUsage;
       const metricsOf = async (token: string): Promise<readonly string[] | null> =>
@@ -84,7 +84,7 @@ describe.skipIf(!needs("openssl"))(
       expect(await metricsOf(readerToken)).toEqual(['kv_bucket_keys{bucket="carts"} 0']);
     });
 
-    test("the pages need no token, but their data does", async () => {
+    test("the pages load without a token, but /v1/nodes requires one", async () => {
       expect((await get("n1", "/")).status).toBe(200);
       expect((await get("n1", "/playground/")).status).toBe(200);
       expect((await get("n1", "/v1/nodes")).status).toBe(401);
@@ -125,7 +125,7 @@ describe.skipIf(!needs("openssl"))(
     });
 
     test.skipIf(!needs("chromium"))(
-      "a reader logs in, and sees the user name, the permitted buckets and no write buttons",
+      "after login, a read-only user sees their name, their buckets and no write buttons",
       async () => {
         const browser = await openBrowser();
         try {

@@ -54,7 +54,7 @@ describe("counters and TTLs on three nodes", () => {
     expect((await client.get("calls", { bucket })).text()).toBe("4");
   });
 
-  test("a retry whose write id has left the window of 1,024 fails with increment-unknown, and is not counted again", async () => {
+  test("an increment retried after more than 1,024 later ones fails with increment-unknown, and is not counted twice", async () => {
     await using owner = new KvClient({
       endpoints: cluster.urls,
       timeoutMs: TIMEOUT_MS,
@@ -79,7 +79,7 @@ describe("counters and TTLs on three nodes", () => {
     ]);
   });
 
-  test("a refund keeps the counter's expiry, and does not recreate an expired counter", async () => {
+  test("refund() decrements a counter without changing its expiry, and does not recreate an expired counter", async () => {
     const { expiresAt } = await client.increment("quota", { bucket, by: 3, ttlSeconds: 600 });
     expect(await client.refund("quota", { bucket, by: 2 })).toMatchObject({ value: 1, expiresAt });
     await client.touch("quota", { bucket, ttlSeconds: 1 });
@@ -146,7 +146,7 @@ describe("counters and TTLs on three nodes", () => {
 });
 
 describeEachProxy("increments without write ids through the proxy", (program) => {
-  test("each increment is applied once although the key's proposer is killed", async () => {
+  test("no increment is lost or applied twice when the key's Paxos proposer is killed", async () => {
     const key = `hits-${program.program}`;
     const [a = "", b = "", c = ""] = cluster.urls.map((url) => new URL(url).host);
     const proxy = await startProxy(program, { upstreams: [a, b, c] });
@@ -166,6 +166,7 @@ describeEachProxy("increments without write ids through the proxy", (program) =>
     };
     const counting = Promise.all(Array.from({ length: 16 }, () => countTo(600)));
     await countTo(200);
+    // The key's first replica is its proposer.
     await cluster.node(preferenceList[0]?.node ?? "").kill();
     await counting;
     await cluster.recoverNodes();

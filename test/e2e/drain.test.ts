@@ -87,7 +87,7 @@ describe("a draining node", () => {
     for (const connection of silent) await connection.closed();
   });
 
-  test(`either serves a late request or closes its connection without a partial response (${CONNECTIONS} keep-alive connections)`, async () => {
+  test(`responds in full or not at all to requests sent just after SIGTERM (${CONNECTIONS} keep-alive connections)`, async () => {
     const [node] = await start(1, { drainTimeoutMs: NEVER_MS });
     const idle = await idleConnections(node);
     node?.signal("SIGTERM");
@@ -100,6 +100,7 @@ describe("a draining node", () => {
   test("finishes a write in flight, responds with Connection: close, and exits", async () => {
     const [n1, n2, n3] = await start(3, { drainTimeoutMs: NEVER_MS });
     const writer = await connectTo(n1);
+    // Without a quorum, the write stays in flight until n2 resumes.
     n2?.pause();
     n3?.pause();
     writer.send(PUT);

@@ -30,6 +30,7 @@ const GET = `GET /v1/kv/default/k HTTP/1.1\r\n${HOST}`;
 const oneOf = (...texts: string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
 const byte = fc.integer({ min: 0, max: 255 }).map((it) => String.fromCharCode(it));
 const bytes = (max: number) => fc.string({ unit: byte, maxLength: max });
+// After sending, the client either ends the connection or holds it open.
 const sendMode = fc.oneof(
   { weight: 3, arbitrary: fc.constant("end" as const) },
   { weight: 1, arbitrary: fc.constant("hold" as const) },

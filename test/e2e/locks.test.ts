@@ -18,7 +18,7 @@ test("a lock never has two holders and its fencing tokens increase, while holder
   );
 });
 
-test("violationsOf reports overlapping holders and a fencing token that does not increase", () => {
+test("the lock history checker reports overlapping holders and a fencing token that does not increase", () => {
   const tenures = [
     { token: 5, fromMs: 20, untilMs: 30 },
     { token: 4, fromMs: 0, untilMs: 21 },

@@ -57,6 +57,7 @@ test("no key is lost and no read is stale while a fourth node joins and the firs
   const nodeOptions = {
     antiEntropyKeysPerSecond: "0",
   };
+  // A joiner (n4) is configured, but is neither started nor a member yet.
   await using cluster = await startCluster({ nodes: 3, joiners: 1, nodeOptions });
   const [n1, n4] = [cluster.node("n1"), cluster.node("n4")];
   const others = ["n2", "n3", "n4"].map((id) => cluster.node(id));

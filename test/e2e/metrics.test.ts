@@ -47,7 +47,7 @@ describe.skipIf(!needs("promtool"))("/metrics of a real node", () => {
     expect(text).toMatch(/^kv_storage_read_duration_seconds_count [1-9]/m);
   });
 
-  test("control: promtool check metrics rejects a counter whose name lacks _total", () => {
+  test("the lint itself works: promtool rejects a counter whose name lacks _total", () => {
     const input = "# HELP kv_x x\n# TYPE kv_x counter\nkv_x 1\n";
     expect(spawnSync("promtool", ["check", "metrics"], { input }).status).toBe(3);
   });

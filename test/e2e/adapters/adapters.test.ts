@@ -54,7 +54,7 @@ test.each([
   [{ prefix: 7 }, "the option prefix takes a string, not the number 7"],
   [{ ttl: 60 }, "there is no option 'ttl': did you mean ttlSeconds?"],
   [{ ttlSeconds: 0 }, "the option ttlSeconds takes a positive number, not the number 0"],
-])("the options %j are rejected", (wrong, message) => {
+])("the unstorage and express-session adapters reject the options %j", (wrong, message) => {
   const options = { ...isolatedOptions(), ...wrong } as never;
   expect(() => quorateDriver(options)).toThrow(new TypeError(message));
   expect(() => createSessionStore(session, options)).toThrow(new TypeError(message));
@@ -208,20 +208,21 @@ describe("unstorage", () => {
     expect(await hoursLeft(`${options.prefix}key`)).toBe(TTL_HOURS_MAX);
   });
 
-  test("a listing sees the earlier writes and clears that were not awaited", async () => {
+  test("getKeys() reflects earlier setItem() and clear() calls that were not awaited", async () => {
     const storage = createStorage({ driver: quorateDriver(isolatedOptions()) });
     const writes = [storage.setItem("old", 1), storage.clear(), storage.setItem("new", 1)];
     expect(await storage.getKeys()).toEqual(["new"]);
     await Promise.all(writes);
   });
 
-  test("an item's ttl overrides the driver's, and shows in its metadata", async () => {
+  test("an item's ttl overrides the driver's default TTL, and getMeta() returns it", async () => {
     const options = isolatedOptions();
     const storage = createStorage({ driver: quorateDriver({ ...options, ttlSeconds: 3600 }) });
     await storage.setItem("default", "abc");
     await storage.setItem("own", "abc", { ttl: 7200.0001 });
     await storage.setItem("none", "abc", { ttl: 0 });
     const hours = ["default", "own", "none"].map((key) => hoursLeft(options.prefix + key));
+    // NaN: no expiry.
     expect(await Promise.all(hours)).toEqual([1, 2, NaN]);
     const meta = await storage.getMeta("own");
     expect({ ...meta }).toEqual({
@@ -282,6 +283,7 @@ describe("express-session", () => {
 
   test("a request renews the session for the cookie's lifetime", async () => {
     const { store, get, key, id } = await startLoggedInApp();
+    // Shorten the TTL, so that the renewal is visible.
     await cluster.client.touch(key, { bucket, ttlSeconds: 600 });
     expect(await get("/")).toBe("red");
     expect(await hoursLeft(key)).toBe(1);
@@ -296,7 +298,7 @@ describe("express-session", () => {
     expect(await hoursLeft(key)).toBe(24);
   });
 
-  test("the touch at the end of a slow request does not undo a concurrent change of the session or its lifetime", async () => {
+  test("a slow request does not undo another request's change to the session's data or lifetime", async () => {
     const { get, startSlow, key } = await startLoggedInApp();
     const finish = await startSlow();
     await get("/?colour=blue&hours=48");
@@ -309,13 +311,16 @@ describe("express-session", () => {
   test.each([
     ["touch", ""],
     ["save", "?colour=blue"],
-  ])("a slow request's %s does not undo a logout", async (_, query) => {
-    const { get, startSlow } = await startLoggedInApp();
-    const finish = await startSlow(query);
-    await get("/logout");
-    await finish();
-    expect(await get("/")).toBe("no session");
-  });
+  ])(
+    "a slow request that ends with a session %s does not undo a concurrent logout",
+    async (_, query) => {
+      const { get, startSlow } = await startLoggedInApp();
+      const finish = await startSlow(query);
+      await get("/logout");
+      await finish();
+      expect(await get("/")).toBe("no session");
+    },
+  );
 
   test("a cookie or ttlSeconds over the TTL limit is clamped", async () => {
     const { get, key } = await startLoggedInApp({ maxAge: CENTURY_MS });
@@ -326,7 +331,7 @@ describe("express-session", () => {
     expect(await hoursLeft(`${options.prefix}id`)).toBe(TTL_HOURS_MAX);
   });
 
-  test("a queued save stores the session as it was at the call", async () => {
+  test("set() ignores changes made to the session object after the call", async () => {
     const store = createSessionStore(session, isolatedOptions());
     const data = { cookie: { originalMaxAge: null }, colour: "red" };
     store.destroy("id");
@@ -335,7 +340,7 @@ describe("express-session", () => {
     expect(await promisify(store.get)("id")).toMatchObject({ colour: "red" });
   });
 
-  test("get() sees the new expiry of an unawaited touch(), even if the session had changed before the touch", async () => {
+  test("get() sees the renewed expiry after an unawaited touch() with a stale copy of the session", async () => {
     const { store, get, key, id } = await startLoggedInApp();
     const stale = await promisify(store.get)(id);
     await get("/?colour=blue");
@@ -360,7 +365,7 @@ describe("express-session", () => {
     expect([await get("/"), await other.get("/")]).toEqual(["no session", "red"]);
   });
 
-  test("in an lww bucket, a touch fails with an error that names the mode strong", async () => {
+  test("in an lww bucket, touch() fails with an error that asks for a strong bucket", async () => {
     const store = createSessionStore(session, { ...isolatedOptions(), bucket: "default" });
     const data = { cookie: { originalMaxAge: null }, colour: "red" };
     await expect(promisify(store.touch)("id", data)).rejects.toThrow("strong");

@@ -158,7 +158,7 @@ test("feature flags: the application receives every flag change while a node is 
   expect([app.child.exitCode, app.stderr]).toEqual([null, ""]);
 });
 
-test("leader election: a paused leader is replaced with a node down, and cannot overwrite its successor", async () => {
+test("leader election: with one node down, a paused leader is replaced and cannot overwrite its successor's write", async () => {
   const bucket = "elections";
   const reportBy = (leader: string): Promise<{ token: number }> =>
     waitFor(`a report by ${leader}`, async () => {

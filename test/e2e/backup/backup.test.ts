@@ -115,6 +115,7 @@ test("full and incremental backups taken under load restore into a smaller clust
   const folder = temporaryFolder();
   await using cluster = await startCluster({ nodes: 3 });
   await using client = clientOf(cluster);
+  // Change feeds need the new cluster to have finalised its release.
   await untilFinalised(cluster, client);
   await writeInitialData(client);
   const writers = new Writers(client, Object.keys(BUSY_BUCKETS));
@@ -122,6 +123,7 @@ test("full and incremental backups taken under load restore into a smaller clust
   const full = await createBackup(cluster, folder);
   await changeData(client);
   const incremental = await createBackup(cluster, folder, "--since", folder);
+  // `files` counts a backup and those that it builds on.
   expect([full.files, incremental.files]).toEqual([1, 2]);
   // Keep writing past the end of the backup window, so that some writes must be absent from the backup.
   await waitFor(
@@ -134,6 +136,7 @@ test("full and incremental backups taken under load restore into a smaller clust
   await using restoredClient = clientOf(smallCluster);
   await untilFinalised(smallCluster, restoredClient);
   await restoreWithInterruption(smallCluster, incremental.file);
+  // `allowed` has the values that the key may have had while the backup ran.
   for (const [bucket, key, allowed] of writers.allowed(incremental)) {
     const found = textOf(await restoredClient.get(key, { bucket }));
     expect(allowed, `${bucket}/${key} is ${String(found)}`).toContain(found);

@@ -29,7 +29,7 @@ function backup(cluster: Cluster, ...argv: readonly string[]): ReturnType<typeof
 }
 
 describe.skipIf(!needs("faketime"))("fencing tokens across a restore", () => {
-  test("a restore waits for a --token-floor a few seconds ahead, so new tokens are above it", async () => {
+  test("a restore waits until the clocks pass --token-floor, so that new tokens are higher", async () => {
     const file = join(temporaryFolder(), "backup");
     await using oldCluster = await startCluster({ nodes: 1 });
     await using newCluster = await startCluster({ nodes: 1 });

@@ -19,7 +19,7 @@ test.each<[string, readonly NodeJS.Signals[]]>([
   // The pause makes both arrive before any cleanup. Two pending signals of one kind would be merged.
   ["two signals at once", ["SIGSTOP", "SIGTERM", "SIGINT", "SIGCONT"]],
 ])(
-  "after %s, the documented script leaves only the .part file of another running backup",
+  "after %s, the documented backup script removes its .part file, and keeps that of another running backup",
   async (_, signals) => {
     const cwd = temporaryFolder();
     const backups = join(cwd, "backups");
@@ -27,6 +27,7 @@ test.each<[string, readonly NodeJS.Signals[]]>([
     mkdirSync(backups);
     for (const name of ["killed", "running"])
       writeFileSync(join(backups, `${name}.backup.gz.part`), "");
+    // Dated 1970, so that it counts as abandoned.
     utimesSync(join(backups, "killed.backup.gz.part"), 0, 0);
     await using cluster = await startCluster({ nodes: 1 });
     const { node, halted } = await hangingProxy(

@@ -146,7 +146,7 @@ describe("a client write that races with the restore of the same key", () => {
 });
 
 test.for(MODES)(
-  "a client write into a bucket that was empty at the start is kept (%s)",
+  "a restore into an empty %s bucket keeps a key that a client writes meanwhile",
   async (mode) => {
     const pair = await BucketPair.of({ mode }, ["a", "b"]);
     await pair.backUp();
@@ -170,7 +170,7 @@ describe("a resumed restore", () => {
     expect(await client.admin.bucket(pair.target)).toMatchObject(properties);
   });
 
-  test("sets the bucket's TTL last, so that values without an expiry get none", async () => {
+  test("does not apply the bucket's default TTL to values that had no expiry", async () => {
     const pair = await BucketPair.of({}, ["a", "b"]);
     await client.admin.putBucket(pair.source, { ttlSeconds: 3_600 });
     await pair.backUp();
@@ -181,7 +181,7 @@ describe("a resumed restore", () => {
     expect(reading).toMatchObject({ kind: "value", expiresAt: undefined });
   });
 
-  test("restores the remaining sibling of a key that was interrupted after its first", async () => {
+  test("restores a key's second sibling if the interruption came after the first", async () => {
     const pair = await BucketPair.of({ mode: "siblings", blindWrites: "sibling" }, ["k"]);
     await client.put("k", "other", { bucket: pair.source });
     await pair.backUp();
@@ -190,7 +190,7 @@ describe("a resumed restore", () => {
     expect(await pair.values("k")).toEqual(["old", "other"]);
   });
 
-  test("never changes the properties of a live bucket, and rejects an impossible --from", async () => {
+  test("leaves the properties of a bucket in use unchanged, and rejects an invalid resume point in --from", async () => {
     const pair = await BucketPair.of({ changes: "on" }, ["a"]);
     await pair.backUp();
     await client.put("b", "old", { bucket: pair.source });

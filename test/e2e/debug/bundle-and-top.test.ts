@@ -23,7 +23,7 @@ const PREVIOUS_SECRET = "planted-former-secret-0123456789";
 const KEY = "planted-key\u001B[2J";
 const VALUE = "planted-value";
 
-describe("three members and a coordinator-only node with users; n3 is dead", () => {
+describe("debug tools on a cluster with authentication, a coordinator-only node and a dead member", () => {
   let folder: string;
   let cluster: Cluster;
   let urls: string[];
@@ -107,7 +107,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
     expect((await kvAs("writer", "top", "-e", urls.join())).exitCode).toBe(7);
   });
 
-  test("kv debug profile reaches a coordinator-only node with the endpoint and token that --profile names", async () => {
+  test("kv debug profile connects to a coordinator-only node with saved connection settings (--profile)", async () => {
     const env = { XDG_CONFIG_HOME: temporaryFolder() };
     const settings = ["-e", cluster.node("c1").url, "--token-file", join(folder, "operator")];
     await kv(["profile", "save", "c1", ...settings], { env });
@@ -116,7 +116,7 @@ describe("three members and a coordinator-only node with users; n3 is dead", () 
     expect([exitCode, stderr]).toEqual([0, expect.stringContaining("profile of c1-")]);
   });
 
-  test("a bundle names the dead node, and has none of the planted secrets, tokens, keys and values", async () => {
+  test("a debug bundle names the dead node, and contains no secret, token, key or value", async () => {
     await client.put(KEY, VALUE);
     await client.put(KEY, VALUE, { w: 3, timeoutMs: 500 }).catch(() => undefined);
     await fetch(`${urls[0]}/v1/kv/default/k`, {

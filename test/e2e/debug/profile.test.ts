@@ -83,7 +83,7 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
     return command;
   }
 
-  test("the documented heap profile names the leak first, with its caller, and not the garbage", async () => {
+  test("the heap profile lists the leaking function first, with its caller, and omits collected allocations", async () => {
     const cwd = temporaryFolder();
     const summary = await runDocumentedCommand("heap", cwd);
     console.info(summary);
@@ -102,7 +102,7 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
     expect(profile.timeDeltas).toHaveLength(profile.samples.length);
   });
 
-  test("a second profile is rejected until the first caller leaves, and neither leaves a file", async () => {
+  test("a second profile is rejected until the first is cancelled, and neither attempt leaves a file", async () => {
     const cwd = temporaryFolder();
     const first = await startLongProfile(cwd);
     const second = () => kv(["debug", "profile", "heap", "-e", url, "--seconds", "0.1"], { cwd });

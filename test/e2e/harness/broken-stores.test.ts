@@ -71,7 +71,7 @@ const GROUPS = EXPECTED_VERDICTS.flatMap((_, i) =>
 );
 
 test.for(GROUPS)(
-  "a workload passes only if it does not use the store's broken operation (group %#)",
+  "against a deliberately broken store, only workloads that avoid the broken operation pass (group %#)",
   async ({ rows }) => {
     const parent = temporaryFolder();
     const found = rows.map(async ([expected, store, defect]) => {

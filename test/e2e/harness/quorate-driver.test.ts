@@ -5,7 +5,7 @@ import type { Target } from "../../../src/harness/driver/driver.ts";
 import { quorateDriver } from "../../../src/harness/drivers/quorate.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 
-test("the Quorate driver creates, uses and removes its own bucket, and refuses an existing one (N=1)", async () => {
+test("the Quorate driver of kv test run creates and removes its own bucket, and refuses an existing one (N=1)", async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = new KvClient({ endpoints: cluster.urls });
   const target: Target = {
@@ -29,6 +29,7 @@ test("the Quorate driver creates, uses and removes its own bucket, and refuses a
   expect(store.bucket).toEqual({ mode: "strong", n: 1, r: 1, w: 1 });
   const [connection] = store.connections;
   expect(connection?.node).toBe("n1");
+  // The arguments are key, owner and lease in ms.
   const { token = 0 } = (await connection?.acquire?.("lock", "a", 60_000)) ?? {};
   expect(await connection?.acquire?.("lock", "b", 60_000)).toBeUndefined();
   expect(await connection?.release?.("lock", "b", token)).toBe(false);

@@ -78,7 +78,7 @@ describe.skipIf(!HAS_COMPOSE)("docker-compose config", () => {
   });
 
   test.each([["", []], ...Object.entries(PROFILES)])(
-    "accepts profile '%s', which adds %j",
+    "the profile '%s' adds the services %j",
     (profile, added) => {
       expect(new Set(Object.keys(servicesOf(profile)))).toEqual(
         new Set([...DEFAULT_SERVICES, ...added]),
@@ -142,13 +142,13 @@ describe.skipIf(!HAS_COMPOSE)("node options under Compose", () => {
     [".env", [], {}, { ".env": text }],
     ["--env-file", ["--env-file", "other.env"], {}, { "other.env": text }],
     ["the shell, which overrides .env", [], values, { ".env": "KV_USERS=overridden" }],
-  ])("every option reaches every node from %s", (_, flags, env, files) => {
+  ])("every node receives every option that is set in %s", (_, flags, env, files) => {
     const services = servicesIn(compose([...flags, ...CONFIG], env, files));
     for (const node of NODES) expect(services[node]?.environment).toMatchObject(values);
   });
 
   test.for([[], ["--env-file", "prod.env"]])(
-    "a variable that is not a node option, such as GRAFANA_PASSWORD, reaches no node (%#)",
+    "an unrelated variable, such as GRAFANA_PASSWORD, is not passed to the nodes (%#)",
     (flags) => {
       const files = { ".env": "GRAFANA_PASSWORD=a", "prod.env": "GRAFANA_PASSWORD=b" };
       const services = servicesIn(compose([...flags, ...CONFIG], SECRET, files));
@@ -166,7 +166,7 @@ describe.skipIf(!HAS_COMPOSE)("node options under Compose", () => {
     },
   );
 
-  test("the documented override mounts the users file beside each node's data", () => {
+  test("the documented override file mounts /etc/quorate on each node, and keeps the data volume", () => {
     const page = readFileSync(join(PROJECT, "docs/operate/install.md"), "utf8");
     const [override = ""] = /^# docker-compose\.override\.yml[^`]+/m.exec(page) ?? [];
     const services = servicesIn(

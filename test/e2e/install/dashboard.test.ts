@@ -79,7 +79,7 @@ async function load(urls: readonly string[], signal: AbortSignal): Promise<void>
   }
 }
 
-test("every query that is allowed to be empty is still on the dashboard", () => {
+test("every query in EMPTY_WHEN_HEALTHY exists in the Grafana dashboard", () => {
   for (const query of EMPTY_WHEN_HEALTHY.keys()) expect(QUERIES).toContain(query);
 });
 
@@ -116,6 +116,7 @@ describe.skipIf(!needs("prometheus"))("Prometheus on three nodes under load", ()
         await prometheus.query(substituteVariables(query));
       expect(await prometheus.query('ALERTS{alertstate="firing"}')).toEqual([]);
       // On a busy machine a peer may be suspect for a moment.
+      // A cluster has 256 partitions.
       await waitFor("all partitions to be healthy on all nodes", async () => {
         const [least] = await prometheus.query('min(kv_partitions{state="ok"})');
         return least?.value[1] === "256" || undefined;

@@ -110,7 +110,7 @@ describe("the package that npm pack builds", () => {
   });
 
   test.each(PACKAGES)(
-    "the adapters of %s load without their host libraries, and throw the package's own KvError",
+    "the adapters of %s load without Keyv, unstorage or express-session installed, and throw the package's KvError",
     async (name) => {
       for (const file of [`${name}-adapters.mjs`, `${name}-adapters.cjs`]) {
         const noRequireEsm = "--no-experimental-require-module";

@@ -93,7 +93,7 @@ describe.skipIf(!HAS_K6)("k6 against three nodes", () => {
     (script) => expectSuccess(bench(script, cluster.urls.join(","))),
   );
 
-  test("the Compose service names this version of k6, and its command succeeds", async () => {
+  test("the Compose service pins the k6 version tested here, and its command succeeds", async () => {
     expect(SERVICE.image).toBe(`grafana/k6:${/ v(\S+)/.exec(run("k6", "version"))?.[1]}`);
     expect(SERVICE.environment).toMatchObject({
       K6_NO_USAGE_REPORT: "true",
@@ -133,7 +133,7 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
     await expectThresholdFailure(bench("smoke", url), "checks, kv_unavailable");
   });
 
-  test("the smoke script fails when no request is served, after one retry of each with the same write id", async () => {
+  test("if every response is 503, the smoke script retries each write once with the same write id, then fails", async () => {
     const tries = new Map<string, string[]>();
     const url = await stubUrl(({ headers }) => {
       const id = String(headers["kv-write-id"]);
@@ -141,6 +141,7 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
       return { status: 503 };
     });
     await expectThresholdFailure(bench("smoke", url), "checks, kv_unavailable");
+    // The KV-Attempt headers of each write: none at first, then 2.
     expect([...tries.values()]).toEqual(Array.from({ length: 20 }, () => ["undefined", "2"]));
   });
 
@@ -156,14 +157,14 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
     ["--rate", "fast", "KV_RATE must be a positive integer, not 'fast'"],
     ["--seconds", "0", "KV_SECONDS must be a positive integer, not '0'"],
     ["--url", "127.0.0.1:1", "KV_URL must list URLs that begin with http:// or https://"],
-  ])("%s %s is rejected", async (flag, value, message) => {
+  ])("the steady script rejects the option %s %s", async (flag, value, message) => {
     const rejected = bench("steady", await stubUrl(() => ({ status: 404 })), [flag, value]);
     expect(await rejected.exitCode).not.toBe(0);
     expect(rejected.output).toContain(message);
   });
 });
 
-test("without k6 on PATH, the launcher fails and says what to install", async () => {
+test("without k6 on PATH, npm run bench -- k6 fails and says what to install", async () => {
   const missing = bench("smoke", await stubUrl(() => ({ status: 404 })), [], { PATH: FOLDER });
   expect(await missing.exitCode).toBe(1);
   expect(missing.output).toContain("Install k6 1.2 or newer");

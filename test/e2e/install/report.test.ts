@@ -16,6 +16,7 @@ test.skipIf(!needs("chromium"))(
   "the HTML report of kv test run loads no other resource, and escapes the strings from the run",
   async () => {
     const fields = { key: HTML_INJECTION, node: HTML_INJECTION, error: HTML_INJECTION };
+    // A write from time 1 to 2, then a read from 3 to 4 that finds nothing: a violation for the report to show.
     const operations = [put(HTML_INJECTION, 1, 2, fields), get(undefined, 3, 4, fields)];
     const faults = [{ fault: HTML_INJECTION, what: HTML_INJECTION, begin: 1, end: null }];
     const folder = await mkdtemp(join(tmpdir(), "quorate-browser-"));

@@ -19,7 +19,7 @@ docker() {
 `;
 
 test.each(["With systemd", "With Docker Compose"])(
-  "the rolling restart under '%s' stops a node only when the other two serve requests",
+  "the restart script in the manual's section '%s' stops a node only when the other two serve requests",
   async (heading) => {
     await using cluster = await startCluster({ nodes: 3 });
     const env = { KV_ENDPOINTS: cluster.urls.join() };
@@ -50,6 +50,7 @@ test.each(["With systemd", "With Docker Compose"])(
     // Stopping two of three members is never safe, so the script must exit before any restart.
     const unsafeScript = script.replace("--wait", "n1 n2 --wait");
     const { exitCode, stdout } = await kv(["-c", unsafeScript], { command: "sh", env });
+    // Exit code 4: stopping would cause downtime.
     expect([exitCode, stdout.includes("restart")]).toEqual([4, false]);
   },
 );

@@ -47,6 +47,7 @@ function seriesOf(
 ): readonly object[] {
   return ORDINALS.flatMap((pod) => {
     const labels = `job="${job}",namespace="${namespace}",service="${name}-quorate-peers",instance="${name}-quorate-${pod}"`;
+    // In promtool's notation, `1x4` is five samples of 1, and `stale` ends the series.
     const values = (later: string): string =>
       `1x4${missingPods.includes(pod) ? " stale" : ` ${later}`.repeat(60)}`;
     return [

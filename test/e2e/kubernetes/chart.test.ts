@@ -67,6 +67,7 @@ describe.skipIf(!canRun)("a Helm release", () => {
     expect([await image(), await secret()]).toEqual([["quorate:old"], generated]);
 
     await namespace.helm("uninstall", "quorate", "--wait=legacy");
+    // The volumes of the three members and of the backups remain.
     expect(await namespace.get("persistentvolumeclaims", ".items[*].metadata.name")).toHaveLength(
       4,
     );
@@ -95,14 +96,14 @@ describe.skipIf(!canRun)("a Helm release", () => {
   });
 });
 
-describe.skipIf(!canRun)("the scheduler", () => {
-  test("places 3 members on 2 workers beside a tainted control plane", async () => {
+describe.skipIf(!canRun)("the Kubernetes scheduler", () => {
+  test("places 3 members on 2 workers, and none on the tainted control plane", async () => {
     const namespace = await Namespace.create(plane, "two", [...WORKERS.slice(1), CONTROL_PLANE]);
     await namespace.helm("install", "quorate", CHART);
     expect(new Set(await waitForScheduled(namespace, MEMBERS, 3))).toEqual(new Set(["w2", "w3"]));
   });
 
-  test("places 4 members on 3 workers beside a tainted control plane", async () => {
+  test("places 4 members on 3 workers, and none on the tainted control plane", async () => {
     const namespace = await Namespace.create(plane, "four", [...WORKERS, CONTROL_PLANE]);
     await namespace.helm("install", "quorate", CHART, "--set=replicas=4");
     expect(new Set(await waitForScheduled(namespace, MEMBERS, 4))).toEqual(

@@ -42,6 +42,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     await kubelet.stop().finally(() => rmSync(folder, { recursive: true }));
   });
 
+  /** Runs kv in the pod quorate-0. */
   async function exec(...args: readonly string[]): Promise<string> {
     const { exitCode, stdout, stderr } = await kubelet.exec("quorate-0", ...args);
     expect(exitCode, stdout.toString() + stderr).toBe(0);
@@ -107,7 +108,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     });
   });
 
-  test("a pod replaced after a scale-up and zone assignment rejoins, although its peer list has no zones", async () => {
+  test("a replaced pod rejoins after zones were assigned with `kv plan make`", async () => {
     await exec("plan", "make", "--zone=quorate-0=a,quorate-1=b,quorate-2=c,quorate-3=a", "--wait");
     await healthy();
     await namespace.kubectl("delete", "pod", "quorate-0");

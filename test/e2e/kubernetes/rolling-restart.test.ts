@@ -42,6 +42,7 @@ describe.skipIf(!canRun)("the documented rolling restart of a Helm release", () 
 
   test("stops at a broken revision, and replaces only the broken pod after a rollback", async () => {
     await upgrade("extraEnv[0].name=KV_LOG_LEVEL,extraEnv[0].value=nonsense");
+    // The second argument is the expected exit code. The result lists the replaced pods.
     expect(await restart("--timeout 15", 1)).toEqual(["quorate-2"]);
     await plane.eventually(async () => expect(kubelet.logs("quorate-2")).toContain("nonsense"));
     await namespace.helm("rollback", "quorate");
@@ -60,49 +61,52 @@ describe.skipIf(!canRun)("the documented rolling restart of a Helm release", () 
     expect((await exec("status", "--output=json")).match(/"clients": "verified"/g)).toHaveLength(3);
   });
 
-  test("replaces no pod if all are up to date, or if a bucket needs all its replicas", async () => {
+  test("replaces no pod if all are up to date, or if a bucket has W=N", async () => {
     expect(await restart()).toEqual([]);
     await exec("bucket", "create", "fragile", "--w=3");
     expect(await restart("--all", 1)).toEqual([]);
   });
 });
 
-describe.skipIf(!canRun)("the output of `helm template`, applied as Argo CD does", () => {
-  const apply = async (...values: readonly string[]): Promise<string> => {
-    const rendered = await namespace.helm("template", "quorate", CHART, ...values);
-    return plane.kubectl(["apply", `--namespace=${namespace.name}`, "--filename=-"], rendered);
-  };
+describe.skipIf(!canRun)(
+  "a cluster deployed with `helm template` and `kubectl apply`, as by Argo CD",
+  () => {
+    const apply = async (...values: readonly string[]): Promise<string> => {
+      const rendered = await namespace.helm("template", "quorate", CHART, ...values);
+      return plane.kubectl(["apply", `--namespace=${namespace.name}`, "--filename=-"], rendered);
+    };
 
-  withCluster("gitops", () => apply(`--set=image.tag=${PREVIOUS_VERSION}`));
+    withCluster("gitops", () => apply(`--set=image.tag=${PREVIOUS_VERSION}`));
 
-  test("keeps the cluster secret when it is applied again", async () => {
-    const secret = await namespace.get("secret quorate", ".data.secret");
-    await apply();
-    await namespace.kubectl("wait", "jobs", "--all", "--for=condition=Complete", "--timeout=2m");
-    expect(await namespace.get("jobs", ".items[*].metadata.name")).toHaveLength(2);
-    expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
-  });
+    test("keeps its secret when the manifests are applied again", async () => {
+      const secret = await namespace.get("secret quorate", ".data.secret");
+      await apply();
+      await namespace.kubectl("wait", "jobs", "--all", "--for=condition=Complete", "--timeout=2m");
+      expect(await namespace.get("jobs", ".items[*].metadata.name")).toHaveLength(2);
+      expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
+    });
 
-  test("recovers an overwritten secret from a member with the documented command", async () => {
-    const secret = await namespace.get("secret quorate", ".data.secret");
-    await namespace.kubectl("patch", "secret/quorate", '--patch={"stringData":{"secret":"new"}}');
-    const [restore = ""] = documentedScripts("operate/kubernetes.md", "The cluster secret");
-    expect(await kubelet.shell(restore)).toMatchObject({ exitCode: 0 });
-    expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
-  });
+    test("recovers an overwritten secret from a member with the documented command", async () => {
+      const secret = await namespace.get("secret quorate", ".data.secret");
+      await namespace.kubectl("patch", "secret/quorate", '--patch={"stringData":{"secret":"new"}}');
+      const [restore = ""] = documentedScripts("operate/kubernetes.md", "The cluster secret");
+      expect(await kubelet.shell(restore)).toMatchObject({ exitCode: 0 });
+      expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
+    });
 
-  test("replaces no pod of the previous release while a bucket needs all its replicas", async () => {
-    await exec("bucket", "create", "fragile", "--w=3");
-    expect(await restart("", 1)).toEqual([]);
-    await exec("bucket", "rm", "fragile", "--yes");
-  });
+    test("is not restarted by the upgrade script while a bucket has W=N", async () => {
+      await exec("bucket", "create", "fragile", "--w=3");
+      expect(await restart("", 1)).toEqual([]);
+      await exec("bucket", "rm", "fragile", "--yes");
+    });
 
-  test("is upgraded from the previous release by the documented rolling restart", async () => {
-    expect(await exec("version")).toContain(PREVIOUS_VERSION);
-    expect(await restart()).toEqual(ALL_PODS);
-    expect(await exec("version")).not.toContain(PREVIOUS_VERSION);
-  });
-});
+    test("is upgraded from the previous release by the documented rolling restart", async () => {
+      expect(await exec("version")).toContain(PREVIOUS_VERSION);
+      expect(await restart()).toEqual(ALL_PODS);
+      expect(await exec("version")).not.toContain(PREVIOUS_VERSION);
+    });
+  },
+);
 
 function withCluster(name: string, install: () => Promise<unknown>): void {
   let folder: string;
@@ -120,6 +124,7 @@ function withCluster(name: string, install: () => Promise<unknown>): void {
   afterAll(() => kubelet.stop().finally(() => rmSync(folder, { recursive: true })));
 }
 
+/** Runs kv in the pod quorate-0, and retries until it succeeds. */
 function exec(...args: readonly string[]): Promise<string> {
   return plane.eventually(async () => {
     const { exitCode, stdout, stderr } = await kubelet.exec("quorate-0", ...args);

@@ -22,7 +22,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-test("a waiting put succeeds when the old value expires, with a higher fencing token and a waitedMs within the elapsed time", async () => {
+test("a put with ifAbsent and wait succeeds when the old value expires, and gets a higher fencing token", async () => {
   const held = await client.put("expiring", "old", { ...WAIT_UNTIL_ABSENT, ttlSeconds: 1 });
   const calledAt = performance.now();
   const { fencingToken, waitedMs } = await client.put("expiring", "new", WAIT_UNTIL_ABSENT);
@@ -30,7 +30,7 @@ test("a waiting put succeeds when the old value expires, with a higher fencing t
   expect(waitedMs).toBeLessThanOrEqual(performance.now() - calledAt);
 });
 
-test("a put with wait on a held key fails only after its full timeout", async () => {
+test("a put with ifAbsent and wait fails only after its full timeout if the key keeps its value", async () => {
   await client.put("held", "old", WAIT_UNTIL_ABSENT);
   const calledAt = performance.now();
   const put = client.put("held", "new", { ...WAIT_UNTIL_ABSENT, timeoutMs: 1_500 });
@@ -38,7 +38,7 @@ test("a put with wait on a held key fails only after its full timeout", async ()
   expect(performance.now() - calledAt).toBeGreaterThan(1_490);
 });
 
-test("a waiter that has closed its connection does not get the key", async () => {
+test("a put with ifAbsent and wait is not applied after its client has disconnected", async () => {
   await client.put("abandoned", "old", WAIT_UNTIL_ABSENT);
   const signal = AbortSignal.timeout(500);
   await expect(client.put("abandoned", "gone", { ...WAIT_UNTIL_ABSENT, signal })).rejects.toThrow(

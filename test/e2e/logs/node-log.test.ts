@@ -12,7 +12,7 @@ function linesOf(log: string): readonly Record<string, unknown>[] {
     .map((line) => JSON.parse(line) as Record<string, unknown>);
 }
 
-test("at level debug, with every operation slow and some failing, no key, value or secret is logged", async () => {
+test("a node's debug log of slow and failed operations contains no key, value or secret", async () => {
   await using cluster = await startCluster({
     nodes: 3,
     nodeOptions: { logLevel: "debug", slowOperationMs: "1" },

@@ -136,8 +136,8 @@ async function expectLines(receiver: BulkReceiver, count: number): Promise<void>
   expect([...receiver.problems]).toEqual([]);
 }
 
-describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", () => {
-  test("ships every line of nodes and proxies with mapped fields, and Kibana's saved searches find a request, errors and slow operations", async () => {
+describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("the rsyslog log shipper", () => {
+  test("ships every node and proxy log line, with the fields that Kibana's saved searches need", async () => {
     const logs = await generateLogs();
     const [port = 0] = await freePorts(1);
     await using receiver = new BulkReceiver();
@@ -200,7 +200,7 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", 
     expect([...receiver.problems]).toEqual([]);
   });
 
-  test("an outage of Elasticsearch loses none of 14,000 lines, although Docker rotates them away", async () => {
+  test("loses none of 14,000 lines when Docker rotates the log during an Elasticsearch outage", async () => {
     const [port = 0] = await freePorts(1);
     await using shipper = new Shipper(`http://127.0.0.1:${port}`);
     shipper.append("n1", numberedLines(0, 12_000)); // more than the queue holds in memory
@@ -240,7 +240,7 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("rsyslog.conf", 
   });
 });
 
-describe.skipIf(!needs("curl"))("setup.sh", () => {
+describe.skipIf(!needs("curl"))("the setup script for Elasticsearch and Kibana", () => {
   async function setUp(importReport: object): Promise<ReadonlyMap<string, string>> {
     const requests = new Map<string, string>();
     const server = createServer((request, response) => {

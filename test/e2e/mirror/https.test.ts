@@ -28,7 +28,7 @@ interface SecuredSite {
 }
 
 test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
-  "sites with different secrets and CAs mirror through nginx and HAProxy, and no status, bundle or log has a token",
+  "two clusters with different secrets and CAs mirror a bucket through TLS proxies, and leak no token in diagnostics",
   async () => {
     const caOfA = CertificateAuthority.create(temporaryFolder(), "a");
     const caOfB = CertificateAuthority.create(temporaryFolder(), "b");
