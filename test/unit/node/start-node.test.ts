@@ -44,6 +44,7 @@ test("a node with data refuses to start with a different member list unless acce
   const url = `http://${addressText(node.clientAddress)}/v1/kv/default/k`;
   expect((await fetch(url, { method: "PUT", body: "v" })).status).toBe(204);
   await node.stop();
+  // The same node, but now in zone "a".
   const other = { peers: "n1@a=127.0.0.1:1" };
   await expect(start(data, other)).rejects.toMatchObject({
     code: "directory-refused",

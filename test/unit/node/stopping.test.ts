@@ -14,7 +14,7 @@ test.each([
   ["siblings", 5],
   ["lww", 3],
 ] as const)(
-  "a graceful stop fails no write that another node coordinates (%s, %i nodes)",
+  "writes through another node all succeed while a replica stops gracefully (%s, %i nodes)",
   async (mode, nodes) => {
     const cluster = await VirtualCluster.open({ nodes, bucket: { mode } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
@@ -40,13 +40,15 @@ test.each([
   },
 );
 
-test("a graceful stop fails no forwarded write that is in flight as the node exits", async () => {
+test("writes that are forwarded to a node during its graceful stop all succeed", async () => {
   const latencyMs = 10;
   const failures: unknown[] = [];
   for (let phaseMs = 0; phaseMs < 60; phaseMs += latencyMs) {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
+    // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
     cluster.deliveryPolicy = () => [latencyMs];
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n2.put(key, "before"));
     const stopped = n1.stop().then(() => true);
@@ -76,7 +78,7 @@ test("a graceful stop does not wait for peers whose disks hang", async () => {
   expect((await cluster.run(writing)).outcome).toBe("unknown");
 });
 
-test("a sibling that its sequencing replica failed to store during shutdown survives that replica's later writes", async () => {
+test("if a node fails to store its own write during shutdown, its later writes keep that version as a sibling", async () => {
   const cluster = await VirtualCluster.open({
     bucket: { mode: "siblings", blindWrites: "sibling" },
     options: { recordCacheBytes: 0 },

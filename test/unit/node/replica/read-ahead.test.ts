@@ -1,5 +1,7 @@
 // `ReadAhead` buffers the entries that follow a scanned range. A partition's `ticket` changes with
 // every write to it.
+// `fill` scans the storage and buffers the result. `lookUp` reads only the buffer, and returns
+// undefined on a miss.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -11,8 +13,10 @@ const ENTRIES = Array.from({ length: 100 }, (_, at) => ({
   key: Uint8Array.of(2 * at),
   value: Uint8Array.of(at),
 }));
-const END = Uint8Array.of(255);
+const PARTITION = 0;
+const PARTITION_END = Uint8Array.of(255);
 
+// Both bounds are exclusive.
 function rangeOf(after: number, before: number): ScanRange {
   return { after: Uint8Array.of(after), before: Uint8Array.of(before) };
 }
@@ -38,16 +42,18 @@ function open() {
   return { state, readAhead };
 }
 
-test("a look-up returns either every entry of the range or a miss, never a partial result", async () => {
+test("the read-ahead buffer returns either all entries of a key range or a miss, never only some", async () => {
   const byte = fc.nat(254);
   for (const [from, after, before] of fc.sample(fc.tuple(byte, byte, byte), {
     numRuns: 300,
     seed: 1,
   })) {
     const { readAhead } = open();
-    await readAhead.fill(0, rangeOf(from, from + 1), END);
+    await readAhead.fill(PARTITION, rangeOf(from, from + 1), PARTITION_END);
     const range = rangeOf(after, before);
-    expect([undefined, entriesIn(range)]).toContainEqual(readAhead.lookUp(0, range)?.entries);
+    expect([undefined, entriesIn(range)]).toContainEqual(
+      readAhead.lookUp(PARTITION, range)?.entries,
+    );
   }
 });
 
@@ -55,17 +61,21 @@ test.for([
   ["a write commits", { ticket: 1 }],
   ["a write starts", { isWriting: true }],
   ["5 s have passed", { now: 5_001 }],
-] as const)("later ranges are served from the read-ahead buffer until %s", async ([, change]) => {
-  const { state, readAhead } = open();
-  await readAhead.fill(0, rangeOf(0, 9), END);
-  expect(readAhead.lookUp(0, rangeOf(8, 17))?.entries).toHaveLength(4);
-  Object.assign(state, change);
-  expect(readAhead.lookUp(0, rangeOf(8, 17))).toBeUndefined();
-});
+] as const)(
+  "after a scan, the following keys are served from the read-ahead buffer until %s",
+  async ([, change]) => {
+    const { state, readAhead } = open();
+    await readAhead.fill(PARTITION, rangeOf(0, 9), PARTITION_END);
+    // The keys 10, 12, 14 and 16, which lie beyond the range that was requested.
+    expect(readAhead.lookUp(PARTITION, rangeOf(8, 17))?.entries).toHaveLength(4);
+    Object.assign(state, change);
+    expect(readAhead.lookUp(PARTITION, rangeOf(8, 17))).toBeUndefined();
+  },
+);
 
-test("a scan that hits corruption is neither returned nor buffered", async () => {
+test("a read-ahead scan that finds corruption returns nothing and buffers nothing", async () => {
   const { state, readAhead } = open();
   state.damaged = true;
-  expect(await readAhead.fill(0, rangeOf(0, 9), END)).toBeUndefined();
-  expect(readAhead.lookUp(0, rangeOf(0, 9))).toBeUndefined();
+  expect(await readAhead.fill(PARTITION, rangeOf(0, 9), PARTITION_END)).toBeUndefined();
+  expect(readAhead.lookUp(PARTITION, rangeOf(0, 9))).toBeUndefined();
 });

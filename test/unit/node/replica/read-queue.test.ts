@@ -1,4 +1,6 @@
 // A replica batches the reads of one event-loop tick into one `getMany` call on the storage.
+// A request to the harness returns an array that later receives the response. `settle()` runs
+// pending work without advancing time. The third argument of `writeOf` is the timestamp in ms.
 
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
@@ -23,13 +25,14 @@ function valuesOf(responses: ReturnType<ReplicaHarness["read"]>): readonly unkno
 }
 
 describe("reads", () => {
-  test("50 reads and timestamp queries in one tick share one getMany", async () => {
+  test("25 reads and 25 timestamp queries in one event-loop tick share one storage call", async () => {
     const harness = await harnessWith({ a: "1", b: "2" });
     const reads = Array.from({ length: 25 }, (_, i) => harness.read(i % 2 === 0 ? "a" : "b"));
     const queries = Array.from({ length: 25 }, () => harness.queryTimestamp("a"));
     expect([...reads, ...queries].flat()).toEqual([]);
     await harness.settle();
     expect(reads.map(valuesOf)).toEqual(reads.map((_, i) => [i % 2 === 0 ? "1" : "2"]));
+    // `harnessWith` stores every value with the timestamp 7 ms.
     expect(queries).toEqual(queries.map(() => [{ kind: "ok", value: timestampOfMs(7) }]));
     expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 0, sync: 0 });
     expect(harness.time.now()).toBe(0);
@@ -67,6 +70,7 @@ describe("reads", () => {
     await harness.settle();
     expect(valuesOf(warm)).toEqual(["1"]);
     await harness.time.advance(100);
+    // The second argument is the time until the deadline, in ms.
     const late = [harness.read("a", -1), harness.queryTimestamp("a", -1), harness.read("b", -1)];
     await harness.settle();
     expect(late).toEqual([refused("expired"), refused("expired"), refused("expired")]);
@@ -92,7 +96,7 @@ describe("reads", () => {
     expect(valuesOf(again)).toEqual(["1"]);
   });
 
-  test("a corrupt record fails reads and timestamp queries, is counted once, and does not affect other keys", async () => {
+  test("a corrupt record fails only the requests for its own key, and is counted once in the metrics", async () => {
     const harness = await harnessWith({ a: "1", b: "2" });
     harness.corruptRecord("a");
     const responses = [harness.read("a"), harness.queryTimestamp("a")];
@@ -119,6 +123,7 @@ describe("reads", () => {
 
   test("reads that fail with storage-error free their queue slots for later reads", async () => {
     const harness = await harnessWith({ a: "1" }, { readQueueMax: 2 });
+    // The read of both keys fails, and then the retry of each.
     harness.disk.fail("getMany", { times: 3 });
     const failed = [harness.read("a"), harness.queryTimestamp("none")];
     await harness.settle();
@@ -155,6 +160,7 @@ describe("the record cache", () => {
 
   test("is not overwritten by a slow read that began before a commit", async () => {
     const harness = await harnessWith({ a: "1" }, opts);
+    // "handOver" holds a read after it has fetched its data, before it returns.
     const release = harness.blockDisk("handOver");
     const before = harness.read("a");
     await harness.settle();
@@ -186,6 +192,7 @@ describe("the record cache", () => {
 
   test("does not expose a write whose commit failed", async () => {
     const harness = await harnessWith({ a: "1" }, opts);
+    // With `applied`, the batch reaches the disk although it reports a failure.
     harness.disk.fail("batch", { applied: true });
     harness.write(writeOf("a", "2", 8));
     await harness.settle();

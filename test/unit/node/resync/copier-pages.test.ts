@@ -139,18 +139,21 @@ async function runCopy(copyOptions?: CopyOptions) {
   return (await startCopy(copyOptions)).finish();
 }
 
-describe("copying from several sources", () => {
+describe("a resync from two peers", () => {
   test("transfers and merges each record once if the sources are identical", async () => {
     const { merged, sentRecords } = await runCopy();
     expect([merged.length, sentRecords]).toEqual([ALL_ENTRIES.length, ALL_ENTRIES.length]);
   });
 
-  test.each(["n2", "n3"])("keeps later pages aligned when %s lacks a key", async (source) => {
-    const { sentRecords } = await runCopy({ [source]: ALL_ENTRIES.slice(1) });
-    expect(sentRecords).toBeLessThanOrEqual(ALL_ENTRIES.length + 2 * PAGE_ENTRIES);
-  });
+  test.each(["n2", "n3"])(
+    "transfers at most two extra pages if %s lacks the first key",
+    async (source) => {
+      const { sentRecords } = await runCopy({ [source]: ALL_ENTRIES.slice(1) });
+      expect(sentRecords).toBeLessThanOrEqual(ALL_ENTRIES.length + 2 * PAGE_ENTRIES);
+    },
+  );
 
-  test("merges only the differing record of a page that differs", async () => {
+  test("merges only one extra record if the peers differ in one record", async () => {
     const { merged } = await runCopy({
       n3: ALL_ENTRIES.with(0, writeOf(KEYS[0] ?? "", "w".repeat(4_096))),
     });
@@ -158,7 +161,7 @@ describe("copying from several sources", () => {
   });
 
   test.each([undefined, "n2", "n3"])(
-    "merges every record of randomly differing sources (source without hints: %s)",
+    "merges every record of peers that differ at random (peer that cannot skip identical pages: %s)",
     async (legacySource) => {
       const rng = new SeededRng(1);
       const ids = (entries: Entries) =>
@@ -178,6 +181,7 @@ describe("copying from several sources", () => {
 describe("resync throttling", () => {
   test("without clients, the sources are read concurrently", async () => {
     const { fetches, tookMs } = await runCopy();
+    // Fetching one page after another would take `fetches * FETCH_MS`.
     expect(tookMs).toBeLessThan(0.7 * fetches * FETCH_MS);
   });
 
@@ -201,6 +205,7 @@ describe("resync throttling", () => {
   });
 
   test("the rate limit applies across partitions, and progress estimates are within 20%", async () => {
+    // At this rate the copy takes 30 s. Progress is checked after 1 s and after 22 s.
     const limit = TOTAL_BYTES / 30;
     const { finish, progress, time } = await startCopy({ limit });
     await time.advance(1_000);

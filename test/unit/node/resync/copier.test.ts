@@ -23,7 +23,7 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 const REQUEST_MS_MAX = 1_000;
 const EMPTY_PAGE = { page: { entries: [], ended: true }, isBusy: false };
 
-test("when a resync starts over, the copier again waits one request timeout for in-flight writes", async () => {
+test("a resync that starts over waits again for in-flight writes to time out before it copies", async () => {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   const clusterConfig = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
@@ -38,6 +38,7 @@ test("when a resync starts over, the copier again waits one request timeout for 
       if (generation !== missingPartitions.generation) return;
       copied.push({ partition, generation, at: clock.now() });
       missingPartitions.toCopy = missingPartitions.toCopy.filter((other) => other !== partition);
+      // Start the resync over after its first partition.
       if (copied.length > 1) return;
       missingPartitions.generation = 2;
       missingPartitions.toCopy = [1, 2, 3];
@@ -67,6 +68,7 @@ test("when a resync starts over, the copier again waits one request timeout for 
   const startedAt = clock.now();
   copier.wake();
   await time.runUntil(() => missingPartitions.toCopy.length === 0);
+  // Each generation adds a wait of one request timeout.
   const early = copied.filter(({ generation, at }) => at - startedAt < generation * REQUEST_MS_MAX);
   expect(early).toEqual([]);
   expect(copied.map(({ partition }) => partition).toSorted((a, b) => a - b)).toEqual([1, 1, 2, 3]);
@@ -126,31 +128,37 @@ async function startCopier(
 }
 
 test.each([
-  { what: "for a limited time if changes need a majority", hasVoters: true },
-  { what: "indefinitely if changes need every member", hasVoters: false },
-])("a joining node waits for an unreachable previous replica $what", async ({ hasVoters }) => {
-  const time = new VirtualTime({ drain });
-  const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
-  const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
-  const planned = changedConfig({ ...first, ...(hasVoters && { voters }) }, additionOf({ id: N4 }));
-  const { epoch } = planned.layout;
-  const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
-  const partition = Array.from({ length: 256 }, (_, i) => i).find((it) =>
-    clusterConfig.layout.gaining(it, { n: 3 }).includes(N4),
-  );
-  const { scanned, copier, missingPartitions } = await startCopier(time, {
-    id: N4,
-    clusterConfig,
-    partition: partition ?? -1,
-    areInbound: true,
-  });
-  await time.advance(RESTART_MS_MAX);
-  expect(missingPartitions.toCopy).toHaveLength(1);
-  await time.advance(RESTART_MS_MAX);
-  expect(missingPartitions.toCopy).toHaveLength(hasVoters ? 0 : 1);
-  expect([...scanned].toSorted()).toEqual(["n1", "n3"]);
-  await time.settled(copier.close());
-});
+  { what: "for a limited time if configuration changes need a majority", hasVoters: true },
+  { what: "indefinitely if configuration changes need every member", hasVoters: false },
+])(
+  "if a replica to copy from is unreachable, a joining node waits $what",
+  async ({ hasVoters }) => {
+    const time = new VirtualTime({ drain });
+    const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
+    const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
+    const planned = changedConfig(
+      { ...first, ...(hasVoters && { voters }) },
+      additionOf({ id: N4 }),
+    );
+    const { epoch } = planned.layout;
+    const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
+    const partition = Array.from({ length: 256 }, (_, i) => i).find((it) =>
+      clusterConfig.layout.gaining(it, { n: 3 }).includes(N4),
+    );
+    const { scanned, copier, missingPartitions } = await startCopier(time, {
+      id: N4,
+      clusterConfig,
+      partition: partition ?? -1,
+      areInbound: true,
+    });
+    await time.advance(RESTART_MS_MAX);
+    expect(missingPartitions.toCopy).toHaveLength(1);
+    await time.advance(RESTART_MS_MAX);
+    expect(missingPartitions.toCopy).toHaveLength(hasVoters ? 0 : 1);
+    expect([...scanned].toSorted()).toEqual(["n1", "n3"]);
+    await time.settled(copier.close());
+  },
+);
 
 test("a resync that needs a member declared dead stalls, and reports that member", async () => {
   const time = new VirtualTime({ drain });

@@ -18,12 +18,13 @@ async function wipeN1AndStartResync(cluster: VirtualCluster): Promise<void> {
   await cluster.time.runUntil(() => node.resync?.progress !== undefined);
 }
 
-test("a source that does not support scan-digests receives only plain scans", async () => {
+test("a resyncing node requests only full pages from a peer that does not support page digests", async () => {
   const cluster = await VirtualCluster.open({ options: OPTIONS });
   cluster.node(3).handshakeOverrides = {
     features: Object.keys(FEATURES).filter((name) => name !== "scan-digests"),
   };
   const scans = new Set<string>();
+  // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
   cluster.deliveryPolicy = (message) => {
     const request = message.leg === "request" ? decodeRequest(message.request).request : undefined;
     if (request?.kind === "scan")
@@ -44,6 +45,7 @@ test("a resync obeys changes to the transfer rate limit, and slows down while it
   await setTransferLimit(4_096);
   await wipeN1AndStartResync(cluster);
   await cluster.time.advance(5_000);
+  // `yielding` means that the resync is slowing down in favour of client requests.
   expect(n1.resync?.progress).toMatchObject({ limitBytesPerSecond: 4_096, yielding: false });
   for (let i = 0; i < 800; i++) await cluster.run(n2.get("key-0"));
   expect(n1.resync?.progress?.yielding).toBe(true);

@@ -33,7 +33,7 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 const N1 = parseNodeId("n1");
 const clock = { wallMs: () => 0 };
 
-test("partitions that become missing while the directory id is being replaced are persisted", async () => {
+test("if a node gains partitions just as it detects data loss, it stores them as needing a resync too", async () => {
   const first = firstClusterConfig(
     parsePeers(["n1", "n2", "n3", "n4", "n5"].map((id, i) => `${id}=h:${i + 1}`).join(",")),
   );
@@ -69,6 +69,7 @@ test("partitions that become missing while the directory id is being replaced ar
     await gate;
     await put(...writes);
   });
+  // n2 remembers a later state than n1 has, so n1 has lost data and replaces its directory id.
   const remembered = { ...directory.state, startEpoch: 1_000_000, position: 99 };
   resyncState.onHeartbeatRequest({
     from: parseNodeId("n2"),
@@ -194,7 +195,7 @@ describe("a node that joins while a member is down", () => {
     expect([resyncState.cause, resyncState.checkToCopy().length]).toEqual(["lost", 256]);
   });
 
-  test("ignores the data directory that it had before it was decommissioned", async () => {
+  test("does not resync if peers remember only its data directory from before a decommission", async () => {
     const planned = changedConfig(configWithVoters("n1", "n2", "n3"), additionOf({ id: N4 }));
     const { directory, heartbeatFrom, resyncState } = await openResyncState(N4, {
       ...planned,
@@ -205,7 +206,7 @@ describe("a node that joins while a member is down", () => {
     expect(resyncState.isFullyInSync).toBe(true);
   });
 
-  test("needs a report from every peer once it is a full member", async () => {
+  test("is not in sync until every peer has reported, if it is already a full member", async () => {
     const { heartbeatFrom, resyncState } = await openResyncState(
       N4,
       configWithVoters("n1", "n2", "n3", "n4"),
@@ -216,7 +217,7 @@ describe("a node that joins while a member is down", () => {
   });
 });
 
-test("a new data directory does not wait for a report from a member declared dead", async () => {
+test("a node with a new data directory becomes in sync without a heartbeat from a member declared dead", async () => {
   const [n1, n3] = [parseNodeId("n1"), parseNodeId("n3")];
   const clusterConfig = configWithVoters("n1", "n2", "n3", "n4");
   const { heartbeatFrom, resyncState } = await openResyncState(

@@ -1,5 +1,6 @@
 // Peers remember each node's data directory id and commit position. A node that restarts behind that
 // state must resync (copy its 256 partitions) before it counts towards read quorums.
+// A node's actor id identifies it as the writer of a version.
 
 import { describe, expect, test } from "vitest";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
@@ -62,7 +63,7 @@ async function writeToTwo(
   await cluster.untilConnected();
 }
 
-test("a rolled-back peer's stale report does not make an in-sync node resync (N=3 R=W=2)", async () => {
+test("an in-sync node does not resync when a peer restored from a snapshot reports outdated state about it (N=3 R=W=2)", async () => {
   const cluster = await VirtualCluster.open({ options: { requestTimeoutMaxMs: 2_000 } });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const allInSync = () => cluster.time.runUntil(() => cluster.nodes.every((node) => node.isInSync));
@@ -124,6 +125,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
       {
         lose: async (cluster, n1) => () =>
           restartOn(cluster, n1, new MemoryDisk(), {}, async (damaged, fresh) => {
+            // Corrupt the first record. The keys of records start with 0x72 ("r").
             const [key = new Uint8Array(0)] =
               damaged.entries().find(([at]) => at[0] === 0x72) ?? [];
             damaged.rot(key, new Uint8Array(50));
@@ -239,7 +241,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(n1.resync?.partitions).toBeGreaterThan(0);
   });
 
-  test("waits for enough sources, names the missing one, and resumes when it returns", async () => {
+  test("reports the unreachable peer that its resync needs, and finishes when that peer returns", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     await writeAll(cluster, n1, "v");
@@ -309,7 +311,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
-  test("still resyncs if it crashes before persisting that it must", async () => {
+  test("still resyncs after a power loss that came before it could record the data loss", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     await writeAll(cluster, n1, "v");
@@ -328,7 +330,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
-  test("resyncs when the peer that can detect the rollback returns, even after further writes and a restart", async () => {
+  test("resyncs when the only peer that knows of the lost writes returns", async () => {
     const cluster = await VirtualCluster.open({ options: { requestTimeoutMaxMs: 2_000 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "old"));
@@ -353,12 +355,13 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("new");
   });
 
-  test("does not reuse the actor id of its lost run, so that run's siblings survive", async () => {
+  test("writes under a new actor id, so new writes do not replace a sibling that it lost", async () => {
     const cluster = await VirtualCluster.open({
       bucket: { mode: "siblings" },
       options: { requestTimeoutMaxMs: 2_000 },
     });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    // `keyOf` picks a key whose replicas are in this order.
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n1.stop());
     const snapshot = n1.disk.copy();
@@ -383,7 +386,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(values.toSorted()).toEqual(["after", "lost with the disk, kept by n2"]);
   });
 
-  test("persists a rollback detected while its disk was full, despite later commits", async () => {
+  test("still resyncs after a restart if its disk was full when it detected the loss", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "old"));
@@ -409,7 +412,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
-  test("clears a permanently quarantined record by salvage and resync (W=1)", async () => {
+  test("recovers from an unrepairable corrupt record by salvaging its database and resyncing (W=1)", async () => {
     const options = { recordCacheBytes: 0 };
     const cluster = await VirtualCluster.open({ bucket: { r: 1, w: 1 }, options });
     const n1 = cluster.node(1);
@@ -510,7 +513,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
   });
 });
 
-test("a single-node cluster keeps its buckets after a salvage", async () => {
+test("a single-node cluster keeps its buckets when its database is salvaged onto a new disk", async () => {
   const cluster = await VirtualCluster.open({ nodes: 1 });
   const n1 = cluster.node(1);
   const bucket = parseBucketName("carts");
@@ -521,7 +524,7 @@ test("a single-node cluster keeps its buckets after a salvage", async () => {
   expect(valueOf(await cluster.run(n1.get("k", { bucket })))).toBe("v");
 });
 
-describe("a peer's last known directory state", () => {
+describe("what a node knows about a peer's data directory", () => {
   test("is persisted within seconds, and is not rewritten while the cluster is idle", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
@@ -542,7 +545,7 @@ describe("a peer's last known directory state", () => {
   });
 });
 
-test("a resync copies the available source once while another is down, and both when it returns", async () => {
+test("while one of two peers is down, a resync copies from the other only once, and finishes when both are up", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await writeAll(cluster, n2, "v");
@@ -557,6 +560,7 @@ test("a resync copies the available source once while another is down, and both 
   expect(n1.isInSync).toBe(false);
   await cluster.run(n3.start());
   await cluster.time.runUntil(() => n1.isInSync, { withinMs: 60_000 });
+  // One copy from n2 earlier, and now one from each peer.
   expect(n1.telemetry.count("resyncRecords")).toBe(3 * KEYS.length);
   expect(n1.telemetry.count("resyncBytes")).toBe(3 * copiedBytes);
 });

@@ -9,6 +9,8 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=h:1"));
 
+// The rate limit allows a burst of 50 ms, so 400,000 bytes need a pause of 400 - 100 - 50 ms. With
+// busy clients, the pause is twice the page's duration, scaled down below 16 KiB, and at most 1 s.
 test.each([
   { clients: "idle", bytes: 16_384, tookMs: 100, pauseMs: 0 },
   { clients: "idle", bytes: 400_000, tookMs: 100, pauseMs: 250 },

@@ -44,6 +44,7 @@ function startQuotaCounter({ store, telemetry, time }: ReplicaHarness): QuotaCou
   return counter;
 }
 
+// Three background tasks that scan the storage. Each begins its first scan after `startMs`.
 describe.each([
   { name: "TreeBuilder", start: startTreeBuilder, startMs: 100, retryMs: 5_100 },
   { name: "TreeCheck", start: startTreeCheck, startMs: HOUR_MS, retryMs: HOUR_MS },

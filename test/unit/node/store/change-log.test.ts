@@ -18,7 +18,7 @@ const CONFIG = {
 } as unknown as ClusterConfig;
 
 test.each(["failed on a full disk", "was overwritten by an older log state"])(
-  "a restart reuses no sequence number if the batch that reserved it %s",
+  "the change log reuses no sequence number after a restart if the batch that reserved it %s",
   async (fault) => {
     const storage = await new MemoryDisk().open();
     const modules = { clock: { wallMs: () => Date.UTC(2026, 0) }, storage };
@@ -35,6 +35,7 @@ test.each(["failed on a full disk", "was overwritten by an older log state"])(
     };
     await commit([], log.onConfig(CONFIG));
     if (fault === "failed on a full disk") {
+      // `announce` numbers the entries and returns their writes, which are not stored here.
       log.announce([], MORE_THAN_ONE_BLOCK, []);
       await commit([KEY]);
     } else {

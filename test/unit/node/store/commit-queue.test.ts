@@ -1,5 +1,7 @@
 // The commit queue merges incoming writes with the stored records and commits them in batches.
 // `writeOf(key, value, timestampMs)` builds a write; an undefined value is a delete.
+// A request to the harness returns an array that later receives the response. `settle()` runs
+// pending work without advancing time. `harness.put` writes node metadata.
 
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
@@ -53,6 +55,7 @@ describe("group commit", () => {
   test("a partition is marked as being written while its batch is in flight", async () => {
     const harness = await ReplicaHarness.open();
     const { cache, commits, storage } = harness.store;
+    // The partitions of the write and of the copied page.
     const partitions = [partitionOfRecordKey(addressOf("a")), 7];
     const marks = () => partitions.map((partition) => cache.isBeingWritten(partition));
     const seen: boolean[][] = [];
@@ -64,6 +67,7 @@ describe("group commit", () => {
     harness.write(writeOf("a", "v"));
     await harness.settle();
     await harness.time.settled(commits.copy(copiedPage("v")));
+    // During the write's batch, during the copy's batch, and afterwards.
     expect([...seen, marks()]).toEqual([
       [true, false],
       [false, true],
@@ -79,7 +83,7 @@ describe("group commit", () => {
     expect(harness.takeDiskCalls()).toEqual({ getMany: 8, batch: 1, sync: 1 });
   });
 
-  test("copying a page into an empty range takes one read and one batch", async () => {
+  test("storing a page of resynced records in an empty key range takes one read and one batch", async () => {
     const harness = await ReplicaHarness.open();
     const { entries, after } = copiedPage("v");
     expect(await harness.time.settled(harness.store.commits.copy({ entries, after }))).toEqual([]);
@@ -87,7 +91,7 @@ describe("group commit", () => {
     for (const { name } of entries) expect(harness.stored(name)).toBe("v");
   });
 
-  test("a copy skips and returns the entries whose keys exist, or all entries if they are unsorted", async () => {
+  test("copy() returns the entries that it did not store: existing keys, or the whole page if it is unsorted", async () => {
     const harness = await ReplicaHarness.open();
     const { entries, after } = copiedPage("copied");
     const [first] = entries;
@@ -221,7 +225,7 @@ describe("group commit", () => {
     expect([...responses, large]).toEqual(Array.from({ length: 8 }, () => APPLIED));
   });
 
-  test("a node metadata entry joins a batch of async writes and makes it synced", async () => {
+  test("a write of node metadata shares a batch with async writes, and forces an fsync", async () => {
     const harness = await ReplicaHarness.open();
     const responses = harness.write(writeOf("k", "v"), { durability: "async" });
     const put = harness.put({ key: utf8("meta"), value: utf8("entry") });
@@ -244,7 +248,7 @@ describe("group commit", () => {
   });
 });
 
-describe("merge", () => {
+describe("merging writes with the stored record", () => {
   test("of several writes of one key in a batch the newest is stored; all are acknowledged", async () => {
     const harness = await ReplicaHarness.open();
     const responses = [3, 1, 5, 2, 4].map((at) => harness.write(writeOf("k", `value ${at}`, at)));
@@ -254,12 +258,13 @@ describe("merge", () => {
     expect(harness.takeDiskCalls()).toEqual({ getMany: 1, batch: 1, sync: 1 });
   });
 
-  test("an older write is acknowledged and recorded once, but does not replace a newer value", async () => {
+  test("an older write is acknowledged, but does not replace a newer value", async () => {
     const harness = await ReplicaHarness.open();
     harness.write(writeOf("k", "newer", 2));
     await harness.settle();
     harness.takeDiskCalls();
     const older = writeOf("k", "older", 1);
+    // The first attempt records the write's id on disk. The repeat needs no batch.
     for (const batch of [1, 0]) {
       const responses = harness.write(older);
       await harness.settle();
@@ -415,7 +420,7 @@ describe("deadlines and queue limits", () => {
 
 describe("storage failures", () => {
   test.each(["io", "corruption"] as const)(
-    "a failed batch (%s) is reported once; its writes end as unknown and all later ones are rejected",
+    "after a batch fails (%s), its writes have an unknown outcome and all later writes are rejected",
     async (kind) => {
       const harness = await ReplicaHarness.open();
       const release = harness.blockDisk("batch");
@@ -468,6 +473,7 @@ describe("storage failures", () => {
 
   test("a write reported as unknown can be present after a restart", async () => {
     const harness = await ReplicaHarness.open();
+    // With `applied`, the batch reaches the disk although it reports a failure.
     harness.disk.fail("batch", { applied: true });
     const responses = harness.write(writeOf("k", "v"));
     await harness.settle();
@@ -570,7 +576,7 @@ describe("power loss", () => {
   });
 });
 
-describe("close", () => {
+describe("closing the commit queue", () => {
   test("commits queued and in-flight writes, and rejects later ones", async () => {
     const harness = await ReplicaHarness.open();
     const release = harness.blockDisk("batch");
@@ -593,7 +599,7 @@ describe("close", () => {
     expect(responses).toEqual(APPLIED);
   });
 
-  test("of an idle queue is immediate, and may be called twice", async () => {
+  test("needs no disk access if the queue is idle, and may be repeated", async () => {
     const harness = await ReplicaHarness.open();
     await harness.close();
     await harness.close();

@@ -102,7 +102,7 @@ describe("a data directory's actor id", () => {
     }
   });
 
-  test("differs between two runs started from copies of one crashed disk", async () => {
+  test("differs between two processes started from copies of one crashed disk", async () => {
     const disk = new MemoryDisk();
     await (await open(disk)).end("kill");
     const copy = disk.copy();
@@ -179,7 +179,7 @@ describe("a data directory's actor id", () => {
   });
 });
 
-describe("the stored timestamp lease", () => {
+describe("the stored upper limit on assigned timestamps (the timestamp lease)", () => {
   test("survives a power loss", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
@@ -330,7 +330,7 @@ describe("opening a data directory fails without writing", () => {
     ["n1=h:1,n2@b=h:2,n3=h:3,n4=h:4", "not n1,n2@b,n3,n4"],
     ["n1=h:1,n2@b=h:2", "not n1,n2@b"],
     ["n1=h:1,n2=h:2,n3=h:3", "not n1,n2,n3"],
-  ])("if its keys were placed on members other than %s", async (peers, expected) => {
+  ])("if it holds keys and the member list has changed to %s", async (peers, expected) => {
     const error = await openError(await usedDisk(), OWNER, layoutOf(peers));
     expect(error).toMatchObject({ code: "directory-refused" });
     expect(String(error)).toContain(
@@ -394,7 +394,7 @@ describe("opening a data directory fails without writing", () => {
   );
 
   test.each([-1, 0.5, 2 ** 53, "1", null, { timestamp: 1 }])(
-    "if its lease is %j",
+    "if its stored timestamp lease is the invalid value %j",
     async (lease) => {
       const disk = await usedDisk();
       const { key } = entryOf(disk, "lease");
@@ -403,15 +403,18 @@ describe("opening a data directory fails without writing", () => {
     },
   );
 
-  test.each([null, 7, [], {}, { format: 1 }])("if its identity is %j", async (identity) => {
-    const disk = await usedDisk();
-    const { key } = entryOf(disk, "identity");
-    disk.overwrite(key, encodeMeta(key, identity));
-    expect(await openError(disk)).toMatchObject({ code: "directory-damaged" });
-  });
+  test.each([null, 7, [], {}, { format: 1 }])(
+    "if its stored identity is the invalid value %j",
+    async (identity) => {
+      const disk = await usedDisk();
+      const { key } = entryOf(disk, "identity");
+      disk.overwrite(key, encodeMeta(key, identity));
+      expect(await openError(disk)).toMatchObject({ code: "directory-damaged" });
+    },
+  );
 });
 
-describe("`since`, the time from which only this release has used a data directory,", () => {
+describe("the time since which only the current release has used a data directory", () => {
   const START_MS = clock.wallMs();
   async function sinceAt(disk: MemoryDisk, ms: number): Promise<number> {
     const storage = await disk.open();
@@ -450,7 +453,7 @@ describe("`since`, the time from which only this release has used a data directo
     expect(await sinceAt(disk, START_MS + 100)).toBe(START_MS + 100);
   });
 
-  test("is the start time for a salvaged directory, whose records another release may have written", async () => {
+  test("is the node's start time if the directory was salvaged", async () => {
     const disk = new MemoryDisk();
     addRecord(disk);
     expect(await sinceAt(disk, START_MS)).toBe(START_MS);
@@ -464,14 +467,14 @@ describe("`since`, the time from which only this release has used a data directo
   });
 });
 
-describe("the data directory of a finalised cluster", () => {
+describe("once an upgrade is finalised, the data directory", () => {
   const configEntry = { key: utf8("mdocument"), value: utf8("final") };
   const formatOf = (disk: MemoryDisk): unknown => {
     const { key, value } = entryOf(disk, "identity");
     return (decodeMeta(key, value) as Record<string, unknown>)["format"];
   };
 
-  test("switches to format 2, which release 0.1.0 refuses, atomically with storing the configuration", async () => {
+  test("switches to format 2 in the same atomic write that stores the configuration", async () => {
     for (const survivingBatches of [0, 1]) {
       const disk = new MemoryDisk();
       const storage = await disk.open();
@@ -488,7 +491,7 @@ describe("the data directory of a finalised cluster", () => {
     }
   });
 
-  test("switches to format 2 with its next identity write if the finalising write had an unknown outcome", async () => {
+  test("switches to format 2 at the next renew() if the first attempt failed", async () => {
     const disk = new MemoryDisk();
     const { directory } = await open(disk);
     const failed = directory.finalise([configEntry], () => Promise.reject(new Error("in doubt")));

@@ -1,3 +1,5 @@
+// A node's actor id identifies it as the writer of a version.
+
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
@@ -36,6 +38,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     expect(n2.readOnly).toBe(false);
     expect(n2.storageErrors).toEqual([]);
     await cluster.run(n2.put("later", "v", { w: 3 }));
+    // `stored` returns the value on each node's disk, in node order.
     expect(cluster.stored("later")).toEqual(["v", "v", "v"]);
   });
 
@@ -54,7 +57,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     expect(n3.clusterConfig.buckets.has(CARTS)).toBe(true);
   });
 
-  test("a full replica is not chosen as the sequencer of a siblings write", async () => {
+  test("a write to a siblings bucket is not forwarded to a replica whose disk is full", async () => {
     const cluster = await VirtualCluster.open({
       nodes: 4,
       bucket: { mode: "siblings" },
@@ -62,6 +65,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
+    // `keyOf` picks a key whose replicas are in this order.
     const key = cluster.keyOf(n1, n2, n3);
     fillDisk(n1, 100);
     await cluster.time.advance(5_000);
@@ -95,6 +99,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     await cluster.run(n1.put("k", "before", { w: 3 }));
     expect(valueOf(await cluster.run(n2.get("k", { r: 1 })))).toBe("before");
+    // With `applied`, the batch reaches the disk although it reports a failure.
     n2.disk.fail("batch", { kind: "no-space", applied: true });
     await cluster.run(n1.put("k", "maybe applied"));
     await cluster.time.advance(1_100);
@@ -176,6 +181,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     await cluster.time.advance(1_100);
     await cluster.run(n1.put("after", "v"));
     const actorOf = (key: string): string | undefined => n1.record(key)?.version.actor;
+    // `n1.actor` is the actor id at startup. Its first 16 digits identify the data directory.
     expect(actorOf("before")).toBe(n1.actor);
     expect(actorOf("after")?.slice(0, 16)).toBe(n1.actor.slice(0, 16));
     expect(actorOf("after")).not.toBe(n1.actor);
@@ -206,7 +212,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
   });
 });
 
-test("a failed start stops polling free disk space", async () => {
+test("a node that fails to start stops polling its free disk space", async () => {
   const cluster = VirtualCluster.stopped({ options: OPTIONS });
   const n1 = cluster.node(1);
   await cluster.run(n1.start());

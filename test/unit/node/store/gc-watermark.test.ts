@@ -1,5 +1,7 @@
 // Tombstones at or below the GC watermark may be removed. The write fence rejects client writes old
 // enough to resurrect a removed key. The third argument of `writeOf` is the timestamp in ms.
+// A request to the harness returns an array that later receives the response. `settle()` runs
+// pending work without advancing time.
 
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
@@ -17,8 +19,8 @@ async function harnessWithFence(): Promise<ReplicaHarness> {
   return harness;
 }
 
-describe("the write fence", () => {
-  test("rejects client writes at or below it, and is returned by a timestamp query", async () => {
+describe("a replica's minimum write timestamp (the write fence)", () => {
+  test("rejects client writes at or below it, and is reported as the timestamp of an absent key", async () => {
     const harness = await harnessWithFence();
     const responses = [harness.write(writeOf("k", "v", 20)), harness.write(writeOf("l", "v", 21))];
     const queried = harness.queryTimestamp("k");

@@ -1,5 +1,8 @@
 // Large values are stored separately from their record metadata, so that operations that need only the
 // metadata do not read them.
+// A request to the harness returns an array that later receives the response. `settle()` runs
+// pending work without advancing time. `writeOf` takes the key, value, timestamp in ms and write
+// id.
 
 import { expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -50,6 +53,7 @@ test("a large record's metadata is cached after one read, and a later read still
   harness.queryTimestamp("k");
   await harness.settle();
   expect(harness.takeDiskCalls().getMany).toBe(1);
+  // The first read fetches the metadata and the value. The second is served from the cache.
   for (const reads of [2, 0]) {
     const found = harness.read("k");
     await harness.settle();
@@ -65,6 +69,7 @@ test("a read and a digest in one tick share one read of the record metadata", as
   const [read, digest] = [harness.read("k"), harness.digest("k")];
   await harness.settle();
   expect([read[0]?.kind, digest[0]?.kind]).toEqual(["ok", "ok"]);
+  // One call for the metadata, and one for the value.
   expect(harness.takeDiskCalls().getMany).toBe(2);
 });
 
@@ -130,7 +135,7 @@ test("an unreadable large value stays quarantined after a write, until a repair 
   expect(repaired).toMatchObject([{ kind: "ok" }]);
 });
 
-test("a write below the fence is acknowledged if a quarantined large value supersedes it", async () => {
+test("a write that is too old to accept is still acknowledged if a newer large value is stored but quarantined", async () => {
   const harness = await harnessWithLargeValue();
   harness.store.watermark.raise({ fence: writeOf("k", "", 10).record.timestamp });
   harness.store.quarantine.add(addressOf("k"), "block");

@@ -44,6 +44,7 @@ async function open() {
 test("storing the same write again does not restart its lease timer, but a different write does", async () => {
   const { time, timers } = await open();
   const [first, second] = [leasedRecord("w1"), leasedRecord("w2")];
+  // `note(key, before, after)` reports a change of the stored record.
   timers.note(KEY, undefined, first);
   await time.advance(2_000);
   timers.note(KEY, first, leasedRecord("w1"));
@@ -52,7 +53,7 @@ test("storing the same write again does not restart its lease timer, but a diffe
   expect(timers.leftMs(KEY, second.version)).toBe(5_000);
 });
 
-test("a lease without a timer counts as expired, but gets its full TTL after a failed commit resets the timers", async () => {
+test("a lease without a timer counts as expired, but gets its full TTL after the timers are reset", async () => {
   const { timers } = await open();
   expect(timers.leftMs(KEY, leasedRecord("w1").version)).toBe(0);
   timers.reset();
@@ -63,7 +64,7 @@ test.each([
   { isExclusive: false, leftMs: 5_000 },
   { isExclusive: true, leftMs: undefined },
 ])(
-  "when timer memory is full, only exclusive leases evict a lock's timer: %o",
+  "when the memory for lease timers is full, a lock's timer is evicted only for other exclusive leases: %o",
   async ({ isExclusive, leftMs }) => {
     const { timers } = await open();
     const lock = leasedRecord("w1");
@@ -80,7 +81,7 @@ test.each([
   },
 );
 
-test("the id of a requested lease starts with ffffff, which distinguishes it from one written by 0.6.0", () => {
+test("the id of an explicitly exclusive lease starts with ffffff, unlike those written by release 0.6.0", () => {
   expect(leasedRecord("w1").version?.lease).toEqual({
     id: "ffffffa2618b2dbd",
     ms: 5_000,
@@ -92,12 +93,13 @@ test("an expired lease written by 0.6.0 is not extended by a restart or by repli
   const { timers } = await open();
   const legacyLease = leasedRecord("w1", { kind: "inferred" });
   timers.reset();
+  // Undefined means that the wall clock decides when the lease expires.
   expect(timers.leftMs(KEY, legacyLease.version)).toBeUndefined();
   timers.note(KEY, undefined, legacyLease);
   expect(timers.leftMs(KEY, legacyLease.version)).toBeUndefined();
 });
 
-test("the encodings of a leased version and of a promise that reports it are stable", () => {
+test("a version with a lease has a stable encoding on disk and in a Paxos promise", () => {
   const record = leasedRecord("w1", { kind: "inferred" });
   // Header, timestamp, actor, expiry, lease id, lease ms, exclusive flag, write id, content.
   const stored =

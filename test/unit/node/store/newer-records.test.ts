@@ -1,3 +1,6 @@
+// A request to the harness returns an array that later receives the response. `settle()` runs
+// pending work without advancing time. The third argument of `writeOf` is the timestamp in ms.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
@@ -55,7 +58,7 @@ test("a listing that covers a record in a newer format fails with newer-record",
   expect(responses).toEqual(REFUSED);
 });
 
-test("salvage keeps a record in a newer format, even if it later finds one in the current format", async () => {
+test("salvaging a database never replaces a record in a newer format with one in the current format", async () => {
   const [from, to] = [new MemoryDisk(), new MemoryDisk()];
   const [source, target] = [await from.open(), await to.open()];
   await source.batch([{ key: KEY, value: NEWER }], { sync: true });

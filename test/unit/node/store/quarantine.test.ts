@@ -1,5 +1,7 @@
 // A replica quarantines a corrupt record: it accepts writes of the key, but fails reads until the
 // record is repaired from its peers.
+// A request to the harness returns an array that later receives the response. `settle()` runs
+// pending work without advancing time. The third argument of `writeOf` is the timestamp in ms.
 
 import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
@@ -51,6 +53,7 @@ describe("a corrupt record", () => {
 
   test("is quarantined by the write that detects it, and that write succeeds", async () => {
     const harness = await ReplicaHarness.open();
+    // The record of another key counts as corrupt.
     harness.disk.overwrite(addressOf("a"), writeOf("b", "v").record.bytes);
     const responses = harness.write(writeOf("a", "newer", 9));
     await harness.settle();
@@ -111,6 +114,7 @@ describe("a corrupt record", () => {
   test("is never served from the cache, despite a concurrent read or a later write", async () => {
     const harness = await ReplicaHarness.open({ recordCacheBytes: 1_000_000 });
     harness.disk.overwrite(addressOf("bad"), recordOf("fine", 1).bytes);
+    // "handOver" holds a read after it has fetched its data, before it returns.
     const release = harness.blockDisk("handOver");
     const early = harness.read("bad");
     await harness.settle();
@@ -156,6 +160,7 @@ describe("repairing a quarantined record from peers", () => {
     await harness.settle();
     expect(responses).toEqual(APPLIED);
     expect(harness.stored("bad")).toBe("written");
+    // One batch from the set-up, and one for the repair and the write together.
     expect(harness.takeDiskCalls().batch).toBe(2);
   });
 
@@ -223,7 +228,7 @@ async function list(harness: ReplicaHarness, key: string): Promise<ReplicaRespon
   return response;
 }
 
-test("corruption that a listing detects during a write of the key is repaired normally", async () => {
+test("a record can be repaired if a listing found it corrupt while it was being written", async () => {
   const harness = await ReplicaHarness.open({ recordCacheBytes: 1_000_000 });
   harness.write(writeOf("k", "v1", 1));
   await harness.settle();

@@ -23,7 +23,7 @@ function received(key: RecordKey, value: string): KvRecord {
   return recordOf(key, copyBytes(bytes));
 }
 
-test("a long-lived cached record does not retain its shared buffer", () => {
+test("the record cache copies a long-lived record out of the larger buffer that it arrived in", () => {
   const cache = new RecordCache(
     { recordCacheBytes: 10_000 },
     { telemetry: new RecordingTelemetry() },
@@ -44,7 +44,7 @@ test("a long-lived cached record does not retain its shared buffer", () => {
 });
 
 // A new Map iterator skips over every deleted entry, which makes each insert into a full cache ten times as expensive.
-test("eviction resumes where it stopped instead of starting a new iterator", () => {
+test("the record cache uses a single Map iterator for all evictions", () => {
   const cache = new RecordCache(
     { recordCacheBytes: 5_000 },
     { telemetry: new RecordingTelemetry() },

@@ -1,4 +1,7 @@
 // A node polls its free disk space and becomes read-only below a watermark (`diskFreeBytesMin`).
+// A request to the harness returns an array that later receives the response. `settle()` runs
+// pending work without advancing time. `harness.put` writes node metadata. The third argument of
+// `writeOf` is the timestamp in ms.
 
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -207,11 +210,13 @@ describe("after a batch fails for lack of space", () => {
     const harness = await harnessWith(1_000_000, { recordCacheBytes: 1_000_000 });
     harness.write(writeOf("k", "before"));
     await harness.settle();
+    // With `applied`, the batch reaches the disk although it reports a failure.
     harness.disk.fail("batch", { kind: "no-space", applied: true });
     const responses = harness.write(writeOf("k", "maybe applied", 2));
     await harness.settle();
     expect(responses).toEqual(unknown("storage-error"));
     expect(await readValue(harness, "k")).toBe("before");
+    // "handOver" holds a read after it has fetched its data, before it returns.
     const release = harness.blockDisk("handOver");
     const none = harness.read("other");
     await harness.settle();
@@ -238,7 +243,7 @@ describe("after a batch fails for lack of space", () => {
     expect(await readValue(harness, "before")).toBe("v");
   });
 
-  test("a different error while reopening is fatal", async () => {
+  test("an error other than no-space while reopening the storage is fatal", async () => {
     const harness = await harnessWithFullDisk();
     harness.disk.capacityBytes = 1_000_000;
     harness.failRecovery = new Error("broken");

@@ -89,7 +89,7 @@ async function open(): Promise<Harness> {
   return harness;
 }
 
-describe("within one run", () => {
+describe("assigning timestamps within one process", () => {
   test("timestamps follow the wall clock", async () => {
     const harness = await open();
     for (let i = 0; i < 5; i++) {
@@ -113,6 +113,7 @@ describe("within one run", () => {
     expect(harness.persisted).toHaveLength(1);
     for (let i = 0; i < 19; i++) {
       await harness.time.advance(10);
+      // A number rather than a promise: the call did not wait for the disk.
       expect(typeof harness.timestamps.assign()).toBe("number");
     }
     expect(harness.persisted).toHaveLength(1);
@@ -260,7 +261,7 @@ describe("assignPromptly()", () => {
     expect(harness.timestamps.lastAssigned % TIMESTAMPS_PER_MS).toBe(0);
   });
 
-  test("never returns the same dot twice, despite disk faults, clock jumps and crashes", async () => {
+  test("never repeats a pair of actor id and timestamp, despite disk faults, clock jumps and crashes", async () => {
     const step = fc.record({
       isFull: fc.boolean(),
       persistMs: fc.constantFrom(0, 50, 5_000),
@@ -306,7 +307,7 @@ describe("at startup", () => {
   });
 });
 
-describe("across runs", () => {
+describe("across restarts", () => {
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ kind: fc.constant("assign" as const), count: fc.nat(5) }) },
     { weight: 3, arbitrary: fc.record({ kind: fc.constant("wait" as const), ms: fc.nat(400) }) },

@@ -1,5 +1,6 @@
 // Each partition of a bucket has a Merkle tree, updated with every commit. On disk, keys starting with
 // "h" hold the trees and their journal, "i" the key index of large trees, and "r" the records.
+// The third argument of `writeOf` is the timestamp in ms.
 
 import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -23,6 +24,7 @@ import {
 const KEYS = keysOfPartitionZero(1_300);
 const [KEY = "", OTHER = ""] = KEYS;
 
+// Starts a replica on the disk, after crashing any replica that was using it.
 async function open(disk = new MemoryDisk()): Promise<ReplicaHarness> {
   disk.kill();
   const harness = await ReplicaHarness.open({ apartBytesMin: 200, commitQueueMax: 2_000 }, disk);
@@ -55,7 +57,7 @@ function purge({ store }: ReplicaHarness, key: string): void {
   void store.commits.maintain({ kind: "purge", key: addressOf(key), canPurge: () => true });
 }
 
-test("a record's hash and tree slot match the golden values", () => {
+test("a record's hash and its position in the Merkle tree match the golden values", () => {
   const { key, record } = writeOf("key", "value");
   expect([recordHash(key, record), slotOf(key)]).toMatchInlineSnapshot(`
     [
@@ -65,26 +67,28 @@ test("a record's hash and tree slot match the golden values", () => {
   `);
 });
 
-test("trees of different sizes are compared at the coarser resolution", () => {
+test("Merkle trees of different sizes are compared at the coarser resolution", () => {
   const [coarse, fine] = [new MerkleTree(256), new MerkleTree(4_096)];
+  // `update(slot, hash change, added keys)`. A coarse segment covers 16 of the 4,096 slots.
   for (const tree of [coarse, fine]) tree.update(4_095, -7, 1);
   fine.update(17, 5, 1);
   expect(fine.differences(coarse)).toEqual([{ first: 16, end: 32 }]);
 });
 
-test("a crash after the journal has wrapped around loses no update", async () => {
+test("Merkle trees lose no update in a crash after their circular journal has wrapped around", async () => {
   const harness = await withOneKey();
   for (let i = 0; i < 4_200; i++) {
     harness.write(writeOf(`key-${i % 500}`, "v".repeat(i % 300), i + 1));
     await harness.settle();
   }
+  // At most 4,096 journal entries, and one checkpoint for each of the 256 partitions.
   expect(withPrefix(harness.disk.entries(), "h").length).toBeLessThanOrEqual(4_096 + 256);
   expect((await open(harness.disk)).store.trees.hasStale).toBe(false);
   expect(await inconsistentTrees(harness.disk)).toEqual([]);
 });
 
 test.for([1, 2, 3])(
-  "a tree rebuilt during concurrent writes and purges matches the stored records (seed %i)",
+  "a Merkle tree rebuilt during concurrent writes and purges matches the stored records (seed %i)",
   async (seed) => {
     const harness = await open();
     const rng = new SeededRng(seed);
@@ -104,7 +108,7 @@ test.for([1, 2, 3])(
   },
 );
 
-test("purging all keys removes the tree and its index", async () => {
+test("purging all keys of a partition removes its Merkle tree and key index", async () => {
   const harness = await open();
   for (const key of KEYS) harness.write(writeOf(key, "v"));
   await harness.time.advance(1_000);
@@ -115,7 +119,7 @@ test("purging all keys removes the tree and its index", async () => {
 });
 
 test.for([true, false])(
-  "the tree matches the disk again after a batch fails for lack of space (applied: %s)",
+  "a Merkle tree matches the disk again after a batch fails for lack of space (batch reached the disk: %s)",
   async (applied) => {
     const harness = await withOneKey();
     harness.disk.fail("batch", { kind: "no-space", applied });
@@ -146,7 +150,7 @@ const CAUSES_OF_STALE_TREES: Record<string, (disk: MemoryDisk) => MemoryDisk> = 
 };
 
 test.for(Object.entries(CAUSES_OF_STALE_TREES))(
-  "trees are rebuilt after %s, even if the next run crashes at once",
+  "Merkle trees are rebuilt after %s, even if a crash interrupts the first restart",
   async ([, alter]) => {
     const disk = alter((await withOneKey()).disk);
     disk.overwrite(addressOf(OTHER), writeOf(OTHER, "v").record.bytes);
@@ -159,7 +163,7 @@ test.for(Object.entries(CAUSES_OF_STALE_TREES))(
   },
 );
 
-test("the repair of a corrupt record rebuilds its partition's trees", async () => {
+test("the repair of a corrupt record rebuilds its partition's Merkle trees", async () => {
   const harness = await withOneKey();
   harness.corruptRecord(KEY);
   const { key, record } = writeOf(KEY, "newer", 2);
@@ -168,7 +172,7 @@ test("the repair of a corrupt record rebuilds its partition's trees", async () =
   expect(treeOf(harness)?.root).toBe(recordHash(key, record));
 });
 
-test("the scrub finds a tree that does not match the records, and only that one", async () => {
+test("the background check reports and rebuilds only the Merkle tree that does not match its records", async () => {
   const harness = await withOneKey();
   harness.write(writeOf("elsewhere", "v"));
   harness.disk.overwrite(addressOf(OTHER), writeOf(OTHER, "v").record.bytes);
@@ -176,7 +180,7 @@ test("the scrub finds a tree that does not match the records, and only that one"
   expect([harness.telemetry.count("treeMismatches"), treeOf(harness)?.keys]).toEqual([1, 2]);
 });
 
-test("a tree that has grown to 4,096 segments matches the stored records after a crash", async () => {
+test("a Merkle tree that has grown to 4,096 segments matches the stored records after a crash", async () => {
   const harness = await open();
   for (const key of KEYS) harness.write(writeOf(key, "v"));
   await harness.time.advance(2_000);
@@ -192,7 +196,7 @@ test("a tree that has grown to 4,096 segments matches the stored records after a
   expect(await inconsistentTrees(harness.disk)).toEqual([]);
 });
 
-test("100 corrupt records that are repaired over 50 s cost at most 5 rebuilds", async () => {
+test("repairing 100 corrupt records over 50 s rebuilds their Merkle tree at most 5 times", async () => {
   const harness = await withOneKey();
   const scans = vi.spyOn(harness.store.trees, "observe");
   const repair = async (key: string): Promise<void> => {

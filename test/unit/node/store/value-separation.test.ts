@@ -1,5 +1,6 @@
 // Key-value separation, as in WiscKey: a large record is stored as metadata under its key (prefix "r")
 // and a value under the prefix "v". It is enabled once the upgrade is finalised.
+// The third argument of `writeOf` is the timestamp in ms.
 
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { equalBytes, hex, latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -107,7 +108,7 @@ describe("a large record", () => {
   );
 });
 
-test("after the first large record, metadata and value are fetched in one getMany", async () => {
+test("once a large record has been read, later reads fetch metadata and value in one storage call", async () => {
   await store("large", LARGE);
   await store("small", "small");
   await readValue("large");
@@ -116,6 +117,7 @@ test("after the first large record, metadata and value are fetched in one getMan
     for (let small = 0; small < 10; small++) expect(await readValue("small")).toBe("small");
     expect(await readValue("large")).toBe(LARGE);
   }
+  // One call for each of the 3 * 11 reads.
   expect(disk.calls.getMany - before).toBe(33);
 });
 
@@ -226,7 +228,7 @@ describe("when a batch commits between the metadata read and the value read", ()
   });
 });
 
-test("random batches, before and after finalisation, match a Map and leave no orphaned value", async () => {
+test("after random batches of small and large records, the storage matches a model and has no orphaned value", async () => {
   const rng = new SeededRng(8);
   const model = new Map<string, Uint8Array>();
   const sizes = [0, 40, SEPARATED_BYTES_MIN - 200, SEPARATED_BYTES_MIN, 3 * SEPARATED_BYTES_MIN];

@@ -21,6 +21,7 @@ import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-no
 const FAST_GC = {
   antiEntropyKeysPerSecond: 1_000_000,
   antiEntropyEveryMs: 300,
+  // The minimum age at which a tombstone can be collected.
   forgetAfterMs: 1_000,
   requestTimeoutMaxMs: 2_000,
 };
@@ -57,6 +58,7 @@ async function restart(
 /** Only the key's proposer, which sweeps rarely, still has its expired value. */
 async function partlyCollected(): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await openCluster();
+  // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
   const key = cluster.keyOf(...cluster.nodes);
   await restart(cluster, cluster.node(1), LATE_SWEEPS);
   await cluster.run(cluster.node(1).put(key, "v", { ttlSeconds: 5 }));
@@ -65,7 +67,7 @@ async function partlyCollected(): Promise<{ cluster: VirtualCluster; key: string
   return { cluster, key };
 }
 
-test("a value written over an old one while all clocks are set back does not count as expired", async () => {
+test("a value with a TTL does not expire early if it is written after all clocks were set back", async () => {
   const cluster = await openCluster();
   const key = cluster.keyOf(...cluster.nodes);
   const old = await cluster.run(cluster.node(1).put(key, "old"));
@@ -85,13 +87,14 @@ test("a value written over an old one while all clocks are set back does not cou
 });
 
 test.each([1, 3, 5])(
-  "%i nodes collect tombstones, expired values and empty registers without a proposal",
+  "a cluster of %i garbage-collects deleted, expired and empty Paxos registers without anti-entropy repairs",
   async (nodes) => {
     const cluster = await openCluster({ nodes });
     const node = cluster.node(1);
     await cluster.run(node.put("deleted", "v"));
     await cluster.run(node.delete("deleted"));
     await cluster.run(node.put("expired", "v".repeat(20_000), { ttlSeconds: 1 }));
+    // A failed conditional write leaves a register without a value.
     await cluster.errorOf(node.put("empty", "v", IF_PRESENT));
     await cluster.run(node.put("unexpired", "v", { ttlSeconds: 3_600 }));
     await cluster.run(node.put("permanent", "v"));
@@ -108,7 +111,7 @@ test.each([1, 3, 5])(
   },
 );
 
-test("an empty register is kept until the watermark has passed its promise", async () => {
+test("an empty Paxos register is kept until the GC watermark has passed its promised ballot", async () => {
   const cluster = await openCluster({ options: { forgetAfterMs: 4_000 } });
   await cluster.time.advance(20_000);
   await cluster.errorOf(cluster.node(1).put("k", "v", IF_PRESENT));
@@ -116,7 +119,7 @@ test("an empty register is kept until the watermark has passed its promise", asy
   expect(copyCount(cluster, "k")).toBe(3);
 });
 
-test("anti-entropy does not recreate a register that only some replicas have collected", async () => {
+test("anti-entropy does not recreate a Paxos register that only some replicas have garbage-collected", async () => {
   const { cluster } = await partlyCollected();
   expect(repairCount(cluster)).toBe(0);
 });
@@ -133,7 +136,7 @@ test("a value that a majority has collected stays expired when all clocks are se
   expect(valueOf(await cluster.run(cluster.node(2).get(key)))).toBe("recreated");
 });
 
-test("a wiped node persists its peers' write fence before it votes again", async () => {
+test("a wiped node stores its peers' minimum write timestamp before its resync completes", async () => {
   const cluster = await openCluster();
   const node = cluster.node(3);
   await cluster.time.advance(10_000);
@@ -150,7 +153,7 @@ test("a wiped node persists its peers' write fence before it votes again", async
   expect(msOfTimestamp(fence)).toBeGreaterThanOrEqual(watermarkMs);
 });
 
-test("the repair of a quarantined register does not bring back a collected value", async () => {
+test("repairing a corrupt Paxos register does not resurrect a deleted and garbage-collected value", async () => {
   const cluster = await openCluster();
   const node = cluster.node(1);
   await cluster.run(node.put("k", "v"));
@@ -180,7 +183,7 @@ test("reading an expired value replaces it with a tombstone whose ballot has the
 });
 
 describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0", () => {
-  test("before finalisation, a value that an old node wrote below the watermark stays live", async () => {
+  test("until finalisation, a value from a 0.5.0 node stays readable even if its expiry is below the GC watermark", async () => {
     const cluster = await openCluster({
       programs: { 2: await previousReleaseNode(RELEASE_0_5_0) },
     });
@@ -210,6 +213,7 @@ describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0",
     await cluster.run(node.put("k", "v"));
     await cluster.run(node.delete("k"));
     for (const each of cluster.nodes) {
+      // `Node` is the current release.
       each.program = Node;
       await restart(cluster, each, {});
       await cluster.time.advance(10_000);

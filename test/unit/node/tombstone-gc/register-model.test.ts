@@ -15,10 +15,13 @@ function firstViolation(omitted?: Rule): string | undefined {
   return undefined;
 }
 
-test(`register GC with all rules enabled is safe for ${SEEDS} seeds`, () => {
+test(`the model of Paxos register GC finds no safety violation in ${SEEDS} random schedules`, () => {
   expect(firstViolation()).toBeUndefined();
 });
 
-test.each(RULES)("the model finds a violation without the rule: %s", (rule) => {
-  expect(firstViolation(rule)).toBeDefined();
-});
+test.each(RULES)(
+  "the model of Paxos register GC finds a safety violation without the rule: %s",
+  (rule) => {
+    expect(firstViolation(rule)).toBeDefined();
+  },
+);

@@ -109,6 +109,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       cluster.node(3),
       cluster.node(4),
     ];
+    // `keyOf` picks a key whose replicas are in this order.
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n2.put(key, "v", { w: 3 }));
     await cluster.time.advance(1_000);
@@ -130,7 +131,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     await expectDeleted(cluster, key);
   });
 
-  test("when a rolled-back node's only source was itself resynced while a member was down", async () => {
+  test("when a node restored from a snapshot resyncs from a peer that was itself wiped and resynced", async () => {
     const cluster = await openCluster({ nodes: 4, bucket: { r: 1, w: 3 } });
     const [n1, n2, n3, offline] = [
       cluster.node(1),
@@ -253,12 +254,13 @@ describe("tombstone GC keeps a live value", () => {
     for (const node of cluster.nodes) await cluster.run(node.start(options));
     await until(cluster, () => !n1.isInSync);
     await until(cluster, () => n1.isInSync);
+    // `stored` returns the value on each node's disk, in node order.
     expect(cluster.stored(key)[0]).toBe("v");
   });
 });
 
 describe("availability under tombstone GC", () => {
-  test("a session that saw a collected tombstone can read through a restarted node while a replica is down", async () => {
+  test("a session can still read a key whose tombstone was collected, with one replica down and another restarted", async () => {
     const cluster = await openCluster();
     const [n1, n2, down] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "v"));

@@ -30,8 +30,8 @@ function copyCount({ nodes }: VirtualCluster, key: string): number {
   return nodes.filter(({ disk }) => disk.get(addressOf(key)) !== undefined).length;
 }
 
-describe.each([1, 3, 5])("%i nodes", (nodes) => {
-  test("collect tombstones and expired values, and keep live values", async () => {
+describe.each([1, 3, 5])("garbage collection in a cluster of %i", (nodes) => {
+  test("removes tombstones and expired values, and keeps live values", async () => {
     const cluster = await openCluster({ nodes });
     const node = cluster.node(1);
     await cluster.run(node.put("deleted", "v"));
@@ -62,7 +62,7 @@ describe.each([1, 3, 5])("%i nodes", (nodes) => {
   });
 });
 
-describe("a record that is never collected", () => {
+describe("in a bucket whose records are never garbage-collected", () => {
   const VALUE = "v".repeat(10_000);
 
   /** The bytes that all disks together hold of the key. */
@@ -72,7 +72,7 @@ describe("a record that is never collected", () => {
   test.each([
     ["siblings", 3],
     ["siblings", 1],
-  ] as const)("has its expired value removed (%s, N=%i)", async (mode, nodes) => {
+  ] as const)("an expired value still frees its disk space (%s, N=%i)", async (mode, nodes) => {
     const cluster = await openCluster({ nodes, bucket: { mode } });
     const node = cluster.node(1);
     await cluster.run(node.put("expired", VALUE, { ttlSeconds: 1 }));
@@ -135,6 +135,7 @@ describe("the name of a removed bucket", () => {
   });
 
   test("stays reserved until its records are purged, and can then be reused with other partition keys", async () => {
+    // `partitionSegments` is how many leading segments of a key determine its partition.
     const cluster = await withRemovedBucket({ partitionSegments: 2 });
     const [node, { disk }] = [cluster.node(2), cluster.node(3)];
     const key = recordKey(name, parseKey(utf8("k")), 2);
@@ -148,7 +149,7 @@ describe("the name of a removed bucket", () => {
     expect((await cluster.run(node.list({ bucket: name }))).keys).toEqual([]);
   });
 
-  test("can be reused with other partition keys, and an old record on a restored disk is hidden and purged", async () => {
+  test("can be reused with other partition keys without exposing a leftover record of the old bucket", async () => {
     const [old, cluster] = [await withRemovedBucket({ partitionSegments: 2 }), await openCluster()];
     const node = cluster.node(1);
     const key = recordKey(name, parseKey(utf8("k")), 2);
@@ -158,7 +159,7 @@ describe("the name of a removed bucket", () => {
     await cluster.time.runUntil(() => node.disk.get(key) === undefined, { withinMs: 20_000 });
   });
 
-  test("can be reused for a strong bucket without stale proposer state", async () => {
+  test("can be reused for a strong bucket, in which the old keys count as absent", async () => {
     const cluster = await withRemovedBucket({ mode: "strong" });
     const node = cluster.node(2);
     await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);

@@ -46,7 +46,7 @@ async function memberDuringPass() {
   return { ...member, fence };
 }
 
-test("after a backward clock step, the write fence stays at that reading until forgetAfterMs has elapsed", async () => {
+test("if the clock is briefly set back, the minimum write timestamp stays at that earlier time for forgetAfterMs", async () => {
   const { clock, gc, time } = await startMember();
   const fenceMsAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
@@ -63,18 +63,19 @@ test("after a backward clock step, the write fence stays at that reading until f
   expect(await fenceMsAfter(12_000)).toBe(correctedMs);
 });
 
-test("the watermark rises to the fence at the start of the pass, once requests in flight have ended", async () => {
+test("after an anti-entropy pass, the GC watermark rises only once in-flight requests have timed out", async () => {
   const { fence, gc, time } = await memberDuringPass();
   await time.advance(60_000);
   expect(gc.state.fence).toBeGreaterThan(fence);
   gc.compared(fence);
+  // The wait is `requestTimeoutMaxMs` (5 s) plus a margin.
   await time.advance(6_000);
   expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
   await time.advance(1_000);
   expect(gc.clusterWatermark).toBe(fence);
 });
 
-test("a process pause does not count as waiting for requests in flight", async () => {
+test("the time that a process is paused does not count towards tombstone GC's wait for in-flight requests", async () => {
   const { clock, fence, gc, time } = await memberDuringPass();
   gc.compared(fence);
   await time.advance(1_000);
@@ -85,7 +86,7 @@ test("a process pause does not count as waiting for requests in flight", async (
   expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
 });
 
-test("an anti-entropy pass does not count if the layout changed while it ran", async () => {
+test("tombstone GC ignores an anti-entropy pass during which the cluster layout changed", async () => {
   const { cluster, fence, gc, time } = await memberDuringPass();
   cluster.generation = "2";
   await time.advance(5_000);
@@ -93,7 +94,7 @@ test("an anti-entropy pass does not count if the layout changed while it ran", a
   expect(gc.state.compared).toBe(NO_TIMESTAMP);
 });
 
-test("the write fence and the GC watermark do not advance during a rebalance", async () => {
+test("the minimum write timestamp and the GC watermark do not advance during a rebalance", async () => {
   const { cluster, fence, gc, time } = await memberDuringPass();
   gc.compared(fence);
   cluster.isSteady = false;
@@ -102,7 +103,7 @@ test("the write fence and the GC watermark do not advance during a rebalance", a
   expect(await gc.begin()).toBe(NO_TIMESTAMP);
 });
 
-test("a tombstone is collected after one pass per member, and not before it", async () => {
+test("a tombstone is collected after exactly one anti-entropy pass on each member", async () => {
   const cluster = await VirtualCluster.open({
     options: { antiEntropyKeysPerSecond: 1e5, antiEntropyEveryMs: 20_000, forgetAfterMs: 1_000 },
   });
