@@ -7,7 +7,7 @@ import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 
-test("a node restarted during handoff cleanup still changes its actor id, so its earlier sibling survives", async () => {
+test("a node that hands off a key, restarts and regains the key does not overwrite the sibling that it wrote earlier", async () => {
   const cluster = await VirtualCluster.open({
     nodes: 3,
     bucket: { mode: "siblings", blindWrites: "sibling" },

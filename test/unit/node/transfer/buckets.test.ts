@@ -8,7 +8,7 @@ import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluste
 const KEYS = Array.from({ length: 150 }, (_, i) => `key-${i}`);
 const REPLICATION_FACTORS: readonly number[] = [1, 2, 3];
 
-test("a rebalance moves buckets of every N, including W=1 writes and buckets created during it", async () => {
+test("a rebalance moves every key to its new replicas, for N=1 to 3 and for buckets created meanwhile", async () => {
   const cluster = await VirtualCluster.open({
     nodes: 4,
     options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 },
@@ -19,6 +19,7 @@ test("a rebalance moves buckets of every N, including W=1 writes and buckets cre
     await cluster.run(n2.change({ kind: "put", name, properties: { n }, expect: "absent" }));
     await cluster.run(Promise.all(KEYS.map((key) => n2.put(key, "v", { bucket: name, w: 1 }))));
   }
+  // `machine` creates a node that is not yet a member.
   const n5 = cluster.machine();
   await cluster.run(n5.start());
   for (const change of [

@@ -44,7 +44,7 @@ test.each([
   },
 );
 
-test("corrupt records do not block handoff cleanup, and cost each node at most one new actor id", async () => {
+test("corrupt records do not block the cleanup of handed-off keys after a join", async () => {
   const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
   for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v"));
   await cluster.join();

@@ -92,7 +92,7 @@ test("replacing a dead member and raising and lowering N cause no client errors"
   await rebalanceUnderLoad(cluster, setN(2));
 });
 
-test("a three-node cluster removes a dead member and lowers N to 2 in one plan", async () => {
+test("a three-node cluster removes a dead member and lowers N to 2 in one rebalance", async () => {
   const cluster = await VirtualCluster.open({ nodes: 3, options: OPTIONS });
   cluster.node(3).kill();
   await cluster.time.advance(2_000);
@@ -118,7 +118,7 @@ test("the removal of a dead member completes without client errors even if that 
 });
 
 test.each([3, 4])(
-  "two nodes join a cluster of %i while a member is down, and it reads current values on its return",
+  "a member of a cluster of %i that was down while two nodes joined reads current values on its return",
   async (nodes) => {
     const cluster = await VirtualCluster.open({ nodes, options: OPTIONS });
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
@@ -126,6 +126,7 @@ test.each([3, 4])(
     await put("old");
     n3.kill();
     await put("new");
+    // `later: 1` also puts the next node to be created in this node's peer list.
     const joining = [cluster.machine({ later: 1 }), cluster.machine()];
     await cluster.run(Promise.all(joining.map((node) => node.start())));
     await cluster.run(n1.change({ ...NO_PLAN, join: joining.map(memberOf) }));
@@ -143,11 +144,12 @@ test.each([3, 4])(
   },
 );
 
-test("growing from one node to three in one plan replicates every key to all three", async () => {
+test("growing from one node to three in one rebalance replicates every key to all three", async () => {
   const cluster = await VirtualCluster.open({ nodes: 1, options: OPTIONS });
   const joining = [cluster.machine({ later: 1 }), cluster.machine()];
   await cluster.run(Promise.all(joining.map((node) => node.start())));
   await rebalanceUnderLoad(cluster, { join: joining.map(memberOf) });
+  // `stored` returns the value on each node's disk, in node order.
   const copies = KEYS.map((key) => cluster.stored(key).filter((it) => it !== undefined).length);
   expect(copies).toEqual(KEYS.map(() => 3));
 });

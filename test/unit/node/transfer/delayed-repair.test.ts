@@ -12,6 +12,7 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
       peerSilenceMs: 600_000,
       antiEntropyKeysPerSecond: 100_000,
       antiEntropyEveryMs: 300,
+      // The minimum age at which a tombstone can be collected.
       forgetAfterMs: 1_000,
     },
   });
@@ -29,6 +30,7 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
   const repairGate = new Promise<void>((resolve) => {
     deliverRepair = resolve;
   });
+  // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
   cluster.deliveryPolicy = ({ to, leg, request }) => {
     if (leg !== "request" || to !== n3.id) return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;
@@ -44,6 +46,7 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
   expect(cluster.replicaIdsOf(key)).not.toContain(n3.id);
   expect(n3.record(key)).toBeDefined();
   await cluster.run(n1.delete(key));
+  // Long enough for the tombstone to be collected. Removing n4 then makes n3 a replica again.
   await cluster.time.advance(60_000);
   await cluster.run(n1.change({ kind: "remove-member", id: n4.id }));
   await cluster.time.runUntil(() => n3.clusterConfig.layout.transfer?.stage === "moving");

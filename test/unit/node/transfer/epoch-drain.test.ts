@@ -45,6 +45,7 @@ async function timeRebalance(
 }
 
 async function timeJoin(cluster: VirtualCluster): Promise<number> {
+  // `machine` creates a node that is not yet a member.
   const node = cluster.machine();
   await cluster.run(node.start());
   return timeRebalance(cluster, () => cluster.node(1).change(additionOf(node)));
@@ -63,6 +64,7 @@ function dropResponses(
   node: VirtualNode,
   kind: PeerRequest["kind"],
 ): void {
+  // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
   cluster.deliveryPolicy = ({ leg, to, request }) =>
     leg === "response" && to === node.id && decodeRequest(request).request.kind === kind
       ? []
@@ -96,7 +98,7 @@ describe("a rebalance completes without waiting out the request timeout", () => 
     expect(await timeRebalance(cluster, removal)).toBeLessThan(TIMEOUT_MS);
   });
 
-  test("while a watch and a waiting write are pending", async () => {
+  test("while a watch is open and a write is waiting for a lock", async () => {
     const cluster = await open({ bucket: { mode: "strong" } });
     const n2 = cluster.node(2);
     await cluster.time.advance(QUICK_MS);
@@ -115,7 +117,7 @@ describe("a rebalance completes without waiting out the request timeout", () => 
   });
 });
 
-describe("a transfer reports that it is waiting for", () => {
+describe("a joining node reports that it is waiting for", () => {
   test("a member that does not respond, until the timeout", async () => {
     const cluster = await open({ nodes: 4 });
     const n4 = cluster.node(4);
@@ -129,11 +131,12 @@ describe("a transfer reports that it is waiting for", () => {
     expect(cluster.requests.some(({ kind }) => kind === "scan")).toBe(true);
   });
 
-  test("a sequencer whose coordinator has died", async () => {
+  test("a replica that is still running a write forwarded by a node that has since crashed", async () => {
     const cluster = await open({ nodes: 4, bucket: { mode: "strong" } });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     dropResponses(cluster, n2, "accept");
+    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
     void n4.put(cluster.keyOf(n2, n1, n3), "v", MAX_TIMEOUT).catch(() => {});
     await cluster.time.advance(100);
     n4.kill();
@@ -152,7 +155,7 @@ describe("a transfer reports that it is waiting for", () => {
     ]);
   });
 
-  test("a member that has forgotten its coordinator-only nodes in a restart", async () => {
+  test("a member that has just restarted, and so does not know which coordinator-only nodes are active", async () => {
     const cluster = await open();
     await cluster.coordinator();
     await cluster.time.advance(1_000);
@@ -162,7 +165,7 @@ describe("a transfer reports that it is waiting for", () => {
   });
 });
 
-test("a peer that does not support drain reports is sent none", async () => {
+test("heartbeats omit the report on in-flight requests if the peer does not support it", async () => {
   const cluster = await open();
   const n3 = cluster.node(3);
   n3.handshakeOverrides = {
@@ -199,7 +202,7 @@ test("a member that was declared dead by mistake stays disconnected when its rem
   expect(n1.member(n4).state).toMatchObject({ kind: "unreachable" });
 });
 
-test("a node that has left deletes nothing while an operation of its own is running", async () => {
+test("a decommissioned node keeps its data until the write that it is coordinating has ended", async () => {
   const cluster = await open({ nodes: 4 });
   const [n1, n4] = [cluster.node(1), cluster.node(4)];
   const key = cluster.keyOf(n4, n1, cluster.node(2));
@@ -215,12 +218,13 @@ test("a node that has left deletes nothing while an operation of its own is runn
   expect(n4.record(key)).toBeUndefined();
 });
 
-test("a coordinator-only node fails an operation that lasts from one transfer into the next rebalance", () => {
+test("a coordinator-only node fails an operation that began in one rebalance and is still running in the next", () => {
   const id = parseNodeId("n4");
   let config = changedConfig(
     clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId)),
     additionOf({ id }),
   );
+  // Moves the rebalance on by one stage: from planned to moving, and then to complete.
   const advance = (): void => {
     config = changedConfig(config, { kind: "advance", epoch: config.layout.epoch.number });
   };
@@ -235,7 +239,7 @@ test("a coordinator-only node fails an operation that lasts from one transfer in
   );
 });
 
-test("a forward step of the wall clock does not shorten the wait for a silent member", async () => {
+test("a forward clock jump does not shorten a rebalance's wait for an unresponsive member", async () => {
   const time = new VirtualTime({ drain: setImmediate });
   const machine = new VirtualClock(time);
   const config = clusterConfigOf(["n1", "n2"].map(parseNodeId));

@@ -14,13 +14,14 @@ const OPTIONS = {
   requestTimeoutMs: 500,
   antiEntropyKeysPerSecond: 100_000,
   antiEntropyEveryMs: 300,
+  // The minimum age at which a tombstone can be collected.
   forgetAfterMs: 1_000,
 };
 const TWO_REPLICA_BUCKET = parseBucketName("pairs");
 
 const storageKeyOf = (key: string) => recordKey(TWO_REPLICA_BUCKET, parseKey(utf8(key)));
 
-test("handoff cleanup covers a bucket with a lower N, so a later rebalance resurrects no deleted key", async () => {
+test("after a join, former replicas drop their keys of an N=2 bucket, so a later rebalance resurrects no deleted key", async () => {
   const cluster = await VirtualCluster.open({ nodes: 3, options: OPTIONS });
   const n1 = cluster.node(1);
   const properties = { n: 2, r: 2, w: 2 };
@@ -42,6 +43,7 @@ test("handoff cleanup covers a bucket with a lower N, so a later rebalance resur
   );
 
   for (const key of keys) await cluster.run(n1.delete(key, { bucket: TWO_REPLICA_BUCKET }));
+  // Long enough for the tombstones to be collected.
   await cluster.time.advance(20_000);
   await cluster.run(n1.change({ kind: "remove-member", id: n4.id }));
   await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer?.stage === "moving");

@@ -92,6 +92,7 @@ test("handoff cleanup waits for earlier requests to drain, even if the next reba
   // n4 joined in epoch 4, and is now being decommissioned.
   const layout = new Layout({ number: 5, members: FOUR_MEMBERS, transfer });
   expect(await firstDeleteAt({ id: N1, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(DRAIN_MS);
+  // For comparison: there is no wait if the cleanup after the join has already finished.
   expect(await firstDeleteAt({ id: N1, layout, clearedEpoch: 4 })).toBeLessThan(DRAIN_MS);
 });
 
@@ -101,7 +102,7 @@ test("a joining node whose transfer restarts deletes its copies only after reque
   expect(await firstDeleteAt({ id: N4, layout, clearedEpoch: 2 })).toBeGreaterThanOrEqual(DRAIN_MS);
 });
 
-test("a cleanup that continues into a later epoch leaves newly moved keys to the next cleanup", async () => {
+test("a running handoff cleanup does not delete keys that a later rebalance moved until requests have drained", async () => {
   const fiveMembers = parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4,n5=h:5");
   const earlier = new Layout({
     number: 5,

@@ -8,7 +8,7 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 
 const id = parseNodeId("n4");
 
-test("a partition copy that began before a join was cancelled and restarted is ignored", async () => {
+test("if a join is cancelled and restarted, a partition copy from the first attempt does not count as done", async () => {
   let clusterConfig = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
   const change = (next: ConfigChange): void => {
     clusterConfig = changedConfig(clusterConfig, next);
@@ -26,6 +26,7 @@ test("a partition copy that began before a join was cancelled and restarted is i
     storage,
     telemetry: new RecordingTelemetry(),
   });
+  // The generation identifies this attempt to join.
   const { generation } = inboundTransfers;
   const toCopy = inboundTransfers.checkToCopy();
   const [partition = -1] = toCopy;

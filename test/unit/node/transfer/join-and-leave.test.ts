@@ -53,9 +53,10 @@ test("a fourth node takes its share of the keys, and gives them back when it lea
   await expectReadable(cluster, cluster.node(3));
 });
 
-describe("a joining node whose peer list includes a future member", () => {
-  test("joins although that member is not running and its own disk is slow", async () => {
+describe("a joining node whose peer list names a second new node", () => {
+  test("joins with a slow disk while the second node is not running", async () => {
     const cluster = await clusterWithKeys();
+    // `later: 1` also puts the next node to be created in this node's peer list.
     const n4 = cluster.machine({ later: 1 });
     await cluster.run(n4.start());
     n4.disk.pause = (work) => (work === "sync" ? sleep(n4.clock, 700) : Promise.resolve());
@@ -65,7 +66,7 @@ describe("a joining node whose peer list includes a future member", () => {
     expectKeysOnlyOnReplicas(cluster);
   });
 
-  test("does not make that member conclude that it was removed", async () => {
+  test("does not prevent the second node from joining afterwards", async () => {
     const cluster = await clusterWithKeys();
     const [n4, n5] = [cluster.machine({ later: 1 }), cluster.machine()];
     await cluster.run(Promise.all([n4.start(), n5.start()]));
@@ -84,17 +85,17 @@ describe("a joining node whose peer list includes a future member", () => {
 });
 
 describe("a decommissioned node", () => {
-  async function decommissionN1(): Promise<{ cluster: VirtualCluster; one: VirtualNode }> {
+  async function decommissionN1(): Promise<{ cluster: VirtualCluster; n1: VirtualNode }> {
     const cluster = await clusterWithKeys(4);
     const n1 = cluster.node(1);
     await cluster.run(n1.change(remove(n1)));
     await cluster.time.runUntil(() => !n1.isMember);
     await cluster.untilRebalanced();
-    return { cluster, one: n1 };
+    return { cluster, n1 };
   }
 
   test("rejects requests and is dropped by its peers, even if it was the first member", async () => {
-    const { cluster, one: n1 } = await decommissionN1();
+    const { cluster, n1 } = await decommissionN1();
     const failure = await cluster.errorOf(n1.get("key-1"));
     expect([failure.code, failure.outcome]).toEqual(["starting-or-draining", "not-applied"]);
     expect(failure.message).toContain("has left the cluster");
@@ -104,7 +105,7 @@ describe("a decommissioned node", () => {
   });
 
   test("refuses to start on its old data directory, but can rejoin with an empty one", async () => {
-    const { cluster, one: n1 } = await decommissionN1();
+    const { cluster, n1 } = await decommissionN1();
     n1.kill();
     const failure = await cluster.run(failureOf(n1.start()));
     expect([failure.code, failure.message]).toEqual([
@@ -183,7 +184,7 @@ describe("during a rebalance", () => {
   });
 });
 
-test("the join of an unreachable node stays planned, and can be cancelled", async () => {
+test("adding an unreachable node starts no data transfer, and can be cancelled", async () => {
   const cluster = await clusterWithKeys();
   const n4 = cluster.machine();
   await cluster.run(cluster.node(3).change(additionOf(n4)));

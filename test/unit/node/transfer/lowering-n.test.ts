@@ -25,11 +25,14 @@ test("a read repairs all replicas while N is being lowered (N=3 to 2, W=3 to 2)"
   await cluster.untilConnected();
   await cluster.untilInSync();
   const n1 = cluster.node(1);
+  // Without writes and scans, only read repair can bring the value to n2 and n3.
   const isLost = (request: Uint8Array): boolean =>
     ["write", "scan"].includes(decodeRequest(request).request.kind);
+  // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
   cluster.deliveryPolicy = ({ leg, request }) =>
     leg === "request" && isLost(request) ? [] : [LATENCY_MS];
   await cluster.errorOf(n1.put("key", "value", { timeoutMs: 100 }));
+  // `stored` returns the value on each node's disk, in node order.
   expect(cluster.stored("key")).toEqual(["value", undefined, undefined]);
   expect(valueOf(await cluster.run(n1.get("key")))).toBe("value");
   expect(cluster.stored("key")).toEqual(["value", "value", "value"]);

@@ -10,6 +10,7 @@ const OPTIONS = {
   requestTimeoutMs: 500,
   antiEntropyKeysPerSecond: 1_000_000,
   antiEntropyEveryMs: 300,
+  // The minimum age at which a tombstone can be collected.
   forgetAfterMs: 500,
 };
 
@@ -44,7 +45,7 @@ test.each([false, true])(
   },
 );
 
-test("a node restored from an old disk resurrects no deleted key, even if its sources have just joined", async () => {
+test("a node restored from an old disk resurrects no deleted key when it resyncs from newly joined nodes", async () => {
   const cluster = await VirtualCluster.open({ options: OPTIONS });
   const n1 = cluster.node(1);
   await cluster.run(Promise.all(KEYS.map((key) => n1.put(key, "deleted", { w: 3 }))));

@@ -10,7 +10,7 @@ import { addressOf } from "../../../support/virtual/virtual-node.ts";
 /** A partition whose sequencer is n4, and which n4 loses when n5 leaves. */
 const MOVED_PARTITION = 253;
 
-test("a node that is no longer a replica does not sequence writes, so no unseen sibling is lost", async () => {
+test("no sibling is lost if writes are forwarded to a node that has just stopped being a replica", async () => {
   const cluster = await VirtualCluster.open({
     nodes: 5,
     bucket: { mode: "siblings", blindWrites: "sibling" },
@@ -24,6 +24,7 @@ test("a node that is no longer a replica does not sequence writes, so no unseen 
   await cluster.run(cluster.node(1).change({ kind: "remove-member", id: n5.id }));
   await cluster.time.runUntil(() => n5.clusterConfig.layout.transfer?.stage === "moving");
   // Delay the messages from which n5 learns that it has left.
+  // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
   cluster.deliveryPolicy = ({ from, to, leg, request }) => {
     if (leg !== "request" && leg !== "response") return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;

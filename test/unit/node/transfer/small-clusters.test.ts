@@ -22,7 +22,7 @@ async function growToTwoNodes(mode: "lww" | "siblings" | "strong") {
   await cluster.run(Promise.all(KEYS.map((key) => n1.put(key, "v"))));
   const n2 = await cluster.join();
   await cluster.untilRebalanced();
-  return { cluster, one: n1, two: n2 };
+  return { cluster, n1, n2 };
 }
 
 async function expectAllKeysReadable(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
@@ -32,9 +32,9 @@ async function expectAllKeysReadable(cluster: VirtualCluster, node: VirtualNode)
 }
 
 test.each(["lww", "siblings", "strong"] as const)(
-  "keys survive growing to two nodes, decommissioning the first and re-adding it (%s)",
+  "keys survive when a one-node cluster adds a node, then removes and re-adds the original one (%s)",
   async (mode) => {
-    const { cluster, one: n1, two: n2 } = await growToTwoNodes(mode);
+    const { cluster, n1, n2 } = await growToTwoNodes(mode);
     await expectAllKeysReadable(cluster, n2);
     await cluster.run(n2.change({ kind: "remove-member", id: n1.id }));
     await cluster.time.runUntil(() => !n1.isMember);
@@ -52,7 +52,7 @@ test.each(["lww", "siblings", "strong"] as const)(
 
 describe("a wiped node started with its original peer list", () => {
   test("does not form a cluster of its own", async () => {
-    const { cluster, one: n1, two: n2 } = await growToTwoNodes("lww");
+    const { cluster, n1, n2 } = await growToTwoNodes("lww");
     const key = KEYS.find((it) => n2.record(it) !== undefined) ?? "";
     n1.kill();
     n1.disk = new MemoryDisk();

@@ -33,6 +33,7 @@ describe("a node that previously ran standalone", () => {
     await cluster.run(n1.change({ kind: "put", name: ORDERS, properties: {}, expect: "any" }));
     await cluster.run(n1.put("o", "paid", { bucket: ORDERS }));
     for (const key of KEYS) await cluster.run(n1.put(key, "v"));
+    // `machine` creates a node that is not yet a member.
     const n4 = cluster.machine();
     const joinConfig = n4.initialConfig;
     await runStandalone(n4, cluster);

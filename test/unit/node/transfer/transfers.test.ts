@@ -111,7 +111,7 @@ describe("an unavailable member", () => {
     view.transfers.stop();
   });
 
-  test("blocks each stage that involves it, and is reported with the reason", async () => {
+  test("blocks each stage of its own join, and is reported with the reason", async () => {
     const view = new ClusterView();
     view.up.delete(N4);
     view.change(additionOf({ id: N4 }));
@@ -121,6 +121,7 @@ describe("an unavailable member", () => {
       [{ node: N4, why: "unreachable" }],
     ]);
     view.up.add(N4);
+    // A busy node is dropping old partitions in the planned stage, and copying in the moving stage.
     view.busy.add(N4);
     await view.time.advance(60_000);
     expect([view.stageName, view.stage.awaited]).toEqual([
@@ -139,7 +140,7 @@ describe("an unavailable member", () => {
   });
 });
 
-test("a stage does not begin while a node may still be using the previous configuration", async () => {
+test("a rebalance does not start moving data while a node may still be using the previous configuration", async () => {
   const view = new ClusterView();
   view.isInEffect = false;
   view.change(additionOf({ id: N4 }));
@@ -148,7 +149,7 @@ test("a stage does not begin while a node may still be using the previous config
   view.transfers.stop();
 });
 
-test("another member advances the stage if the sequencer does not", async () => {
+test("another member advances a rebalance within 20 s if the member in charge does not", async () => {
   const view = new ClusterView();
   view.isSequencer = false;
   view.change(additionOf({ id: N4 }));
@@ -159,7 +160,7 @@ test("another member advances the stage if the sequencer does not", async () => 
   view.transfers.stop();
 });
 
-test("all data directories of a decommissioned member are recorded as gone", async () => {
+test("the configuration lists a decommissioned member's current and earlier data directories as gone", async () => {
   const view = new ClusterView();
   view.change(additionOf({ id: N4 }));
   await view.time.advance(5_000);
@@ -175,7 +176,7 @@ test("all data directories of a decommissioned member are recorded as gone", asy
   view.transfers.stop();
 });
 
-test("a decommissioning member remains a voter until the transfer is complete", async () => {
+test("a member that is being decommissioned votes on configuration changes until its data has moved", async () => {
   const view = new ClusterView();
   view.up.add(N3);
   view.change(additionOf({ id: N4 }));

@@ -75,7 +75,7 @@ async function restart(
   await cluster.untilInSync();
 }
 
-test("a replacement cluster with the same names and secret refuses all tokens of the lost one", async () => {
+test("a cluster rebuilt with the same names and secret rejects the old cluster's cursors, sessions and causal contexts", async () => {
   const [lost, replacement] = [await open({ seed: 1 }), await open({ seed: 2 })];
   const tokens = await tokensOf(lost, lost.node(1));
   expect(await outcomes(lost, lost.node(2), tokens)).toEqual(ACCEPTED);
@@ -88,17 +88,17 @@ test("a replacement cluster with the same names and secret refuses all tokens of
 });
 
 describe.skipIf(!needsPreviousReleases())("client tokens in an upgrade from release 0.5.0", () => {
-  async function openOnOldRelease(): Promise<{ cluster: VirtualCluster; former: Program }> {
+  async function openOnOldRelease(): Promise<{ cluster: VirtualCluster; oldRelease: Program }> {
     const oldRelease = await previousReleaseNode(RELEASE_0_5_0);
     const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
     return {
       cluster: await open({ options: { finaliseAfterMs: 0 }, programs }),
-      former: oldRelease,
+      oldRelease,
     };
   }
 
   test("work on both releases during the upgrade, after a rollback and after finalisation", async () => {
-    const { cluster, former: oldRelease } = await openOnOldRelease();
+    const { cluster, oldRelease } = await openOnOldRelease();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const oldTokens = await tokensOf(cluster, n1);
     for (const node of cluster.nodes) await restart(cluster, node, Node);

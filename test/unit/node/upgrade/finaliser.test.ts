@@ -96,7 +96,7 @@ describe("a new cluster", () => {
 });
 
 describe("while a member runs release 0.5.0", () => {
-  test("neither automatic nor manual finalisation happens, and the configuration keeps the 0.1.0 format", async () => {
+  test("the upgrade cannot be finalised, automatically or manually, and the configuration keeps its old format", async () => {
     const cluster = await openMixedCluster({ options: { finaliseAfterMs: 1_000 } });
     await cluster.time.advance(10_000);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
@@ -113,7 +113,7 @@ describe("while a member runs release 0.5.0", () => {
   });
 });
 
-test("the names of removed buckets are released only after finalisation", async () => {
+test("the name of a removed bucket stays reserved until the upgrade is finalised", async () => {
   const options = { antiEntropyEveryMs: 300, forgetAfterMs: 1_000, finaliseAfterMs: 0 };
   const cluster = await openMixedCluster({ options });
   const [n1, name] = [cluster.node(1), parseBucketName("carts")];
@@ -128,7 +128,7 @@ test("the names of removed buckets are released only after finalisation", async 
 });
 
 describe("an upgrade", () => {
-  test("is announced in the log, and finalised finaliseAfterMs after the last member was upgraded", async () => {
+  test("is finalised automatically once all members have run the new release for finaliseAfterMs", async () => {
     const cluster = await openUpgradedCluster({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
     expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
@@ -231,7 +231,7 @@ describe("a member on a newer release", () => {
   const NEWER_RELEASE = { release: "9.0.0", features: ["live-lists", "newer-formats", "of-9"] };
 
   test.each([1, 2])(
-    "interoperates with this release, and its own cannot be finalised until all members run it (n%i)",
+    "serves requests with the older members, but the upgrade to its release cannot be finalised (n%i)",
     async (number) => {
       const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: 0 } });
       const [later, other] = [cluster.node(number), cluster.node(3 - number)];

@@ -23,6 +23,8 @@ test("configuration changes are rejected until every member has switched to majo
   await cluster.untilConnected();
   await cluster.untilInSync();
   const { deliveryPolicy } = cluster;
+  // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
+  // Drop all messages to n3 from the moment that n1 has switched.
   cluster.deliveryPolicy = (message) =>
     message.to === n3.id && n1.clusterConfig.voters ? [] : deliveryPolicy(message);
   await cluster.errorOf(n1.change(FINALISE));

@@ -9,6 +9,7 @@ import { needsPreviousReleases } from "../../../support/previous-release/release
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const CREATE_WITH_TTL = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: 30 };
+// `wait` makes the write a lock acquisition. `hasLeft` says whether the client has disconnected.
 const ACQUIRE_LOCK = { ...CREATE_WITH_TTL, wait: { hasLeft: () => false } };
 
 async function openOnOldRelease(): Promise<VirtualCluster> {
@@ -22,6 +23,7 @@ async function openOnOldRelease(): Promise<VirtualCluster> {
 async function upgrade(cluster: VirtualCluster, numbers: readonly number[]): Promise<void> {
   for (const node of numbers.map((number) => cluster.node(number))) {
     await cluster.run(node.stop());
+    // `Node` is the current release.
     node.program = Node;
     await cluster.run(node.start());
     await cluster.untilConnected();
@@ -30,7 +32,7 @@ async function upgrade(cluster: VirtualCluster, numbers: readonly number[]): Pro
 }
 
 describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () => {
-  test("an expired token stays expired, and a lock stays held for its TTL", async () => {
+  test("an expired value stays expired, and a lock stays held for its TTL", async () => {
     const cluster = await openOnOldRelease();
     const node = cluster.node(1);
     await cluster.run(node.put("token", "secret", CREATE_WITH_TTL));
@@ -47,22 +49,26 @@ describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () 
     await cluster.run(node.put("lock", "next", CREATE_WITH_TTL));
   });
 
-  test("a token stays an ordinary TTL after an unconditional touch", async () => {
+  test("a value whose TTL is renewed unconditionally still expires by the wall clock", async () => {
     const cluster = await openOnOldRelease();
     const node = cluster.node(1);
     await cluster.run(node.put("token", "secret", CREATE_WITH_TTL));
     await upgrade(cluster, [1, 2, 3]);
+    // A touch renews the TTL. It is sent through `delete` because it has no value.
     await cluster.run(node.delete("token", { update: { kind: "touch" }, ttlSeconds: 30 }));
     for (const each of cluster.nodes) each.wallOffsetMs = 3_600_000;
+    // The nodes are already upgraded, so this only restarts them.
     await upgrade(cluster, [1, 2, 3]);
     expect(valueOf(await cluster.run(node.get("token")))).toBeUndefined();
   });
 
-  test("an expired lock disappears from listings even if its remaining replicas stored it under 0.6.0", async () => {
+  test("a lock that replicas stored before their upgrade disappears from their listings when it expires", async () => {
     const cluster = await openOnOldRelease();
     await upgrade(cluster, [1]);
+    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
     await cluster.run(cluster.node(1).put(cluster.keyOf(...cluster.nodes), "holder", ACQUIRE_LOCK));
     await upgrade(cluster, [2, 3]);
+    // Leaves n2 and n3, which ran 0.6.0 when they stored the lock. Its TTL is 30 s.
     cluster.node(1).kill();
     expect((await cluster.run(cluster.node(2).list())).keys).toHaveLength(1);
     await cluster.time.advance(31_000);
@@ -72,17 +78,20 @@ describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () 
   test.each([
     ["an old coordinator and a new proposer", 1, 2],
     ["a new coordinator and an old proposer", 2, 1],
-  ])("a lock taken through %s outlasts a forward clock step", async (_, coordinator, proposer) => {
-    const cluster = await openOnOldRelease();
-    await upgrade(cluster, [2, 3]);
-    const node = cluster.node(coordinator);
-    const key = cluster.keyOf(cluster.node(proposer), node, cluster.node(3));
-    await cluster.run(node.put(key, "holder", ACQUIRE_LOCK));
-    cluster.node(proposer).kill();
-    for (const each of cluster.nodes) each.wallOffsetMs = 3_600_000;
-    await cluster.time.advance(10_000);
-    expect((await cluster.errorOf(node.put(key, "next", CREATE_WITH_TTL))).code).toBe(
-      "condition-unmet",
-    );
-  });
+  ])(
+    "a lock taken through %s stays held when all clocks jump past its TTL",
+    async (_, coordinator, proposer) => {
+      const cluster = await openOnOldRelease();
+      await upgrade(cluster, [2, 3]);
+      const node = cluster.node(coordinator);
+      const key = cluster.keyOf(cluster.node(proposer), node, cluster.node(3));
+      await cluster.run(node.put(key, "holder", ACQUIRE_LOCK));
+      cluster.node(proposer).kill();
+      for (const each of cluster.nodes) each.wallOffsetMs = 3_600_000;
+      await cluster.time.advance(10_000);
+      expect((await cluster.errorOf(node.put(key, "next", CREATE_WITH_TTL))).code).toBe(
+        "condition-unmet",
+      );
+    },
+  );
 });

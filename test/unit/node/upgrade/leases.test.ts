@@ -26,17 +26,20 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
 
   async function upgrade(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
     await cluster.run(node.stop());
+    // `Node` is the current release.
     node.program = Node;
     await cluster.run(node.start());
     await cluster.untilConnected();
     await cluster.time.advance(2_000);
   }
 
-  test("n1 rounds a TTL up to whole seconds, and an upgraded proposer still recognises a retry of that write", async () => {
+  test("an upgraded node recognises the retry of a write whose TTL n1 rounded up to whole seconds", async () => {
     const cluster = await openMixedCluster();
+    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
     const [key, node] = [cluster.keyOf(...cluster.nodes), cluster.node(2)];
     const request = { ttlSeconds: 1.25, writeId: writeIdOf("once") };
     const first = await cluster.run(node.put(key, "a", request));
+    // Past the requested 1.25 s, but within the rounded 2 s.
     await cluster.time.advance(1_800);
     expect(valueOf(await cluster.run(node.get(key)))).toBe("a");
     cluster.node(1).kill();
@@ -46,7 +49,7 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
     expect(again.version).toEqual(first.version);
   });
 
-  test("deletes work in both directions, and report `removed` only between upgraded nodes", async () => {
+  test("a delete reports `removed` only if both its coordinator and its proposer are upgraded", async () => {
     const cluster = await openMixedCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const [keyWithOldProposer, keyWithNewProposer] = [
@@ -65,7 +68,7 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
     expect(removed).toEqual([undefined, undefined, true]);
   });
 
-  test("a touch is rejected, and no lease is stored, until the upgrade is finalised", async () => {
+  test("TTL renewals are rejected, and no lease is stored, until the upgrade is finalised", async () => {
     const cluster = await openMixedCluster();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const key = cluster.keyOf(n2, cluster.node(3), n1);

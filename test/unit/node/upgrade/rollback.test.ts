@@ -14,7 +14,7 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
 
 describe.skipIf(!needsPreviousReleases())(
-  "a member that is rolled back to the previous release",
+  "if a member is rolled back while an upgrade is being finalised",
   () => {
     /** All three nodes were upgraded from the previous release; the upgrade is not finalised. */
     async function openUpgradedCluster(): Promise<VirtualCluster> {
@@ -26,6 +26,7 @@ describe.skipIf(!needsPreviousReleases())(
       await cluster.untilFinalised();
       for (const node of cluster.nodes) {
         await cluster.run(node.stop());
+        // `Node` is the current release.
         node.program = Node;
         await cluster.run(node.start());
         await cluster.untilConnected();
@@ -51,7 +52,7 @@ describe.skipIf(!needsPreviousReleases())(
     }
 
     test.each([1, 2, 3])(
-      "during finalisation either starts or is refused, and the upgrade can still complete (n%i)",
+      "the old release either starts or refuses the data directory, and the upgrade can be completed later (n%i)",
       async (number) => {
         const oldRelease = await previousReleaseNode();
         const name = parseBucketName("carts");

@@ -24,7 +24,7 @@ const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
 const LARGE = "v".repeat(SEPARATED_BYTES_MIN);
 
 describe.skipIf(!needsPreviousReleases())(
-  "a cluster that was finalised on the previous release",
+  "during an upgrade from the previous release, a cluster",
   () => {
     let oldRelease: Program;
     beforeAll(async () => {
@@ -73,7 +73,7 @@ describe.skipIf(!needsPreviousReleases())(
     );
 
     test.each([1, 2])(
-      "creates a bucket and applies a plan while only n2 is upgraded and n3 is dead (through n%i)",
+      "can create a bucket and replace a dead member while its nodes run different releases (through n%i)",
       async (number) => {
         const cluster = await openOnPreviousRelease();
         await restart(cluster, cluster.node(2), Node);
@@ -86,6 +86,7 @@ describe.skipIf(!needsPreviousReleases())(
           coordinator.change({ kind: "put", name, properties: {}, expect: "absent" }),
         );
 
+        // `machine` creates a node that is not yet a member.
         const n4 = cluster.machine();
         n4.program = number === 1 ? Node : oldRelease;
         await cluster.run(n4.start());
@@ -151,7 +152,7 @@ describe.skipIf(!needsPreviousReleases())(
       expect(valueOf(await cluster.run(n4.get("key")))).toBe("value");
     });
 
-    test("still accepts changes if n3 crashes just as the upgrade is finalised", async () => {
+    test("still accepts configuration changes if a member crashes during finalisation", async () => {
       const cluster = await openOnPreviousRelease();
       for (const node of cluster.nodes) await restart(cluster, node, Node);
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];

@@ -39,11 +39,13 @@ const disconnectReason = (node: VirtualNode, peer: VirtualNode): unknown => {
   return "reason" in state ? state.reason : state.kind;
 };
 
+// The number is how many buckets the foreign cluster creates. Each raises its configuration
+// version.
 test.each([
   ["older", 0],
   ["newer", 5],
 ])(
-  "a finalised cluster and a node of an unfinalised one reject each other (foreign configuration is %s)",
+  "a cluster and a node from an unfinalised cluster of the same name reject each other (the node's configuration is %s)",
   async (_name, buckets) => {
     const foreignCluster = await unfinalisedCluster({ buckets });
     const cluster = await VirtualCluster.open();
@@ -57,11 +59,12 @@ test.each([
     expect(disconnectReason(n1, n2)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(disconnectReason(n2, n1)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(valueOf(await cluster.run(n2.get("customer")))).toBe("own value");
+    // `stored` returns the value on each node's disk, in node order.
     expect(cluster.stored("customer")).toEqual(["foreign value", "own value", "own value"]);
   },
 );
 
-test("a finalised cluster rejects a newer unfinalised configuration, keeps serving, and readmits the member on its own disk", async () => {
+test("a cluster rejects a member that starts with another cluster's configuration, and readmits it on its own disk", async () => {
   const foreignCluster = await unfinalisedCluster({ buckets: 5 });
   const foreignNode = foreignCluster.node(1);
   // Invalidate its peer records, so that only its configuration identifies it as foreign.

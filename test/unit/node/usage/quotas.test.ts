@@ -44,13 +44,14 @@ async function usageOf(cluster: VirtualCluster) {
   return clusterUsage([DEFAULT_BUCKET], await cluster.run(cluster.node(1).usage())).buckets[0];
 }
 
-test("a full bucket rejects puts on every kind of node, until a delete or the quota's removal", async () => {
+test("a bucket at its quota rejects puts until a key is deleted or the quota is removed", async () => {
   const { cluster, n1 } = await openWithFullBucket();
   const coordinator = await cluster.coordinator();
   for (const node of [n1, coordinator])
     expect(await cluster.errorOf(node.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
   await cluster.run(n1.delete("k10"));
   await cluster.run(coordinator.put("new", VALUE));
+  // For a retry the outcome is unknown, because the first attempt may have been applied.
   expect(await cluster.errorOf(n1.put("new", VALUE, { attempt: 2 }))).toMatchObject({
     ...QUOTA_EXCEEDED,
     outcome: "unknown",
@@ -59,12 +60,13 @@ test("a full bucket rejects puts on every kind of node, until a delete or the qu
   await cluster.run(n1.put("more", VALUE));
 });
 
-test("in a batch on a full bucket, only the puts fail", async () => {
+test("in a batch on a bucket at its quota, only the puts fail", async () => {
   const { cluster, n1 } = await openWithFullBucket();
   const items = [
     put("a", "v"),
     get("k10"),
     { ...put("b", "v"), attempt: 2 },
+    // A delete with the write id "gone".
     { ...put("k11", "", "gone"), content: undefined },
   ];
   const results = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
@@ -77,7 +79,7 @@ test("in a batch on a full bucket, only the puts fail", async () => {
   expect(n1.telemetry.count("quotaRejections")).toBe(2);
 });
 
-test("a full strong bucket rejects increments and waiting puts, but not touches", async () => {
+test("a strong bucket at its quota rejects increments and lock acquisitions, but accepts TTL renewals", async () => {
   const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
   expect(await cluster.errorOf(n1.increment("hits"))).toMatchObject(QUOTA_EXCEEDED);
   const waiting = { condition: { ifNoneMatch: ["*"] }, wait: { hasLeft: () => false } } as const;
@@ -85,7 +87,7 @@ test("a full strong bucket rejects increments and waiting puts, but not touches"
   await cluster.run(n1.delete("k10", { update: { kind: "touch" }, ttlSeconds: 9 }));
 });
 
-test("a full bucket accepts a put with If-Match that adds nothing, such as a lease's renewal", async () => {
+test("a bucket at its quota accepts a put with If-Match that does not enlarge the value", async () => {
   const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
   const renewal = { condition: { ifMatch: ["*"] }, ttlSeconds: 9 };
   await cluster.run(n1.put("k10", VALUE, renewal));
@@ -93,7 +95,7 @@ test("a full bucket accepts a put with If-Match that adds nothing, such as a lea
   expect(await cluster.errorOf(n1.put("k10", VALUE))).toMatchObject(QUOTA_EXCEEDED);
 });
 
-test("a burst through 3 nodes overshoots by at most 1/16 of the quota and one value each", async () => {
+test("concurrent puts exceed a quota by at most 1/16 of it plus one value, per coordinating node", async () => {
   const { cluster } = await open(3_200);
   await cluster.run(
     Promise.allSettled(KEYS.map((key, at) => cluster.node(1 + (at % 3)).put(key, VALUE))),
@@ -103,7 +105,7 @@ test("a burst through 3 nodes overshoots by at most 1/16 of the quota and one va
   expect(bytes).toBeLessThanOrEqual(3_200 + 3 * (200 + 100));
 });
 
-test("overwrites of 3 times the quota all succeed, also while a member hangs", async () => {
+test("overwrites of one key that total 3 times the quota all succeed while a member is unresponsive", async () => {
   const { cluster, n1 } = await open(1_000);
   cluster.silence([cluster.node(3)]);
   await cluster.run(Promise.all(KEYS.slice(0, 30).map(() => n1.put("one", VALUE))));
@@ -170,7 +172,7 @@ test("without a quota, nothing is sent or stored that 0.6.0 cannot read", async 
   );
 });
 
-test("one large partition does not inflate the estimate of the missing ones", () => {
+test("one large partition does not inflate a bucket's size when it is estimated from a few partitions", () => {
   expect(bucketSize([1, 1, 1])).toBeUndefined();
   // The 4 known partitions total 1,003 bytes; each of the other 252 is estimated at 1 byte.
   expect(bucketSize([1, 1, 1, 1_000])).toBe(1_255);

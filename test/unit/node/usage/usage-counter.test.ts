@@ -66,7 +66,7 @@ function counterOf(sizes: Readonly<Record<string, number>>) {
   return { countedAfter, state, time };
 }
 
-test("a bucket of 40,000 keys is sampled, and its small neighbours are counted exactly", async () => {
+test("the usage counter samples a bucket of 40,000 keys, and counts small buckets exactly", async () => {
   const { countedAfter, state } = counterOf({ "a-b": 7, aa: 40_000, a: 100, b: 3 });
   const [a, ab, aa, b] = (await countedAfter(1))?.buckets ?? [];
   expect([a, ab, b]).toMatchObject([{ keys: 100, sampled: false }, { keys: 7 }, { keys: 3 }]);
@@ -75,7 +75,7 @@ test("a bucket of 40,000 keys is sampled, and its small neighbours are counted e
   expect(state.read).toBeLessThan(10_500);
 });
 
-test("nothing is read unless the figures are requested and the data has changed", async () => {
+test("the usage counter scans only when usage is requested and the data has changed", async () => {
   const { countedAfter, state, time } = counterOf({ a: 100 });
   await time.advance(60_000);
   expect(state.read).toBe(0);
@@ -84,14 +84,15 @@ test("nothing is read unless the figures are requested and the data has changed"
   expect(state.read).toBe(100);
 });
 
-test("constant requests under constant writes read at most 4,000 records a second", async () => {
+test("the usage counter scans at most 4,000 records/s under constant requests and writes", async () => {
   const { countedAfter, state } = counterOf({ a: 5_000 });
+  // 100 rounds of 100 ms: 10 s in total.
   for (; state.ticket < 100; state.ticket++) await countedAfter(100);
   expect(state.read).toBeGreaterThan(20_000);
   expect(state.read).toBeLessThanOrEqual(40_000);
 });
 
-test("partitions that are being resynced are left out until they are in sync", async () => {
+test("the usage counter leaves out partitions until they are resynced", async () => {
   const { countedAfter, state } = counterOf({ a: 100 });
   state.isInSync = (partition) => partition < 64;
   expect(await countedAfter(1)).toMatchObject({ partial: true, buckets: [{ partitions: 64 }] });

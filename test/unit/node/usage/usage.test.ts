@@ -5,6 +5,7 @@ import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** 100 keys of 3 bytes. */
 const KEYS = Array.from({ length: 100 }, (_, i) => `k${String(i).padStart(2, "0")}`);
+// Each key takes 3 bytes, and its value 5.
 const USAGE_OF_100_KEYS = { keys: 100, bytes: 800, tombstones: 0 };
 
 async function fill(cluster: VirtualCluster): Promise<VirtualCluster> {
@@ -58,7 +59,7 @@ test("usage reflects overwrites, deletes and expiry, and survives a restart", as
   expect((await usageOf(cluster)).nodes[0]).toMatchObject(expired);
 });
 
-test("garbage-collected tombstones no longer count", async () => {
+test("usage does not count garbage-collected tombstones", async () => {
   const options = { antiEntropyKeysPerSecond: 1e5, antiEntropyEveryMs: 300, forgetAfterMs: 1_000 };
   const cluster = await fill(await VirtualCluster.open({ options }));
   await cluster.run(cluster.node(1).delete("k00"));
@@ -73,7 +74,7 @@ test.each([
   { properties: { mode: "strong" }, valueBytes: 30_000, versions: 1 },
   { properties: { mode: "siblings", blindWrites: "sibling" }, valueBytes: 50_000, versions: 2 },
 ] as const)(
-  "separately stored values are counted and listed with their size ($properties.mode)",
+  "usage and listings report the full size of large values ($properties.mode)",
   async ({ properties, valueBytes, versions }) => {
     const cluster = await VirtualCluster.open();
     await cluster.untilFinalised();
@@ -95,6 +96,7 @@ test("a listing gives the size of the newest version, not that of a stale replic
   await cluster.run(n1.put("k", "the old value", { w: 3 }));
   cluster.cut([n1], [n3]);
   await cluster.run(n1.put("k", "new"));
+  // `stored` returns the value on each node's disk, in node order.
   expect(cluster.stored("k")[2]).not.toBe(cluster.stored("k")[1]);
   for (const node of [n2, n3]) {
     const { metadata } = await cluster.run(node.list({ withMetadata: true }));
@@ -102,7 +104,7 @@ test("a listing gives the size of the newest version, not that of a stale replic
   }
 });
 
-test("keys count once during and after a rebalance", async () => {
+test("usage counts each key once during and after a rebalance", async () => {
   const cluster = await fill(await VirtualCluster.open());
   await cluster.join();
   const { clusterConfig } = cluster.node(1);
@@ -129,7 +131,7 @@ describe("usage is marked as partial", () => {
     });
   });
 
-  test("while a member runs 0.5.0, which is sent nothing that it cannot read", async () => {
+  test("while a member runs release 0.5.0, which does not support usage requests", async () => {
     const cluster = VirtualCluster.stopped();
     const n3 = cluster.node(3);
     n3.handshakeOverrides = {
