@@ -21,7 +21,7 @@ const PACKAGE_FOLDER = /^.*node_modules\/(?:@[^/]+\/)?[^/]+/;
 const manifest = readJson("package.json") as Manifest;
 const lockfile = readJson("package-lock.json") as Lockfile;
 
-test("dependencies are exactly the packages that the shipped bundles import", () => {
+test("the dependencies in package.json are exactly the packages that the shipped bundles import", () => {
   expect(importedPackages(metafiles())).toEqual(Object.keys(manifest.dependencies));
 });
 

@@ -24,7 +24,7 @@ test("in a checkout that was not built, kv says how to build it", () => {
   expect(advice()).toContain(`(cd '${folder}' && npm run setup)`);
 });
 
-test("in a package that was not built, which has no sources, kv says how to install it again", () => {
+test("in an installed package that was not built, kv says how to reinstall it", () => {
   expect(advice()).toMatch(/Uninstall quorate, and install it again with --ignore-scripts=false/);
   expect(advice()).not.toContain("npm run");
 });

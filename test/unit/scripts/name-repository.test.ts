@@ -25,14 +25,17 @@ test.each([
   "https://git.example/team/quorate",
   "https://user:secret@git.example/team/quorate.git",
   "git@git.example:team/quorate.git",
-])("sets the package's repository from the origin %s, without credentials", (origin) => {
-  expect(repositoryAfterScript(origin)).toEqual({
-    type: "git",
-    url: "git+https://git.example/team/quorate.git",
-  });
-});
+])(
+  "name-repository.mjs writes the git origin %s to package.json, without credentials",
+  (origin) => {
+    expect(repositoryAfterScript(origin)).toEqual({
+      type: "git",
+      url: "git+https://git.example/team/quorate.git",
+    });
+  },
+);
 
-test("keeps an existing repository field, and ignores an origin that is a local path", () => {
+test("name-repository.mjs keeps an existing repository field, and ignores an origin that is a local path", () => {
   expect(repositoryAfterScript("https://git.example/fork.git", { repository: "github:a/b" })).toBe(
     "github:a/b",
   );

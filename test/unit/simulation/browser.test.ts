@@ -8,6 +8,7 @@ test("a three-node cluster runs in a browser, and keeps serving while one node i
   const cluster = new Cluster(drain);
   await cluster.start(1, 2, 3);
 
+  // `at` is "bucket/key", and numbers identify nodes. `addBucket` names a bucket after its mode.
   await cluster.put({ node: 1, at: "default/käse", value: "1" });
   expect(await cluster.get(2, "default/käse")).toEqual(["1"]);
 

@@ -10,7 +10,7 @@ async function decide(votes: Set<string>, needed: number): Promise<number> {
 `;
 const MUTANTS = mutantsOf("decide.ts", SOURCE);
 
-test("mutants come from expressions, not from types, strings or awaits whose result is used", () => {
+test("mutation testing changes expressions, but not types, strings or awaits whose result is used", () => {
   expect(MUTANTS.map(({ line, replacement }) => `${line}: ${replacement}`)).toEqual([
     "3: votes.size < needed",
     "3: votes.size > needed",
@@ -20,7 +20,8 @@ test("mutants come from expressions, not from types, strings or awaits whose res
   ]);
 });
 
-test("a sample takes the operators in turn, and depends only on the seed", () => {
+test("sampling mutants picks from each mutation operator in turn, and depends only on the seed", () => {
+  // The arguments after the mutants are the seed and the sample size.
   const operators = sample(MUTANTS, "1", 4).map(({ operator }) => operator);
   expect(operators).toEqual(["flip", "boundary", "await", "off-by-one"]);
   expect(sample(MUTANTS.toReversed(), "1", 4)).toEqual(sample(MUTANTS, "1", 4));
@@ -28,7 +29,7 @@ test("a sample takes the operators in turn, and depends only on the seed", () =>
   expect(new Set(last).size).toBe(2);
 });
 
-test("a mutant is applied only to the source that it came from", () => {
+test("applying a mutant fails if the source has changed since it was generated", () => {
   for (const mutant of MUTANTS) {
     expect(mutate(SOURCE, mutant, "marker")).toContain(`(markMutant(), ${mutant.replacement})`);
     expect(() => mutate(` ${SOURCE}`, mutant, "marker")).toThrow("does not contain");

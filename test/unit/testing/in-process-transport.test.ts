@@ -97,7 +97,7 @@ function payloads(replies: readonly Reply[]): readonly (string | undefined)[] {
   return replies.map((reply) => (reply.kind === "payload" ? utf8Text(reply.payload) : undefined));
 }
 
-describe("delays", () => {
+describe("simulated network delays", () => {
   test("the delay applies to both the request and the response", async () => {
     const nodes = await TwoNodes.open();
     const startedAt = nodes.time.now();
@@ -106,7 +106,7 @@ describe("delays", () => {
     expect(nodes.time.now() - startedAt).toBe(10);
   });
 
-  test("setFate overrides the delay in one direction until it is cleared", async () => {
+  test("setDeliveryPolicy() overrides the delay in one direction until it is cleared", async () => {
     const nodes = await TwoNodes.open();
     nodes.network.setDeliveryPolicy(N2, N1, () => [100]);
     const startedAt = nodes.time.now();
@@ -128,7 +128,7 @@ describe("delays", () => {
     expect(nodes.handled).toEqual(["c", "b", "a"]);
   });
 
-  test("the delivery policy receives the sender, receiver, leg and payload", async () => {
+  test("the delivery policy sees each message's sender, receiver and payload, and whether it is a request", async () => {
     const nodes = await TwoNodes.open();
     const observed: string[] = [];
     nodes.network.deliveryPolicy = ({ from, to, leg, payload }) => {
@@ -263,7 +263,7 @@ describe("crashes, restarts and pauses", () => {
     expect(nodes.handled).toEqual([]);
   });
 
-  test("a response in flight to a crashed sender is dropped, although correlation ids restart", async () => {
+  test("a response that is in flight when the requester restarts is not matched to a new request", async () => {
     const nodes = await TwoNodes.open(({ leg }) => [leg === "response" ? 100 : 1]);
     const beforeRestart = nodes.request("dead");
     await nodes.time.runUntil(() => nodes.handled.length === 1);
@@ -277,7 +277,7 @@ describe("crashes, restarts and pauses", () => {
     expect(payloads(afterRestart)).toEqual(["alive"]);
   });
 
-  test("a response to a request from before the sender's restart is dropped", async () => {
+  test("a response that is sent after the requester has restarted is dropped", async () => {
     const nodes = new TwoNodes();
     nodes.startN1();
     const pendingResponses: (() => void)[] = [];
@@ -329,6 +329,7 @@ test.each([N1, N2])(
     const nodes = await TwoNodes.open();
     const { n2 } = nodes;
     nodes.rejectingNode = rejectingNode;
+    // `reach` sets the peer list, which makes the node check its connections again.
     (rejectingNode === N1 ? nodes.n1 : n2).reach(LAYOUT.members);
     const refused = rejectingNode === N1 ? "no connection to n2.0.0" : "no connection to n1.0.0";
     await nodes.time.runUntil(() =>

@@ -36,7 +36,7 @@ async function isSettled(promise: Promise<unknown>): Promise<boolean> {
   return settled;
 }
 
-describe("a power loss", () => {
+describe("on the simulated disk, a power loss", () => {
   test("discards only unsynced writes", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
@@ -151,7 +151,7 @@ describe("a power loss", () => {
   });
 });
 
-describe("a process crash", () => {
+describe("on the simulated disk, a process crash", () => {
   test("loses no completed write, even an unsynced one", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
@@ -180,7 +180,7 @@ describe("a process crash", () => {
   });
 });
 
-describe("injected failures", () => {
+describe("injected disk failures", () => {
   test("a failed batch is not stored", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
@@ -214,7 +214,7 @@ describe("injected failures", () => {
   });
 });
 
-describe("test hooks", () => {
+describe("the simulated disk's test hooks", () => {
   test("calls are counted, including failed ones", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
@@ -306,7 +306,7 @@ describe("test hooks", () => {
   });
 });
 
-describe("a full disk", () => {
+describe("a full simulated disk", () => {
   const value = new Uint8Array(100);
   const sizes = async (storage: Storage, ...keys: string[]): Promise<readonly unknown[]> =>
     (await storage.getMany(keys.map(utf8))).map((found) => found?.byteLength);
@@ -316,6 +316,7 @@ describe("a full disk", () => {
     disk.capacityBytes = 250;
     const storage = await disk.open();
     await storage.batch([{ key: utf8("a"), value }], { sync: true });
+    // The entry takes 101 bytes: 1 for the key and 100 for the value.
     expect(await storage.space()).toMatchObject({ freeBytes: 149, totalBytes: 250 });
     const large = [
       { key: utf8("b"), value },
@@ -364,7 +365,7 @@ describe("a full disk", () => {
     expect(await sizes(again, "a")).toEqual([100]);
   });
 
-  test("simulated by an injected no-space error also loses later writes on reopening", async () => {
+  test("also loses later writes on reopening if the no-space error was injected", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
     disk.fail("batch", { kind: "no-space" });

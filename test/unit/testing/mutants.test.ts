@@ -3,6 +3,9 @@ import { expect, test } from "vitest";
 import { editedModules } from "../../support/build-of.ts";
 import { MUTANTS } from "../../support/mutants/table.ts";
 
-test.each([...MUTANTS.keys()])("the mutant '%s' still matches code in the build", (mutant) => {
-  expect(editedModules(mutant).size).toBeGreaterThan(0);
-});
+test.each([...MUTANTS.keys()])(
+  "the patch for the deliberate bug '%s' still applies to the build",
+  (mutant) => {
+    expect(editedModules(mutant).size).toBeGreaterThan(0);
+  },
+);

@@ -6,7 +6,7 @@ import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 const draw = (rng: SeededRng, count = 32): string => hex(rng.bytes(count));
 
 describe("SeededRng", () => {
-  test("the same path gives the same stream in every release", () => {
+  test("the same seed gives the same random stream in every release", () => {
     expect(draw(new SeededRng(1))).toBe(draw(new SeededRng("1")));
     // Pinned, because the seeds of failed runs must replay on every later version.
     expect(draw(new SeededRng(1), 16)).toBe("4f7d5f36fd9b4b00eee1487fde5d36d9");
@@ -14,7 +14,7 @@ describe("SeededRng", () => {
     expect(new SeededRng(1).fraction()).toBe(0.2123945504512913);
   });
 
-  test("a fork depends only on its path, and does not advance its parent", () => {
+  test("a forked generator depends only on the seed and its labels, and does not advance its parent", () => {
     const parent = new SeededRng(7);
     const child = parent.fork("net").fork("n1");
     expect(child.path).toBe("7/net/n1");
@@ -35,7 +35,7 @@ describe("SeededRng", () => {
     expect(streams.size).toBe(10_000);
   });
 
-  test("the first draw of neighbouring seeds is spread evenly", () => {
+  test("the first random numbers of consecutive seeds are evenly distributed", () => {
     const counts = new Uint32Array(16);
     for (let seed = 0; seed < 16_000; seed++) {
       const slot = new SeededRng(seed).below(16);

@@ -6,7 +6,7 @@ import { drain } from "../../support/virtual/virtual-cluster.ts";
 
 const makeTime = () => new VirtualTime({ drain, wallMs: 1_000_000 });
 
-describe("event order", () => {
+describe("event order in virtual time", () => {
   test("events run in time order, and ties in the order in which they were scheduled", async () => {
     await fc.assert(
       fc.asyncProperty(

@@ -29,6 +29,7 @@ describe("the bucket form", () => {
 
   test("omits unchanged fields", () => {
     const carts = bucket("carts", { mode: "siblings", ttlSeconds: 60 });
+    // `typedOf` returns the form's text fields for an existing bucket.
     expect(propertiesFrom(typedOf(carts), carts)).toEqual({});
     expect(propertiesFrom({ ...typedOf(carts), ttlSeconds: "none" }, carts)).toEqual({
       ttlSeconds: null,
@@ -57,7 +58,7 @@ describe("the bucket form", () => {
   });
 });
 
-describe("a change to a bucket with N=3 R=2 W=2 on 3 members", () => {
+describe("editing a bucket with N=3 R=2 W=2 on 3 members", () => {
   const warningsFor = (overrides: Parameters<typeof newBucket>[0]): readonly string[] =>
     lostGuarantees(bucket("b", { changes: "on" }), bucket("b", { changes: "on", ...overrides }), 3);
 
@@ -70,11 +71,11 @@ describe("a change to a bucket with N=3 R=2 W=2 on 3 members", () => {
     [{ readRepair: "background" }, "A read can return an older version"],
     [{ durability: "async" }, "A power failure can lose"],
     [{ changes: "off" }, "The change feed stops"],
-  ] as const)("%j warns: %s", (overrides, warning) => {
+  ] as const)("to set %j shows the warning: %s", (overrides, warning) => {
     expect(warningsFor(overrides).join(" ")).toContain(warning);
   });
 
-  test("has no warning if it weakens nothing", () => {
+  test("shows no warning if no guarantee is weakened", () => {
     expect([warningsFor({}), warningsFor({ n: 5 })]).toEqual([[], []]);
   });
 });

@@ -90,6 +90,8 @@ describe.each([1, 2, 3, 4, 5])("the guarantees shown for N=%i and every R and W"
     const layout = new Layout({ number: 1, members });
     for (const sizes of quorumSizes(n)) {
       const text = guaranteesFor(sizes).more.find((one) => /down|need/.test(one)) ?? "";
+      // Parse the sentence: "any two" means 2 tolerated failures; "need" and "unavailable" mean
+      // none.
       const [most, least = most] = [...text.matchAll(/any (\w+)|need|unavailable/g)].map(
         ([, numeral]) => NUMERALS.indexOf(numeral ?? "none"),
       );
@@ -146,6 +148,6 @@ test.each([
   [90, "90 seconds"],
   [3_600, "1 hour"],
   [604_800, "7 days"],
-])("formats %i seconds as %s", (seconds, text) => {
+])("a duration of %i seconds is shown as %s", (seconds, text) => {
   expect(spanText(seconds)).toBe(text);
 });

@@ -59,7 +59,7 @@ describe("the rebalance plan form", () => {
   });
 });
 
-test("the transfer summary names the members with the most to copy, and counts the rest", () => {
+test("a rebalance plan's summary names the members with the most to copy, and counts the rest", () => {
   const ownership = (...toCopy: readonly number[]) => ({
     n: 3,
     nextN: 3,
@@ -87,6 +87,7 @@ describe("rebalance progress", () => {
   }));
   const layoutAt = (stage: "moving" | "planned"): Layout =>
     new Layout({ number: 2, members: members.slice(0, 3), transfer: { stage, to: members } });
+  // `arriving` is the number of partitions that the node has yet to copy.
   const statusOf = (node: string, arriving: number, epoch = 2) =>
     ({ node, arriving, epoch }) as unknown as ClusterStatus;
   const others = ["n1", "n2", "n3"].map((node) => statusOf(node, 0));

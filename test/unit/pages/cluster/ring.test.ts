@@ -109,7 +109,7 @@ describe("the ring diagram", () => {
   });
 });
 
-test("partitionOfKey agrees with the nodes, and rejects an oversized key", () => {
+test("the console computes the same partition for a key as the nodes do, and rejects an oversized key", () => {
   // As `kv key locate` prints them.
   expect([partitionOfKey("default", "greeting"), partitionOfKey("carts", "ä/1")]).toEqual([
     175, 100,
@@ -117,7 +117,7 @@ test("partitionOfKey agrees with the nodes, and rejects an oversized key", () =>
   expect(() => partitionOfKey("default", "x".repeat(1_025))).toThrow("1025 bytes");
 });
 
-test("existing members keep their colours when others join", () => {
+test("members keep their colours in the ring diagram when others join", () => {
   const before = tintsOf(membersOf(9, 3));
   const after = tintsOf(membersOf(12, 3));
   expect([...before].map(([id]) => after.get(id))).toEqual([...before.values()]);
@@ -143,6 +143,6 @@ test.each([
     ["quorate", "other-one"],
   ],
   [["quorate-0"], ["quorate-0"]],
-])("shortens the member names %j to the labels %j", (names, labels) => {
+])("the ring diagram shortens the member names %j to %j", (names, labels) => {
   expect([...labelsOf(names).values()]).toEqual(labels);
 });

@@ -32,9 +32,10 @@ test("an empty histogram has no quantile", () => {
   expect(quantile([0, 0, 0, 0, 0, 0], BOUNDS, 0.99)).toBeUndefined();
 });
 
-test("converting to other bucket bounds keeps the total count and never lowers a latency", () => {
+test("converting a latency histogram to other bounds keeps the total count and never lowers a latency", () => {
   const counts = [4, 3, 2, 1, 5, 6];
   expect(onBounds(counts, BOUNDS, BOUNDS)).toBe(counts);
+  // Up to 2 ms: 4 + 3. Up to 50 ms: 2 + 1. Above: 5 + 6.
   expect(onBounds(counts, BOUNDS, [2, 50])).toEqual([7, 3, 11]);
   expect(total(onBounds(counts, BOUNDS, [0.5]))).toBe(total(counts));
 });

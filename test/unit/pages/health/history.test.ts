@@ -12,14 +12,15 @@ function readsOf(history: History): readonly (number | undefined)[] | undefined 
   return history.get("n1")?.traffic.samples.map(({ reads }) => reads[0]);
 }
 
-test("the history is unchanged if a node repeats its report or is down", () => {
+test("a node's traffic history is unchanged if the node repeats its report or is down", () => {
+  // `remember(history, reports, local time)` returns the updated history.
   const before = remember(new Map(), reportsWith(trafficOf([1, 2])), NOW);
   expect(remember(before, reportsWith(trafficOf([1, 2])), NOW + 2_000)).toBe(before);
   expect(remember(before, reportsWith(null), NOW + 4_000)).toBe(before);
   expect(readsOf(before)).toEqual([1, 2]);
 });
 
-test("overlapping samples from two reports are stored once", () => {
+test("the traffic history stores a sample once if two reports contain it", () => {
   const before = remember(new Map(), reportsWith(trafficOf([1, 2, 3])), NOW);
   const later = NOW + INTERVAL_MS;
   expect(readsOf(remember(before, reportsWith(trafficOf([2, 3, 4], later)), later))).toEqual([
@@ -47,7 +48,7 @@ test("samples from a node whose clock is an hour ahead are shifted to the local 
   expect(readsOf(later)).toEqual([1, 2, 3]);
 });
 
-test("the history keeps only 60 samples after an hour of reports", () => {
+test("the traffic history keeps only 60 samples after an hour of reports", () => {
   let history: History = new Map();
   for (let at = 0; at < 360; at += 1) {
     const now = NOW + at * INTERVAL_MS;

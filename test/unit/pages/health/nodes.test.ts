@@ -19,6 +19,8 @@ test("a node's state label shows its most severe condition", () => {
 
 test("a node that reaches no majority is labelled 'No majority', even if it reports ready", () => {
   const members = ready("n1").status?.members ?? [];
+  // n1's label if it sees the peers `ids` in this state. `from` lists the members before a
+  // rebalance.
   const stateWith = (state: string, ids: readonly string[], from?: readonly string[]) =>
     nodeStateOf(
       ready("n1", {
@@ -34,7 +36,7 @@ test("a node that reaches no majority is labelled 'No majority', even if it repo
   expect(stateWith("unreachable", ["n2", "n3"], ["n1"]).word).toBe("Ready");
 });
 
-test("kv dev processes are matched to node cards, including coordinator-only and stopped nodes", () => {
+test("each process of `kv dev` gets a card on the health page, including coordinator-only and stopped nodes", () => {
   const dev = ["n1", "n10", "c1", "c2"].map((node) => {
     return { node, url: "", state: node === "c2" ? "ended" : "running" } as const;
   });
@@ -49,12 +51,12 @@ test("kv dev processes are matched to node cards, including coordinator-only and
   expect(withProcesses({ dev: null, nodes })).toHaveLength(3);
 });
 
-test("releases are shown per node only if they differ", () => {
+test("the health page shows each node's release only if the releases differ", () => {
   const [old, newer] = [ready("n1", { version: "0.4.0" }), ready("n2", { version: "0.5.0" })];
   expect(factsOf([old, DOWN])).toEqual({ release: "0.4.0", byNode: new Map() });
   expect(factsOf([old, newer]).byNode.get("n2")).toBe("0.5.0");
 });
 
-test("the column count is chosen to fill the last row of cards as far as possible", () => {
+test("the grid of node cards gets the number of columns that best fills its last row", () => {
   expect([1, 3, 5, 6, 7, 8, 9, 30].map(columnsFor)).toEqual([3, 3, 5, 3, 4, 4, 3, 5]);
 });

@@ -21,22 +21,22 @@ test.for([
   [[effect("a", 0, 256)], "Clients can read all keys and write no keys."],
   [[effect("a", 256, 256)], "Clients cannot read or write."],
   [[effect("a", 0, 0), effect("b", 1, 1)], "Clients can read and write only some keys."],
-] as const)("summarises the bucket availability %j as: %s", ([effects, text]) => {
+] as const)("the health page summarises the bucket availability %j as: %s", ([effects, text]) => {
   const abilities = abilitiesOf(effects, true);
   expect(abilities && abilitiesText(abilities)).toBe(text);
 });
 
-test("groups buckets with the same problem, most severe first", () => {
+test("the health page groups buckets with the same problem, most severe first", () => {
   const effects = [effect("a", 0, 9), effect("b", 5, 9), effect("c", 0, 0), effect("d", 0, 9)];
   const troubles = abilitiesOf(effects, true)?.troubles;
   expect(troubles?.map(({ buckets }) => buckets)).toEqual([["b"], ["a", "d"]]);
 });
 
-test("reports no reads or writes if no node accepts requests, even if replicas are available", () => {
+test("the health page reports reads and writes as unavailable if no node accepts requests", () => {
   expect(abilitiesOf([effect("a", 0, 0)], false)).toMatchObject({ reads: 0, writes: 0 });
 });
 
-test("rates a problem as 'bad' if it affects clients, and otherwise as 'warn'", () => {
+test("the health page rates a problem as 'bad' if it affects clients, and otherwise as 'warn'", () => {
   const health = healthOf({ node: "n1", nodes: [ready("n1"), ready("n2"), DOWN], dev: null });
   expect(health.problems).toHaveLength(1);
   const toneWith = (...effects: BucketEffect[]) => verdictOf(health, abilitiesOf(effects, true));

@@ -85,6 +85,7 @@ describe("the folder view", () => {
   });
 
   test("stays in the current folder if it contains the opened key, and otherwise moves to the key's folder", () => {
+    // The second argument is the current folder.
     expect(folderFor({ key: "a/b/c", prefix: undefined }, undefined)).toBe("a/b/");
     expect(folderFor({ key: "a/b/c", prefix: undefined }, "a/")).toBe("a/");
     expect(folderFor({ key: "x/y", prefix: undefined }, "a/")).toBe("x/");
@@ -93,7 +94,7 @@ describe("the folder view", () => {
   });
 });
 
-describe("a listing", () => {
+describe("the key browser's listing", () => {
   test("pauses after 10 pages even if nothing matched", async () => {
     const keys = Array.from({ length: 50_000 }, (_, i) => `k${i}`);
     const pages = pagesOf(keys, 1_000);
@@ -127,8 +128,8 @@ describe("a listing", () => {
   });
 });
 
-describe("a search", () => {
-  test("matches a substring of the names under the folder, excluding exact prefix matches", async () => {
+describe("the key browser's substring search", () => {
+  test("finds keys in the folder that contain the text, except those that start with exactly that text", async () => {
     const keys = ["ada/x", "in/Ada", "in/adam", "in/x/ada", "in/zoe"];
     const below = keys.filter((key) => key.startsWith("in/"));
     const { rows } = (await listAll(pagesOf(below, 2), containing("ada", { in: "in/" }))).listed

@@ -30,10 +30,12 @@ async function pollThrough(...responses: readonly ChangesResponse[]) {
 
 describe("the console's change feed subscriber", () => {
   test("lists changes newest first without duplicates, and resumes from the last cursor", async () => {
+    // `current` means that the subscriber has caught up with the feed.
     const first = { changes: [written("b", 2), written("a", 1)], cursor: "c1", current: true };
     const second = { changes: [written("b", 2), written("c", 3)], cursor: "c2", current: true };
     const { params, keys } = await pollThrough(first, second);
     expect(keys).toEqual(["c", "b", "a"]);
+    // For each request: its cursor, and whether it asks for values.
     expect(params).toEqual([
       ["now", true],
       ["c1", true],
@@ -63,7 +65,7 @@ describe("the console's change feed subscriber", () => {
   });
 });
 
-test("a change shows whether the key was written or deleted, with a preview of its value", () => {
+test("a change feed row shows whether the key was written or deleted, with a preview of its value", () => {
   expect(changeOf(written("a", 1, "two\nlines"))).toMatchObject({
     what: "written",
     preview: "two lines",

@@ -19,7 +19,7 @@ const read = (version: string, repairs: boolean, ...from: string[][]): Explained
   from,
 });
 
-describe("the diagram of possible reads (n3 is stale)", () => {
+describe("the diagram of read quorums for a key with one stale replica", () => {
   const lines = readLines(
     explained(
       ["n1", "n2", "n3"],
@@ -33,7 +33,7 @@ describe("the diagram of possible reads (n3 is stale)", () => {
     ),
   );
 
-  test("draws a bracket per read quorum, in one lane if the brackets do not overlap", () => {
+  test("draws a bracket for each quorum, and puts brackets that do not overlap in one row", () => {
     expect(lines.map(({ r }) => r)).toEqual([2, 1]);
     expect(lines[1]?.lanes).toEqual([
       [
@@ -58,15 +58,18 @@ describe("the diagram of possible reads (n3 is stale)", () => {
 test.each([
   [5, 4],
   [11, 2],
-])("with %i replicas, draws only %i read quorums and counts the rest", (count, drawn) => {
-  const nodes = Array.from({ length: count }, (_, i) => `n${i}`);
-  const sets = nodes.flatMap((a, i) => nodes.slice(i + 1).map((b) => [a, b]));
-  const [line] = readLines(explained(nodes, [{ r: 2, results: [read("A", false, ...sets)] }]));
-  expect(line?.lanes.flat()).toHaveLength(drawn);
-  expect(line?.setsLeftOut).toBe(sets.length - drawn);
-});
+])(
+  "with %i replicas, the quorum diagram draws only %i read quorums and counts the rest",
+  (count, drawn) => {
+    const nodes = Array.from({ length: count }, (_, i) => `n${i}`);
+    const sets = nodes.flatMap((a, i) => nodes.slice(i + 1).map((b) => [a, b]));
+    const [line] = readLines(explained(nodes, [{ r: 2, results: [read("A", false, ...sets)] }]));
+    expect(line?.lanes.flat()).toHaveLength(drawn);
+    expect(line?.setsLeftOut).toBe(sets.length - drawn);
+  },
+);
 
-test("draws no bracket for a read that no replica responds to", () => {
+test("the quorum diagram draws no quorum for a read that no replica responds to", () => {
   const failed = { outcome: "read-unavailable", versions: [], repairs: false, from: [] };
   const [line] = readLines(explained(["n1"], [{ r: 1, results: [failed] }]));
   expect(line).toMatchObject({ lanes: [], results: [{ outcome: "read-unavailable" }] });

@@ -56,7 +56,7 @@ describe("the suggested merge of siblings", () => {
     expect(mergedText("a\nb\nc", "a\nx\nc", "a\nc\ny")).toBe("a\nb\nx\nc\ny");
   });
 
-  test("keeps every line of texts with 2,100 lines, and warns if it cannot compare them", () => {
+  test("keeps every line of very long texts, and warns if they are too long to compare", () => {
     const [a, b] = [numbered("a"), numbered("b")];
     expect(merged([`${a}newer`, `${a}older`])).toMatchObject({
       text: `${a}newer\nolder`,

@@ -49,7 +49,7 @@ test("an edited value keeps its remaining TTL", () => {
   expect(ttlSecondsOf({ kind: "after", count: 2, unit: "hours" }, now)).toBe(7_200);
 });
 
-test("a write never inherits a past expiry, and a merge gets the latest expiry of its siblings", () => {
+test("the editor does not reuse an expiry that has passed, and gives merged siblings their latest expiry", () => {
   const [early, late] = ["2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"];
   expect(defaultExpiry(late, Date.parse(early))).toEqual({ kind: "keep", at: late });
   expect(defaultExpiry(early, Date.parse(early))).toEqual({ kind: "bucket" });
@@ -73,7 +73,7 @@ describe("text entered in the editor", () => {
     ["iso-8859-1", "€"],
     ["us-ascii", "ü"],
     ["utf-16", "a"],
-  ])("cannot be saved as %s if it has %s", (charset, text) => {
+  ])("cannot be saved in the charset %s if it contains %s", (charset, text) => {
     const { content, warning } = textDraft(text, `text/plain; charset=${charset}`);
     expect(content).toBeUndefined();
     expect(warning).toContain(`“${text}” as ${charset}`);
@@ -98,7 +98,7 @@ test("saving unedited text preserves its line endings", () => {
   expect(editable("a\r\nb\n")).toBeUndefined();
 });
 
-describe("a write", () => {
+describe("a write from the console", () => {
   const error = new Error("why");
   const ORIGINAL = found('"1"');
 

@@ -18,7 +18,7 @@ function recordingOf(run: Run): Recording {
   return address.recording;
 }
 
-test("replaying a link restores the same state, including messages in flight", async () => {
+test("opening a shared playground link restores the same state, including messages in flight", async () => {
   const run = await open({ nodes: 5, n: 4, r: 1, w: 2, mode: "siblings", seed: 77 });
   await play(run, [write(1), write(4)], { kind: "cut", nodes: [2, 5] }, write(5));
   await run.take({ kind: "clock", node: 3, aheadMs: -2_000 });
@@ -33,7 +33,7 @@ test("replaying a link restores the same state, including messages in flight", a
   expect(addressOf(replayed.run)).toBe(addressOf(run));
 });
 
-test("a replay detects that it has diverged from the recorded run", async () => {
+test("a playground replay detects that it has diverged from the recorded run", async () => {
   const run = await open();
   await play(run, write(1), read(2));
   const recording = recordingOf(run);
@@ -44,7 +44,7 @@ test("a replay detects that it has diverged from the recorded run", async () => 
 const VALID_LINK =
   "v=1&nodes=3&n=3&r=2&w=2&mode=lww&habit=value&seed=1&steps=0.write.1_71.cut.1.3&until=90&sum=abc";
 
-test("a URL fragment parses as a scenario, a recording or nothing", () => {
+test("the playground parses a URL fragment as a guided scenario, a recorded run or empty", () => {
   expect(parseAddress("").kind).toBe("nothing");
   expect(parseAddress("#story=carts")).toMatchObject({ kind: "story", story: { id: "carts" } });
   expect(parseAddress(`#${VALID_LINK}`)).toMatchObject({
@@ -64,6 +64,6 @@ test.each([
   ["steps in the wrong order", VALID_LINK.replace("71.cut", "99.cut"), "damaged"],
   ["a duration over the limit", VALID_LINK.replace("until=90", "until=9000000"), "damaged"],
   ["too many characters", `${VALID_LINK}${"0".repeat(9_000)}`, "longer"],
-])("a link with %s is rejected with an explanation", (_, hash, why) => {
+])("a playground link with %s is rejected with an explanation", (_, hash, why) => {
   expect(parseAddress(hash)).toMatchObject({ kind: "broken", why: expect.stringContaining(why) });
 });

@@ -1,5 +1,6 @@
 // The playground simulates a cluster in the browser. `write(1)` and `read(1)` go through node 1, a "cut" step breaks
 // the link between two nodes, and "crowd" starts background clients. A verdict classifies an operation's result.
+// `play` takes the steps in order, and waits after each until the cluster is idle.
 import { expect, test } from "vitest";
 import type { Run } from "../../../../src/pages/playground/model/run/run.ts";
 import { Script } from "../../../../src/pages/playground/model/run/script.ts";
@@ -19,7 +20,7 @@ const ISOLATE_N3 = [
   { kind: "cut", nodes: [2, 3] },
 ] as const;
 
-test("recorded steps can be replayed, with exact timing or with other settings", async () => {
+test("the playground replays recorded steps, either with exact timing or with other quorum sizes", async () => {
   const weak = await open({ r: 1, w: 1 });
   await play(weak, write(1), { kind: "cut", nodes: [1, 3] }, write(1), read(3));
   expect(lastVerdict(weak)?.kind).toBe("stale-read");
@@ -34,14 +35,14 @@ test("recorded steps can be replayed, with exact timing or with other settings",
   expect(lastVerdict(strict)?.kind).toBe("fresh");
 });
 
-test("a read is fresh after R is raised from 1 to 3 during a run", async () => {
+test("a playground read returns the latest write after R is raised from 1 to 3", async () => {
   const run = await open({ r: 1, w: 1 });
   await play(run, write(1), { kind: "cut", nodes: [1, 3] }, write(1));
   await play(run, { kind: "sizes", r: 3, w: 1 }, read(2));
   expect(lastVerdict(run)).toMatchObject({ kind: "fresh", tone: "good" });
 });
 
-test("a fresh read at R=W=1 is reported as not guaranteed", async () => {
+test("if a read at R=W=1 returns the latest write, the playground says that this was not guaranteed", async () => {
   const run = await open({ r: 1, w: 1 });
   await play(run, write(1), ISOLATE_N3, write(1), read(1));
   expect(lastVerdict(run)?.sentence).toContain("not guaranteed");

@@ -19,12 +19,12 @@ async function playStory(
   return run;
 }
 
-test.each(STORIES)("the scenario $title ends with the verdict $ends", async (story) => {
+test.each(STORIES)("the playground scenario $title ends with the result $ends", async (story) => {
   expect(lastVerdict(await playStory(story))?.kind).toBe(story.ends);
 });
 
 test.each(STORIES)(
-  "the scenario $title ends with the verdict $contrast.ends in its variant $contrast.label",
+  "the playground scenario $title ends with the result $contrast.ends in its variant $contrast.label",
   async (story) => {
     const { ends, settings } = story.contrast;
     expect(lastVerdict(await playStory(story, settings))?.kind).toBe(ends);
