@@ -128,7 +128,7 @@ test.skipIf(!needs("openssl"))(
 );
 
 test.skipIf(!needs("openssl") || !needs("nginx"))(
-  "no request fails while one reload switches nginx to TLS towards the nodes",
+  "no request fails while nginx is reloaded to use TLS for its connections to the nodes",
   async () => {
     const testCa = CertificateAuthority.create(temporaryFolder(), "authority");
     const { cert, key } = testCa.issue(NODE_NAMES);
@@ -147,6 +147,7 @@ test.skipIf(!needs("openssl") || !needs("nginx"))(
     await restartAll(cluster, { ...tls, KV_TLS_OPTIONAL: "all" }, plainEnv);
     await nginx.reload({
       upstreamTls: { ca: testCa.ca, name: "quorate", certificate: testCa.issue("DNS:nginx") },
+      // An edit of nginx.conf is [text, occurrences, replacement]. This one makes /healthz show the reload.
       edits: [["nginx is up", 1, "nginx is up and reloaded"]],
     });
     await waitFor("nginx has reloaded", async () => {

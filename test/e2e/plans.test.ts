@@ -27,6 +27,7 @@ async function lostKeys(urls: readonly string[], bucket: string): Promise<readon
 }
 
 test("one rebalance replaces a dead node and raises N from 2 to 3 without losing a key, and a pending one can be cancelled", async () => {
+  // n1 to n4 are members. The joiner n5 is neither started nor added yet.
   await using cluster = await startCluster({ nodes: 4, joiners: 1 });
   const [n4, n5] = [cluster.node("n4"), cluster.node("n5")];
   const urls = [...cluster.urls.slice(0, 3), n5.url];
@@ -77,7 +78,7 @@ test("one rebalance replaces a dead node and raises N from 2 to 3 without losing
 });
 
 test.skipIf(!needsCommit(RELEASE_0_2_0))(
-  "kv of release 0.2.0 adds and removes a member, and waits until that is done",
+  "the 0.2.0 CLI adds and removes a member of a current cluster with --wait",
   async () => {
     await using cluster = await startCluster({ nodes: 3, joiners: 1 });
     const n4 = cluster.node("n4");

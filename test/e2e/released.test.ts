@@ -66,7 +66,7 @@ const CONTENTS_WITH_FEED = {
 /** A time after all stored writes, at which the stored cursor has not yet expired. */
 const RESUME_AT = Date.UTC(2025, 0);
 
-test("reads the data directory and the export of 0.1.0: buckets, values, siblings, deletes and expired values", async () => {
+test("the current build reads a data directory and an export written by release 0.1.0", async () => {
   const data = temporaryFolder();
   await mkdir(join(data, "db"));
   const files = JSON.parse(await readFile(join(RELEASED, "data.json"), "utf8")) as object;
@@ -167,13 +167,14 @@ test.each([RELEASE_0_5, RELEASE_0_6])(
 );
 
 test.skipIf(!needs("faketime")).each([
+  // `cursor` names a file of the fixture. `unread` is what the initial snapshot had yet to deliver.
   { ...RELEASE_0_4, cursor: "cursor", unread: {} },
   { ...RELEASE_0_5, cursor: "cursor", unread: {} },
   { ...RELEASE_0_5, cursor: "cursor-in-snapshot", unread: { kept: "before" } },
   { ...RELEASE_0_6, cursor: "cursor", unread: {} },
   { ...RELEASE_0_6, cursor: "cursor-in-snapshot", unread: { kept: "before" } },
 ])(
-  "a subscriber resumes from a $cursor of $version, and receives a later delete",
+  "a change feed resumes from a $cursor saved by release $version, and delivers a later delete",
   async ({ commit, cursor, unread }) => {
     const behindSeconds = Math.ceil((Date.now() - RESUME_AT) / 1_000);
     const fixture = await unpackFixture(commit);
@@ -198,7 +199,7 @@ test.skipIf(!needs("faketime")).each([
   },
 );
 
-test("counters, leases and tokens of 0.6.0 keep working", async () => {
+test("counters, leases, session tokens, cursors and causal contexts from release 0.6.0 keep working", async () => {
   const fixture = await unpackFixture(RELEASE_0_6.commit);
   // Tokens are signed with the secret, and the stored cluster had none.
   await using cluster = await startClusterOn(fixture, { wrap: () => ["env", "-u", "KV_SECRET"] });
@@ -228,8 +229,9 @@ test("counters, leases and tokens of 0.6.0 keep working", async () => {
 });
 
 test.skipIf(!needsPreviousReleases())(
-  "a 0.5.0 cluster is upgraded by way of 0.6.0, which refuses to start after finalisation",
+  "a cluster is upgraded from 0.5.0 via 0.6.0, and a 0.6.0 node cannot start once the upgrade is finalised",
   async () => {
+    // `main` is the program of 0.6.0, and kvMain(undefined) that of the current build.
     const { main } = previousRelease();
     const upgraded = new Set<string>();
     await using cluster = await startFixtureCluster(RELEASE_0_5.commit, (id) =>

@@ -5,11 +5,12 @@ import { KvClient } from "../../src/client/client.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import { metricsOf } from "../support/processes/scrape.ts";
 
-test("a client discovers five nodes from one seed, routes each strong write to the key's proposer, and keeps working when the seed stops", async () => {
+test("a client that discovers the cluster from one seed node sends each strong write straight to the key's Paxos proposer", async () => {
   await using cluster = await startCluster({ nodes: 5 });
   const { url } = cluster.node("n1");
   await using client = new KvClient({ endpoints: url, discoverNodes: true, timeoutMs: 30_000 });
   const bucket = "orders";
+  // Only the first two segments of a key ("user/3") choose its partition.
   await client.admin.putBucket(bucket, { mode: "strong", partitionSegments: 2 });
   const keys = Array.from({ length: 8 }, (_, at) => `user/${at}/order`);
   for (const key of keys) {

@@ -159,7 +159,7 @@ describe("a strong bucket on three nodes", () => {
     }
   });
 
-  test("kv acquires a lock with --if-absent, releases it with --if-match, and repairs a replica that missed the release", async () => {
+  test("kv key repair updates a replica that was down when a lock was released with --if-match", async () => {
     const [n1, , n3] = nodes;
     const create = ["bucket", "create", "locks", "--mode", "strong", "-e", n1.url];
     expect((await kv(create)).exitCode).toBe(0);

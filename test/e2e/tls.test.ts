@@ -215,7 +215,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     await waitConnected(n3);
   });
 
-  test("renewed certificates are loaded without a restart, and a mismatched pair is ignored", async () => {
+  test("a renewed certificate is loaded without a restart, but ignored if its key does not match", async () => {
     const servedSerial = async () => {
       const socket = await dial(cluster.node("n1").url, { ca: await readText(testCa.ca) });
       const { serialNumber } = socket.getPeerCertificate();
@@ -246,6 +246,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
         () => nodes.every((one, at) => renewalsOf(one) > (renewals[at] ?? 0)) || undefined,
       );
     };
+    // Trust both CAs, switch to certificates from the new one, then trust only the new one.
     await mountOnAll(testCa, both);
     await mountOnAll(otherCa, both);
     await mountOnAll(otherCa, otherCa.ca);

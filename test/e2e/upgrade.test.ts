@@ -17,6 +17,7 @@ test.skipIf(!canRun)(
   async () => {
     const out = temporaryFolder();
     const main = join(PROJECT, "dist/bench/upgrade/main.js");
+    // "former" keeps the previous release's nginx configuration.
     const result = await kv([main, "--rate", "50", "--nginx", "former", "--out", out], {
       command: process.execPath,
     });
@@ -24,6 +25,7 @@ test.skipIf(!canRun)(
     const outcomes = stages.map(({ name, failures, missing }) => [name, failures, missing]);
     // stderr shows the latencies, and whether the machine also stalled the load driver.
     expect(outcomes, result.stderr).toEqual([
+      // [stage, failed requests, missing writes]. "taken back" is the rollback.
       ["upgraded", {}, 0],
       ["taken back", {}, 0],
       ["upgraded again", {}, 0],

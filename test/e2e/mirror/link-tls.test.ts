@@ -11,7 +11,7 @@ import { CertificateAuthority } from "../../support/processes/certificate-author
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { openApi } from "../../unit/io/http/api.ts";
 
-test("a peer with mutual TLS is reached only with --mirror-ca and the node's certificate", async () => {
+test("a mirror connects to a cluster that requires mutual TLS only if it has both --mirror-ca and a client certificate", async () => {
   const testCa = CertificateAuthority.create(temporaryFolder(), "ca");
   const { cert: tlsCert, key: tlsKey } = testCa.issue("IP:127.0.0.1");
   const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };
@@ -26,6 +26,7 @@ test("a peer with mutual TLS is reached only with --mirror-ca and the node's cer
     bucket: parseBucketName("carts"),
     urls: [`https://127.0.0.1:${api.address.port}`],
   };
+  // Returns the response's text, or the error message.
   const request = async (mirrorCa: string | undefined, clientCertificates?: Certificates) => {
     const link = await HttpMirrorLink.open(
       { mirrorCa },

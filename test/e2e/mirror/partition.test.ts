@@ -46,19 +46,21 @@ const SHORT_RETENTION: SiteOptions = {
 };
 
 test(
-  "when the sites are partitioned and each one's replicating node is killed, no client call fails and the sites converge afterwards",
+  "two mirrored clusters keep serving and later converge if their link fails and a node is killed in each",
   TIMEOUT,
   async () => {
     await using sites = await startSites();
     const models = await mirrorBuckets(sites);
     const stopLoad = startRandomLoad(models);
 
+    // The sites reach each other only through this relay.
     sites.relay.cut();
     await sleep(CUT_MS / 3);
     await killWorkers(sites);
     await sleep((2 * CUT_MS) / 3);
     await restoreLink(sites, models);
 
+    // stopLoad returns the clients' errors.
     expect.soft(await stopLoad()).toEqual([]);
     await expectConverged(sites, models);
     // The killed nodes still store the values that were deleted since.
@@ -68,7 +70,7 @@ test(
 );
 
 test(
-  "when a partition between the sites outlasts the tombstone retention, only unmirrored tombstones are collected and no deleted key returns",
+  "a mirrored bucket keeps its tombstones past their retention while the clusters are partitioned, so no deleted key returns",
   TIMEOUT,
   async () => {
     await using sites = await startSites(SHORT_RETENTION);

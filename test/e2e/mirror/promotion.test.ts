@@ -80,7 +80,7 @@ class Writer {
   }
 }
 
-describe("a target whose clocks are ten minutes behind", () => {
+describe("failover to a mirror cluster whose clocks are ten minutes behind", () => {
   test("a planned failover and failback under load lose no acknowledged write, and fencing tokens grow", async () => {
     await using sites = await startSites(SITE, SITE_WITH_CLOCKS_BEHIND);
     const { a, b } = sites;
@@ -98,17 +98,19 @@ describe("a target whose clocks are ten minutes behind", () => {
       expect(writers.map(({ site }) => site === to)).toEqual([true, true, true]);
     }
 
+    // stopLoad returns the clients' errors.
     expect.soft(await stopLoad()).toEqual([]);
     await expectComplete(sites, writers);
   });
 
-  test("after a forced promotion, every missing write is newer than the reported recovery point and is saved at failback", async () => {
+  test("a forced failover loses only writes newer than the reported recovery point, and failback saves them to a file", async () => {
     await using sites = await startSites(SITE, SITE_WITH_CLOCKS_BEHIND);
     const { a, b, relay } = sites;
     const writers = await mirrorBuckets(sites);
     const stopLoad = await startWriting(writers);
     const replicatedMs = Date.now();
     await Promise.all(MODES.map((bucket) => b.caughtUp(bucket)));
+    // Partition the sites, so that the next writes are not replicated.
     relay.cut();
     await Promise.all(writers.map((writer) => writer.untilMoreWrites()));
     expect.soft(await stopLoad()).toEqual([]);
@@ -169,6 +171,7 @@ async function mirrorBuckets(sites: Sites): Promise<readonly Writer[]> {
     await sites.addMirror(mode);
   }
   await Promise.all(MODES.map((bucket) => sites.b.caughtUp(bucket)));
+  // Wait until site a has measured that b's clocks are behind (by 600,000 ms).
   await sites.a.until("lww", ({ clockOffsetMs }) => (clockOffsetMs ?? 0) < -500_000);
   return MODES.map((bucket) => new Writer(sites, bucket));
 }

@@ -16,7 +16,7 @@ const PAGES = [
   ["playground/", "A stale read"],
 ] as const;
 
-describe.skipIf(!needs("chromium"))("the pages of a node", () => {
+describe.skipIf(!needs("chromium"))("a node's web pages", () => {
   let cluster: Cluster;
   let browser: Browser;
 

@@ -37,9 +37,10 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
     page.getByRole("heading", { name, level: 1 }).waitFor();
   const expectText = (text: string): Promise<void> => page.getByText(text).first().waitFor();
 
-  test(`loads less than ${CONSOLE_BYTES_MAX / 1_000} kB, all of it from its node`, async () => {
+  test(`loads less than ${CONSOLE_BYTES_MAX / 1_000} kB, all from the node that serves the page`, async () => {
     await expectHeadline("Healthy");
     const origins = new Set(loaded.map((response) => new URL(response.url()).origin));
+    // dev.url(0) is n1, and dev.url(1) is n2.
     expect([...origins]).toEqual([dev.url(0)]);
     const files = loaded.filter((response) => !response.url().includes("/v1/"));
     const bodies = await Promise.all(files.map((response) => response.body()));
@@ -76,7 +77,7 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
     await expectHeadline("Healthy");
   });
 
-  test("when its own node is killed, links to another node that can restart it", async () => {
+  test("if the node that serves the page is killed, links to another node's console, which can restart it", async () => {
     await press("Kill n1");
     await expectText("n1 is not responding.");
     await page.getByRole("link", { name: "n2" }).click();

@@ -21,6 +21,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     cluster = await startCluster({ nodes: 3 });
     [nodeUrl = ""] = cluster.urls;
     otherClient = new KvClient({ endpoints: cluster.urls, timeoutMs: TIMEOUT_MS });
+    // In "carts", each put without a causal context adds a sibling.
     await otherClient.admin.putBucket("carts", { mode: "siblings", blindWrites: "sibling" });
     await otherClient.admin.putBucket("users", { changes: "on" });
     browser = await openBrowser();
@@ -93,7 +94,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     });
   });
 
-  it("lists the values that a merge would drop before it is saved", async () => {
+  it("before saving merged siblings, lists the values that the merge drops", async () => {
     await put("carts", "bob", '{"note":"ring twice"}');
     await put("carts", "bob", '{"note":"leave at door"}');
     await open("carts/bob");
@@ -102,7 +103,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     expect(await accessibilityViolations(page)).toEqual([]);
   });
 
-  it("when it overwrites a concurrent write, keeps that write's expiry instead of the original one", async () => {
+  it("an edit that overwrites a concurrent write takes its expiry from that write", async () => {
     await otherClient.put("lease", "old", { ttlSeconds: 3_600 });
     await open("default/lease");
     await press("Edit");
@@ -209,7 +210,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     expect(await otherClient.get("stock", { bucket })).toMatchObject({ expiresAt: undefined });
   });
 
-  it("changes the expiry of a strong key even before the upgrade is finalised", async () => {
+  it("changes the expiry of a key in a strong bucket if the node rejects PATCH with upgrade-incomplete", async () => {
     const bucket = "unfinalised";
     await otherClient.admin.putBucket(bucket, { mode: "strong" });
     await put(bucket, "k", "v");

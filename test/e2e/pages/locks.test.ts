@@ -7,7 +7,7 @@ import { startCluster } from "../../support/processes/cluster.ts";
 const bucket = "locks";
 
 test.skipIf(!needs("chromium"))(
-  "the console takes a lock, shows its holder, and refuses a forced release if the holder has changed meanwhile",
+  "the console refuses to force-release a lock whose holder changed after the dialog opened",
   async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 60_000 });
@@ -46,7 +46,7 @@ test.skipIf(!needs("chromium"))(
 );
 
 test.skipIf(!needs("chromium"))(
-  "the console lists a renewed key as live, and warns before it releases a key that may not be a lock",
+  "the console shows a key's renewed TTL, and warns that a force-release deletes a key that may not be a lock",
   async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 60_000 });
@@ -61,6 +61,7 @@ test.skipIf(!needs("chromium"))(
 
     await client.put("renewed", "1", { bucket, ttlSeconds: 7_200 });
     await client.delete("ended", { bucket });
+    // Move the browser's clock past the original TTL of 600 s.
     await page.clock.setFixedTime(Date.now() + 601_000);
     await row("ended").getByText("expired").waitFor();
     await row("renewed")

@@ -11,7 +11,7 @@ import { KV_PATH, Subprocess } from "../../support/processes/real-kv.ts";
 
 const WAIT = { timeout: 60_000 };
 
-describe("a mirror that is set up with the commands that kv dev --sites 2 prints", () => {
+describe("a mirror between the two clusters of kv dev --sites 2", () => {
   const runs: Subprocess[] = [];
   let [cwd, sourceUrl, targetUrl, setupOutput] = ["", "", "", ""];
   let dev: Subprocess;
@@ -33,6 +33,7 @@ describe("a mirror that is set up with the commands that kv dev --sites 2 prints
     const port = await freeDevPort(2);
     [sourceUrl, targetUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 200}`];
     dev = await start(`dev --sites 2 --port ${port}`);
+    // Run the commands that kv dev prints. They set up the mirror and end by reading "hello".
     setupOutput = await sh(printedCommand(/another terminal:\n([^]*?)\n\n/));
   });
   afterAll(async () => {

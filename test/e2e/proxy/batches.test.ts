@@ -21,6 +21,8 @@ function writeIdsAndAttempts(forwarded: readonly ReceivedRequest[]): unknown[][]
   return forwarded.map(({ headers }) => [headers["kv-write-id"], headers["kv-attempt"]]);
 }
 
+// `start(handler)` runs the proxy in front of `size` stubs, and `forwarded` lists the requests that they received. A
+// handler gets the attempt number `nth`, and returns a response, "reset" (the connection) or "hang".
 describeEachProxyAndSize("batches", ({ program, size, start }) => {
   test("a batch of 4 MiB is forwarded unchanged, and one byte more is rejected", async () => {
     const { port, forwarded } = await start(() => BATCH_RESPONSE);
@@ -37,6 +39,7 @@ describeEachProxyAndSize("batches", ({ program, size, start }) => {
   });
 
   test.each([
+    // Columns: name, what the first node does, query, KV-Attempt of the retry.
     ["a lost response", "reset", "", "2"],
     ["a hung node", "hang", "", "2"],
     ["a lost response, with a long timeout,", "reset", "?timeout=5000", "2"],
@@ -56,6 +59,7 @@ describeEachProxyAndSize("batches", ({ program, size, start }) => {
         [GENERATED_ID, "1"],
         [first?.headers["kv-write-id"], attempt],
       ]);
+      // The retry goes to the same node only if there is no other.
       expect(second?.node === first?.node).toBe(size === 1);
       expect(second?.body.equals(Buffer.from(body))).toBe(true);
     },
@@ -69,7 +73,7 @@ describeEachProxyAndSize("batches", ({ program, size, start }) => {
     expect(forwarded).toHaveLength(20);
   });
 
-  test("if both attempts lose their response, the client gets 502, and both carry its write id", async () => {
+  test("if two attempts lose their response, the client gets 502, and both attempts carry the client's write id", async () => {
     const { port, forwarded } = await start(() => "reset");
     const headers = { "KV-Write-Id": "mine" };
     expectProblem(await send({ ...BATCH, port, headers }), "gateway-unavailable");
@@ -79,7 +83,7 @@ describeEachProxyAndSize("batches", ({ program, size, start }) => {
     ]);
   });
 
-  test("a client's retry without a write id is not assigned one, and is forwarded only once", async () => {
+  test("a batch with KV-Attempt: 2 but no write id is forwarded once, and the proxy adds no write id", async () => {
     const { port, forwarded } = await start(() => "reset");
     const headers = { "KV-Attempt": "2" };
     expectProblem(await send({ ...BATCH, port, headers }), "gateway-unavailable");

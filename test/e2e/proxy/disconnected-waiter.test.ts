@@ -10,6 +10,7 @@ describeEachProxy("a write that waits for a lock", (program) => {
   test.each([true, false])(
     "is aborted upstream and not retried when its client disconnects (nodes ready: %s)",
     async (isReady) => {
+      // `forwarded` lists the requests that reach a stub. `isReady` is what the stubs report on /readyz.
       const { port, forwarded } = await startProxyWithStubs(program, () => "hang", { isReady });
       const abort = new AbortController();
       const target = "/v1/kv/locks/a?ttl=10&wait&timeout=30000";

@@ -27,13 +27,14 @@ const FAULTS: readonly (readonly [string, (machine: ProxyMachine) => void | Prom
 
 const canRun = ["nginx", "keepalived", "curl"].map(needs).every(Boolean) && needsNetwork();
 
-describe.skipIf(!canRun)("two proxies behind one address", () => {
+describe.skipIf(!canRun)("two proxies that share a virtual IP", () => {
   let network: Network;
   let cluster: Cluster;
   let virtualAddress: string;
   let url: string;
 
   beforeAll(async () => {
+    // n1 to n3 are the nodes; na and nb are the proxy machines.
     network = new Network(["n1", "n2", "n3", "na", "nb"]);
     virtualAddress = network.host("na").replace(/\d+$/, "100");
     url = `http://${virtualAddress}:${PROXY_PORT}`;

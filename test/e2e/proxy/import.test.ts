@@ -41,7 +41,7 @@ function rowsOfCities(): readonly string[] {
 }
 
 describe.skipIf(!needs("nginx"))("an import through nginx while nodes fail", () => {
-  test(`all ${ROWS} rows arrive (W=2) although one node is killed and another paused, and read back byte for byte at R=2 through every node`, async () => {
+  test(`all ${ROWS} rows are imported intact while one node is killed and then another is paused (R=W=2)`, async () => {
     const folder = temporaryFolder();
     const file = join(folder, "cities.jsonl");
     const rows = rowsOfCities();
@@ -60,6 +60,7 @@ describe.skipIf(!needs("nginx"))("an import through nginx while nodes fail", () 
       rows.slice((nth * ROWS) / 4, ((nth + 1) * ROWS) / 4).join("");
     const importing = new Subprocess(["import", "-", "-e", nginx.url, "-w", "2"], { stdin });
     stdin.write(quarter(0));
+    // Waits until nginx has logged this many requests.
     await nginx.accessLog(REQUESTS_BEFORE);
     await n2.kill();
     stdin.write(quarter(1));

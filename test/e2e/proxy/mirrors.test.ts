@@ -9,9 +9,10 @@ const REPLICATION_REQUEST = { method: "POST", target: "/v1/mirrors/a.b-c/replica
 
 describeEachProxy("mirrors", (program) => {
   test.each(["reset", { status: 504, body: "" }] as const)(
-    "a replication request that fails with %j is retried on another node with its token, and a 16 MiB response arrives in full",
+    "a replication request that fails with %j is retried unchanged on another node, whose 16 MiB response arrives in full",
     async (failure) => {
       const page = { status: 200, body: "x".repeat(16 * 1024 * 1024) };
+      // `nth` is the attempt number, and `forwarded` lists the requests that reach a stub.
       const { port, forwarded } = await startProxyWithStubs(program, (_, nth) =>
         nth === 1 ? failure : page,
       );

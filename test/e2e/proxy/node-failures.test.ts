@@ -91,7 +91,7 @@ describeEachProxy("in front of real nodes", (program) => {
       expect(response.status, response.body).toBe(207);
       const json = JSON.parse(response.body) as { results: { error?: Record<string, string> }[] };
       const { code, writeId } = json.results[0]?.error ?? {};
-      // The key's sequencer is the failing node. As for a single request, only the client retries that.
+      // The failing node is the key's proposer. As for a single request, only the client retries that.
       return code === "write-unknown" ? run(op, key, { writeId, attempt: 3 }) : json;
     };
     const expectAll = async (op: string, value: string): Promise<void> =>
@@ -124,7 +124,7 @@ describeEachProxy("in front of real nodes", (program) => {
     for (const { url } of nodes) expect(await clients.keysWithWrongValue(url)).toEqual([]);
   });
 
-  test(`when two of three nodes hang, every request fails in time and reports a correct outcome (N=3 R=W=2)`, async () => {
+  test(`when two of three nodes hang, every request fails in time, and no write reported as not-applied takes effect (N=3 R=W=2)`, async () => {
     const { nodes, proxy } = await start(program);
     for (const node of nodes.slice(1)) node.pause();
     const { port } = proxy;

@@ -18,6 +18,7 @@ const MAX_FAILS = 3;
 const NO_TIMEOUTS = {
   readTimeoutMs: 3_600_000,
   edits: [
+    // Edits of nginx.conf: [text, occurrences, replacement].
     ["worker_processes auto;", 1, "worker_processes 1;"],
     ["fail_timeout=5s;", 3, "fail_timeout=1h;"],
   ],
@@ -42,7 +43,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
     expect(batches.map(({ headers }) => headers[READ_ONLY_HEADER])).toEqual(["1", undefined]);
   });
 
-  test("a node is marked as down even if its batches fail only after their clients have disconnected", async () => {
+  test("nginx marks a node as down if its batches fail after their clients have disconnected", async () => {
     const pendingResets: (() => void)[] = [];
     const { proxy, port, nodes, forwarded } = await startProxyWithStubs(
       NGINX,
@@ -73,6 +74,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
     for (const fail of pendingResets) fail();
     await proxy.accessLog(sentCount); // nginx has now seen the failures
     for (let nth = 0; nth < 30; nth += 1) await sendAndDisconnect();
+    // None of the 30 further batches went to the failing node.
     expect(pendingResets).toHaveLength(MAX_FAILS);
   });
 

@@ -61,7 +61,7 @@ describe.skipIf(!needsPreviousReleases()).each([
         expect(await send({ port, target })).toMatchObject({ status: 200, body: "2" });
       });
 
-      test("a wrong method, a large value and a malformed batch are rejected", async () => {
+      test("an unsupported method, an oversized value and a malformed batch are rejected", async () => {
         const port = await start(program);
         const rejected = [
           [{ method: "OPTIONS" }, "method-not-allowed"],

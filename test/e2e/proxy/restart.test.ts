@@ -75,6 +75,7 @@ describeEachProxy("a restart of the only node", (program) => {
     await client.put("before", "before");
     expect(await cluster.node("n1").stop()).toEqual(CLEAN_EXIT);
     const during = client.put("during", "during");
+    // Wait for two log lines: the first put, and an attempt of the second.
     expect((await proxy.accessLog(2)).map(({ status }) => status)).toContain("502");
     await cluster.recoverNodes();
     await during;

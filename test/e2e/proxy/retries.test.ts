@@ -41,6 +41,8 @@ async function sendMany(count: number, request: RawRequest): Promise<readonly nu
   return statuses;
 }
 
+// `start(handler)` runs the proxy in front of `size` stubs, and `forwarded` lists the requests that they received. A
+// handler returns a response, "reset" (the connection) or "hang".
 describeEachProxyAndSize("write retries", ({ size, start }) => {
   test.each(["PUT", "DELETE", "PATCH", "POST"])(
     "%s is not retried after a node's error response other than 503",
@@ -77,6 +79,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
       for (const at of [0, 2, 4]) {
         const [first, second] = forwarded.slice(at, at + 2);
         if (first === undefined || second === undefined) throw new Error("expected two attempts");
+        // The retry goes to the same node only if there is no other.
         expect(second.node === first.node).toBe(size === 1);
         expect([first.method, second.method]).toEqual([method, method]);
         expect([first.target, second.target]).toEqual([`${KEY_PATH}%2F?w=2`, `${KEY_PATH}%2F?w=2`]);
@@ -155,7 +158,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
     expect(forwarded).toHaveLength(2);
   });
 
-  test("the response to a retry is returned to the client, even a 503", async () => {
+  test("if the retry of a write gets 503, the client gets that 503 and there is no third attempt", async () => {
     const { port, forwarded } = await start((_, nth) => (nth === 1 ? "reset" : nodeError(503)));
     const response = await send({ port, method: "PUT", target: KEY_PATH, body: "v" });
     expect(response).toMatchObject({ status: 503, body: nodeError(503).body });
@@ -181,7 +184,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
     }
   });
 
-  test("an invalid write id is not echoed in the problem document", async () => {
+  test("an invalid write id is not echoed in the proxy's error response", async () => {
     const { port, forwarded } = await start(() => "reset");
     const headers = { "KV-Write-Id": '","code":"ok' };
     const response = await send({ port, method: "PUT", target: KEY_PATH, headers, body: "v" });
@@ -215,7 +218,7 @@ describeEachProxyAndSize("read retries", ({ size, start }) => {
     },
   );
 
-  test("after 60 reads fail with 503, a write is still sent as a first attempt", async () => {
+  test("after 60 reads fail with 503, the next write is not marked as a retry", async () => {
     const { port, forwarded } = await start(({ method }) =>
       method === "PUT" ? NO_CONTENT : nodeError(503),
     );
@@ -301,11 +304,12 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
     await sendMany(48, { port, method: "PUT", target: KEY_PATH, body: "v" });
     for (let i = 0; i < 6; i++) await send({ port, method: "POST", target: KEY_PATH });
     const attempts = forwarded.slice(48).map(({ headers }) => headers["kv-attempt"]);
+    // Each of the six increments arrives as attempt 1, then as attempt 2.
     expect(attempts.join("")).toBe("12".repeat(6));
   });
 
   test.runIf(size > 1)(
-    "no request fails when nodes fail in turn, although recovered nodes may still be marked as down",
+    "no write fails while the nodes fail and recover one after another",
     async () => {
       let broken: string | undefined;
       const { port, nodes } = await start(({ node }) => (node === broken ? "reset" : NO_CONTENT));
@@ -361,7 +365,7 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
   });
 
   test.each(["PUT", "GET"])(
-    "%s with ?timeout= above 2,400 gets the longer read timeout",
+    "%s with ?timeout= above 2,400 ms may outlast the proxy's normal read timeout",
     async (method) => {
       let release: (stubResponse: StubResponse) => void = () => undefined;
       const slow = new Promise<StubResponse>((resolve) => (release = resolve));
@@ -376,6 +380,7 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
           status: 504,
         });
       }
+      // The long requests are still on their first attempt. The three short ones made two attempts each.
       expect(forwarded).toHaveLength(long.length + 2 * 3);
       release(FOUND);
       for (const response of await Promise.all(long)) expect(response.status).toBe(200);
@@ -419,9 +424,10 @@ test.skipIf(!needs(HAPROXY.program))(
 );
 
 test.skipIf(!needs(HAPROXY.program))(
-  "HAProxy: a slow client may take longer for the value than for the headers",
+  "HAProxy: the timeout for request headers does not apply to a slowly sent body",
   async () => {
     const { port, forwarded } = await startProxyWithStubs(HAPROXY, () => NO_CONTENT, {
+      // An edit of the configuration is [text, occurrences, replacement].
       edits: [["timeout http-request 10s ", 1, "timeout http-request 200ms "]],
     });
     const slow = async function* (): AsyncGenerator<Uint8Array> {

@@ -58,6 +58,7 @@ describeEachProxy("forwarded requests", (program) => {
     ["a key that contains &explain", "/v1/kv/b/a&explain"],
     ["a key of 1,024 bytes, all percent-encoded", `/v1/kv/b/${"%C3".repeat(1024)}`],
   ])("the path and query are forwarded byte for byte: %s", async (_name, target) => {
+    // `forwarded` lists the requests that reach a stub node.
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     await send({ port, target });
     await send({ port, method: "PUT", target, body: "v" });
@@ -111,6 +112,7 @@ describeEachProxy("forwarded requests", (program) => {
       await proxy.accessLog(instances.length);
     }
     const delivered = forwarded.map(({ headers }) => headers["kv-request-id"]);
+    // Each request is reset and retried, so its id reaches the nodes twice.
     expect(delivered).toEqual(instances.flatMap((instance) => [instance, instance]));
     const logged = (await proxy.accessLog(3)).map((line) => line["request_id"]);
     expect(logged).toEqual(instances);
@@ -148,7 +150,7 @@ describeEachProxy("forwarded requests", (program) => {
     expect(forwarded.map((received) => received.target)).toEqual([target, target]);
   });
 
-  test("a request for a problem document's type URL is forwarded to a node", async () => {
+  test("the type URL in the proxy's error response is served by a node", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => FOUND);
     const { type } = JSON.parse((await send({ port, target: "/nowhere" })).body);
     expect(await send({ port, target: type })).toMatchObject(FOUND);
@@ -251,7 +253,7 @@ describeEachProxy("limits and malformed requests", (program) => {
   // Below the limit of a batch, nginx leaves the decision to the node: releases.test.ts.
   const tooLarge = (program === NGINX ? 4 * MiB : MiB) + 1;
 
-  test("a value of 1 MiB passes, and one above the proxy's limit is 413", async () => {
+  test("a value of 1 MiB is forwarded, and one above the proxy's limit gets 413", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     const value = Buffer.alloc(MiB, "v");
     const atLimit = await send({ port, method: "PUT", target: KEY_PATH, body: value });
@@ -308,7 +310,7 @@ describeEachProxy("limits and malformed requests", (program) => {
     expect(forwarded).toHaveLength(0);
   });
 
-  test("a request line above 8 KiB is 414, a header above 16 KiB is 431", async () => {
+  test("a request line above 8 KiB gets 414, and a header above 16 KiB gets 431", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     const long = "k".repeat(16_384);
     expectProblem(await send({ port, target: `${KEY_PATH}${long}` }), "uri-too-long");
@@ -325,6 +327,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: access log", () => {
     );
     const headers = { "KV-Write-Id": 'a"b' };
     await send({ port, method: "PUT", target: "/v1/kv/b/secret?w=1", headers, body: "v" });
+    // accessLog(n) waits for n lines.
     const [put] = await proxy.accessLog(1);
     await send({ port, target: "/metrics" });
     const [, other] = await proxy.accessLog(2);
@@ -386,7 +389,8 @@ describe.skipIf(!needs(HAPROXY.program))("HAProxy: access log", () => {
   });
 });
 
-describeEachProxy("touches and increments", (program) => {
+describeEachProxy("TTL updates (PATCH) and increments (POST)", (program) => {
+  // KV-Attempt: 1 tells a node that no earlier attempt can have been applied; 2 means that one may have been.
   test("the proxy adds KV-Attempt: 1 to an increment only if it generated the write id itself", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     const sent = [{}, { "KV-Attempt": "1" }, { "KV-Write-Id": "mine" }, { "KV-Attempt": "2" }];

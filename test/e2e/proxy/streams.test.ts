@@ -27,8 +27,8 @@ function expectProblemEvent({ status, headers, body }: RawResponse, code: string
   expect(JSON.parse(data), body).toMatchObject({ code, retry: "after" });
 }
 
-describeEachProxy("a change feed as server-sent events", (program) => {
-  test("gets a problem event while all nodes are down, and a non-streaming request gets 502", async () => {
+describeEachProxy("a change feed request for server-sent events", (program) => {
+  test("gets 200 with an error event while all nodes are down, whereas a non-streaming request gets 502", async () => {
     const { port, nodes } = await startProxyWithStubs(program, () => "reset");
     const request = { port, target: TARGET, headers: HEADERS };
     expectProblemEvent(await send(request), "gateway-unavailable");
@@ -38,7 +38,7 @@ describeEachProxy("a change feed as server-sent events", (program) => {
     expectProblem(await send({ port, target: TARGET }), "gateway-unavailable", read);
   });
 
-  test("gets a problem event while all nodes hang", async () => {
+  test("gets 200 with an error event while all nodes hang", async () => {
     const { port } = await startProxyWithStubs(program, () => "hang", { longReadTimeoutMs: 100 });
     expectProblemEvent(await send({ port, target: TARGET, headers: HEADERS }), "gateway-timeout");
   });
@@ -61,6 +61,7 @@ describe.skipIf(!needs("nginx"))("nginx", () => {
       () => ({ status: 200, headers, body: ":\n" }),
       {
         longReadTimeoutMs: 600_000,
+        // An edit of nginx.conf is [text, occurrences, replacement].
         edits: [["worker_shutdown_timeout 602s;", 1, "worker_shutdown_timeout 100ms;"]],
       },
     );

@@ -46,6 +46,7 @@ describeEachProxy("TLS to clients and to the nodes", (program) => {
         onTestFinished(() => proxy.stop());
         return `${proxy.url}/v1/kv/default`;
       };
+      // "quorate" is one of the NODE_NAMES in the node's certificate.
       const bucketUrl = await start("quorate");
 
       node.pause();

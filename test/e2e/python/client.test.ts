@@ -13,6 +13,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { untilFinalised } from "../backup/until-final.ts";
 
 const SOURCE = readFileSync(join(import.meta.dirname, "scenarios.py"), "utf8");
+// One [docstring, function name] per test function of scenarios.py. A scenario that passes prints nothing.
 const SCENARIOS = [...SOURCE.matchAll(/^def (test_\w+).*\n(?: +"""(.*)""")?/gm)].map(
   ([, name = "", title = name]) => [title, name] as const,
 );
@@ -30,7 +31,7 @@ describe.skipIf(!needs("python3"))("the Python client", () => {
 
   afterAll(() => cluster.stop());
 
-  test("prints what the example in its README says", async () => {
+  test("the README example prints the output that the README shows", async () => {
     const page = readFileSync("examples/python/README.md", "utf8");
     const [, example = ""] = /```python\n(.*?)```/s.exec(page) ?? [];
     const expected = [...example.matchAll(/# → (.*)/g)].map(([, line]) => line);
@@ -43,7 +44,7 @@ describe.skipIf(!needs("python3"))("the Python client", () => {
   });
 
   // The last test of this cluster, because the node stays down.
-  test("keeps counters exact, locks exclusive and the feed complete while its node is killed", async () => {
+  test("keeps counters exact, locks exclusive and the change feed complete when a node is killed", async () => {
     await python(scenario("node_killed"), cluster);
     expect(cluster.node("n1").running).toBe(false);
   });

@@ -22,6 +22,7 @@ test.each([
   await using collector = await openCollector();
   await using cluster = await oneNode({
     [variable]: collector.url,
+    // No periodic export happens during the test.
     OTEL_BSP_SCHEDULE_DELAY: "600000",
     OTEL_SERVICE_NAME: "carts",
     OTEL_RESOURCE_ATTRIBUTES: "deployment.environment.name=staging",
@@ -53,7 +54,7 @@ test.each(["OTLP", "ZIPKIN"])(
   },
 );
 
-test("an unreachable collector is logged only once", async () => {
+test("a node logs only one warning if its trace collector is unreachable", async () => {
   const [port] = await freePorts(1);
   await using cluster = await oneNode({
     OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${port}`,
@@ -67,7 +68,7 @@ test("an unreachable collector is logged only once", async () => {
   expect(n1.log().match(/spans could not be exported/g)).toHaveLength(1);
 });
 
-test("the SDK is loaded only if tracing is on", async () => {
+test("a node loads the OpenTelemetry SDK only if tracing is on", async () => {
   await using collector = await openCollector();
   await using cluster = await oneNode({});
   const n1 = cluster.node("n1");
@@ -87,7 +88,7 @@ test("the SDK is loaded only if tracing is on", async () => {
   expect(await loadsSdk("on", on)).toBe(true);
 });
 
-test("with an unsupported protocol, a node logs the reason and serves without tracing", async () => {
+test("with an unsupported OTLP protocol, a node logs the reason and serves without tracing", async () => {
   await using collector = await openCollector();
   await using cluster = await oneNode({
     OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,

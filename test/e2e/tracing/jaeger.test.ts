@@ -83,6 +83,7 @@ describe.skipIf(!needsConda("jaeger") || !needsFsyncFaults() || !needs("chromium
         const response = await fetch(`${jaeger.ui}/api/traces?${search.toString()}`);
         const { data } = (await response.json()) as { data: (JaegerTrace & { traceID: string })[] };
         return data.find(
+          // n1 coordinates, so n2 and n3 each add a "serve write" span.
           (one) => one.spans.filter((span) => span.operationName === "serve write").length === 2,
         );
       });
@@ -90,6 +91,7 @@ describe.skipIf(!needsConda("jaeger") || !needsFsyncFaults() || !needs("chromium
         ({ operationName, processID }) =>
           operationName === "fsync" && processes[processID]?.serviceName === "quorate-n3",
       );
+      // Jaeger reports microseconds.
       expect(slow?.duration).toBeGreaterThanOrEqual(FSYNC_DELAY_MS * 1_000);
 
       const browser = await openBrowser();

@@ -34,6 +34,7 @@ beforeAll(async () => {
   collector = await openCollector();
   cluster = await startCluster({
     nodes: 3,
+    // Adds c1, a coordinator-only node, which stores no data.
     coordinators: 1,
     nodeOptions: { slowOperationMs: "1", antiEntropyKeysPerSecond: "0" },
     nodeEnv: () => exportingTo(collector),
@@ -93,22 +94,26 @@ const WRITE_SPAN_PATH = "PUT /v1/kv/{bucket}/{key} > coordinate write";
 
 test.each([
   ["the fast path", () => PUT],
+  // A chunked body makes the node use node:http instead of its own HTTP parser, the fast path.
   ["node:http", () => ({ ...PUT, body: new Blob([PUT.body]).stream(), duplex: "half" }) as const],
-])("a PUT on %s is traced from the caller to each replica's queue and fsync", async (_, init) => {
-  await expectPaths(
-    await send(urlOf("n1", `kv/default/${SENSITIVE}`), init()),
-    `${WRITE_SPAN_PATH} > timestamp query phase > timestamp query on n1 @n1`,
-    `${WRITE_SPAN_PATH} > write phase > write on n1 > fsync @n1`,
-    `${WRITE_SPAN_PATH} > write phase > write on n2 > serve write > commit queue @n2`,
-    `${WRITE_SPAN_PATH} > write phase > write on n3 > serve write > fsync @n3`,
-  );
-});
+])(
+  "a PUT parsed by %s is traced from the caller to each replica's commit queue and fsync",
+  async (_, init) => {
+    await expectPaths(
+      await send(urlOf("n1", `kv/default/${SENSITIVE}`), init()),
+      `${WRITE_SPAN_PATH} > timestamp query phase > timestamp query on n1 @n1`,
+      `${WRITE_SPAN_PATH} > write phase > write on n1 > fsync @n1`,
+      `${WRITE_SPAN_PATH} > write phase > write on n2 > serve write > commit queue @n2`,
+      `${WRITE_SPAN_PATH} > write phase > write on n3 > serve write > fsync @n3`,
+    );
+  },
+);
 
 test.each([
   ["siblings", "write"],
   ["strong", "accept"],
 ])(
-  "a %s write is traced from a coordinator-only node through its sequencer",
+  "the trace of a write to a %s bucket continues from a coordinator-only node to the replica that it is forwarded to",
   async (bucket, phase) => {
     const forwarded = "^PUT .* > forward on n\\d > serve forward";
     await expectPaths(
@@ -163,6 +168,7 @@ test("a batch of 100 separately coordinated writes gets 64 spans, and reports th
 
 test("a request that the caller did not sample has no spans, but its log line has the trace id", async () => {
   const traceId = await waitFor("a slow write", async () => {
+    // The trace flags "00" mean not sampled. A write is logged only if it is slow (slowOperationMs).
     const sent = await send(urlOf("n2", "kv/default/unsampled"), PUT, "00");
     return cluster.node("n2").log().includes(`"traceId":"${sent}","spanId":"${CALLER_SPAN}"`)
       ? sent
