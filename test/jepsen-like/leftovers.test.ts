@@ -15,7 +15,7 @@ import { needsNetwork } from "./nemesis/network.ts";
 import { needsSmallDisks } from "./nemesis/small-disk.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
-describe.skipIf(!needsSmallDisks() || !needsNetwork())("cleanup before a run", () => {
+describe.skipIf(!needsSmallDisks() || !needsNetwork())("cleanup before a fault test", () => {
   test("removes the processes, mounts and networks of a dead test process, but not those of a live one", async () => {
     const deadPid = spawnSync("true").pid;
     const createMount = (owner: number): string => {
@@ -32,6 +32,7 @@ describe.skipIf(!needsSmallDisks() || !needsNetwork())("cleanup before a run", (
     run("ip", "netns", "add", `qt${deadPid}-n1`);
     run("ip", "link", "add", `qt${deadPid}`, "type", "bridge");
 
+    // The cleanup under test.
     setup();
 
     expect(await ended).toEqual([null, "SIGKILL"]);
@@ -45,7 +46,7 @@ describe.skipIf(!needsSmallDisks() || !needsNetwork())("cleanup before a run", (
 });
 
 test.skipIf(!needsLoopDisks() || !needsNetwork())(
-  "a run that is interrupted leaves a report, and no process, mount or network",
+  "a fault test that gets SIGINT writes a report, and leaves no process, mount or network behind",
   async () => {
     const out = temporaryFolder();
     const faults = ["--faults", "partition,power", "--out", out];

@@ -75,6 +75,7 @@ describe.skipIf(!needsNetwork())("network partitions under load (N=3 R=W=2)", ()
 
   test(`clients of n1 and n2 are unaffected while n3 restarts and n1 cannot connect to it`, async () => {
     const begin = async (): Promise<void> => {
+      // Blocks only new connections.
       network.cut(N1_TO_N3, "connects");
       await cluster.node("n3").restart();
     };

@@ -70,7 +70,7 @@ describe("clients of the two healthy nodes (N=3 R=W=2)", () => {
 });
 
 describe("64 clients on all nodes", () => {
-  test("see only connection or startup errors, and only from a node that is killed and restarted; never a false 404", async () => {
+  test("get no wrong results while n3 is killed and restarted, and no errors except n3's connection and startup errors", async () => {
     const fault = {
       ms: 3_000,
       begin: () => n3.kill(),

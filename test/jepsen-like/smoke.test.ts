@@ -16,7 +16,7 @@ beforeEach(() => {
 const SMOKE_TIMEOUT_MS = 900_000;
 
 test(
-  "the smoke matrix injects every configured network, process, power, disk and clock fault, and finds no violation",
+  "the smoke fault tests inject every configured fault and find no consistency violation",
   { timeout: SMOKE_TIMEOUT_MS },
   () => {
     const { status, output, results } = runJepsen(out, "matrix", "smoke", "--seed", "7");
@@ -54,7 +54,7 @@ describe("R = W = 1 under network partitions", () => {
   });
 });
 
-describe("mutants", () => {
+describe("builds with a deliberate bug (mutants)", () => {
   function violatedCheckers(mutant: string, ...flags: readonly string[]): string | undefined {
     const { status, output } = runJepsen(out, "run", "--mutant", mutant, ...flags);
     expect(status, output).toBe(1);
@@ -76,7 +76,7 @@ describe("mutants", () => {
   );
 });
 
-describe("the command line", () => {
+describe("the fault test command", () => {
   test.each([
     [["--workload", "nothing"], "register, churn"],
     [["--faults", "partition,rain"], "'rain' is not one of"],

@@ -10,7 +10,7 @@ const TIMEOUT_MS = 600_000;
 const NODE_SWITCHES_MIN = 10;
 
 test(
-  "in every mode, a subscriber's copy matches the bucket after kills, disk loss, network partitions and a join",
+  "a copy built from the change feed matches its bucket after kills, disk loss, network partitions and a join",
   { timeout: TIMEOUT_MS },
   () => {
     const out = temporaryFolder();

@@ -6,7 +6,7 @@ import { runJepsen } from "./jepsen-process.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
 test.skipIf(!needsPreviousReleases())(
-  "no mode violates its guarantees while nodes are upgraded and rolled back under load and faults",
+  "no bucket mode violates its guarantees while nodes are upgraded and rolled back under load and faults",
   () => {
     const out = temporaryFolder();
     const { status, output, results } = runJepsen(out, "matrix", "upgrade", "--seed", "1");

@@ -11,7 +11,7 @@ describe.concurrent("the simulator", () => {
   });
 });
 
-test("the seed that is tried first for a mutant is one of the seeds in its budget", () => {
+test("each mutant's first seed is within the range of seeds that the simulator tries for it", () => {
   const outside = [...MUTANTS].filter(([, { seeds = 1, first = 1 }]) => first < 1 || first > seeds);
   expect(outside).toEqual([]);
 });

@@ -121,6 +121,7 @@ describe("simulated clusters on virtual time", () => {
         { cwd: ROOT, encoding: "utf8" },
       );
       expect(status).toBe(1);
+      // Ports are the injected interfaces, such as the clock, that the simulator replaces.
       expect(stderr).toContain("it must use its ports");
     },
   );

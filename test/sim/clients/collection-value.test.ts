@@ -10,10 +10,11 @@ test("adding to a set with two siblings gives their union plus the new element, 
   expect(elementsIn([siblingA, siblingA])).toEqual(["1.1"]);
 });
 
-test("a counter written from two siblings counts each client's amounts once", () => {
+test("merging two siblings of a CRDT counter counts each addition once", () => {
   const base = addAmount([], { id: "1.1", entry: "c0.0", amount: 3 });
   const siblingA = addAmount([base], { id: "1.2", entry: "c0.0", amount: 1 });
   const siblingB = addAmount([base], { id: "1.3", entry: "c1.0", amount: 2 });
+  // 3 + 1 + 2: both siblings contain the base, which counts once.
   expect(sumOf([siblingA, siblingB])).toBe(6);
   expect(sumOf([addAmount([siblingA, siblingB], { id: "1.4", entry: "c1.0", amount: 1 })])).toBe(7);
   expect(sumOf([])).toBe(0);

@@ -10,7 +10,7 @@ const requiredEarlierW = (n: number, r: number, w: number): number =>
   queriesFrom({ n, r, w } as Operation);
 
 test.for(oneTo(7))(
-  "with N = %i, weakestR gives the weakest guarantee of any R at or above the requested one",
+  "weakestR picks, from the requested R up to N = %i, the R with the weakest write-order guarantee",
   (n) => {
     for (const r of oneTo(n)) {
       for (const w of oneTo(n)) {

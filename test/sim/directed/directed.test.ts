@@ -7,13 +7,13 @@ import { SCHEDULES } from "./schedules.ts";
 
 const LISTED_MUTANTS = [...new Set(SCHEDULES.flatMap(({ catches }) => catches))];
 
-describe("directed schedules", () => {
+describe("scripted simulations", () => {
   test.each(SCHEDULES)("$name", async ({ run }) => {
     const violations = (await run()).filter(({ verdict }) => verdict !== "true");
     expect(violations).toEqual([]);
   });
 
-  test("every schedule lists a known mutant, and every mutant is covered by a schedule or by random seeds", () => {
+  test("every script targets a known mutant, and every mutant is covered by a script or by random seeds", () => {
     expect(SCHEDULES.filter(({ catches }) => catches.length === 0)).toEqual([]);
     expect(LISTED_MUTANTS.filter((name) => !MUTANTS.has(name))).toEqual([]);
     const uncovered = [...MUTANTS].filter(
@@ -27,7 +27,7 @@ describe("directed schedules", () => {
     (name) => MUTANTS.get(name)?.seeds !== undefined,
   );
   test.each(listedMutantsWithSeeds)(
-    "every schedule that lists the mutant %s catches it",
+    "the mutant %s is detected by every script that targets it",
     async (name) => {
       const checkers = [...(MUTANTS.get(name)?.checkers ?? []), "directed"];
       const args = ["--directed", "--catching", name, "--caught-by", checkers.join(",")];

@@ -6,12 +6,13 @@ import { mirrorScenario, type MirrorScenario } from "./scenario.ts";
 import { simulateMirror } from "./simulate.ts";
 
 const SEEDS = 40;
+// Regression scenarios. A scenario holds the settings of one simulation.
 const KEPT = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
   .trim()
   .split("\n")
   .map((line) => JSON.parse(line) as MirrorScenario);
 
-describe("two simulated sites with a mirror", () => {
+describe("two simulated clusters with a mirrored bucket", () => {
   test(`${SEEDS} seeds violate no guarantee`, async () => {
     const { status, output } = await runSimulator([
       "--workload",
@@ -24,9 +25,12 @@ describe("two simulated sites with a mirror", () => {
     expect(status, output).toBe(0);
   });
 
-  test.each(KEPT)("the kept scenario $seed violates no guarantee", async (scenario) => {
-    expect((await simulateMirror(scenario)).findings).toEqual([]);
-  });
+  test.each(KEPT)(
+    "the regression scenario with seed $seed violates no guarantee",
+    async (scenario) => {
+      expect((await simulateMirror(scenario)).findings).toEqual([]);
+    },
+  );
 
   test("a seed that runs twice has the same trace", async () => {
     const first = await simulateMirror(mirrorScenario("2"));

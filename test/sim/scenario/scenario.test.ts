@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { generateScenario } from "./scenario.ts";
 
-test("no scenario that changes N lets clients override R or W", () => {
+test("a generated simulation that changes N never lets clients lower R or W", () => {
   const scenarios = Array.from({ length: 5_000 }, (_, i) => String(i))
     .map((seed) => generateScenario(seed, new SeededRng(seed).fork("scenario")))
     .filter(({ changesN }) => changesN === true);

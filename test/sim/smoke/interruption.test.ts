@@ -37,7 +37,7 @@ async function runAndInterrupt(
 
 const REGISTER_WORKLOAD = ["--mode", "lww", "--workload", "register"];
 
-test("a failing seed is printed as it fails, and SIGINT prints the results so far", async () => {
+test("the simulator prints a failing seed immediately, and prints its results so far on SIGINT", async () => {
   const { status, output } = await runAndInterrupt(
     ["--from", "1000001", "--seeds", "1000", ...REGISTER_WORKLOAD],
     { signal: "SIGINT", after: "FAILED: seed", mutant: "query-quorum-of-one" },
@@ -47,12 +47,13 @@ test("a failing seed is printed as it fails, and SIGINT prints the results so fa
   expect(status).toBe(130);
 });
 
-test("SIGTERM stops a campaign's worker, whose completed seeds are in the results", async () => {
+test("after SIGTERM, the simulator's results include the seeds that its worker process had completed", async () => {
   const out = temporaryFolder();
   const { status, output } = await runAndInterrupt(
     ["--campaign", "nightly", "--from", "1", "--jobs", "1", "--out", out, ...REGISTER_WORKLOAD],
     { signal: "SIGTERM", after: "progress: 1 of 500 seeds from 1: 0 failed" },
   );
+  // The nightly campaign has 50,000 seeds, and the worker was stopped within its first 500.
   const done = Number(/^INTERRUPTED: (\d+) of 50000 seeds/m.exec(output)?.[1]);
   expect(done, output).toBeGreaterThan(0);
   expect(done).toBeLessThan(500);

@@ -26,7 +26,7 @@ describe("simulated clusters on virtual time", () => {
   );
 
   test.concurrent.for(["increment", "lock"])(
-    `${COORDINATION_SEEDS} seeds of the %s workload violate no guarantee, also across tombstone collection`,
+    `${COORDINATION_SEEDS} seeds of the %s workload violate no guarantee, including after tombstone GC`,
     async (workload, { expect }) => {
       // These seeds include a run that reuses a key after tombstone GC.
       const from = workload === "increment" ? "5" : "3";

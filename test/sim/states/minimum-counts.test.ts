@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { belowMinimums } from "./minimum-counts.ts";
 
-test("minimum state counts scale with the number of seeds, and do not apply below 200 seeds", () => {
+test("the simulator's coverage thresholds scale with the number of seeds, and do not apply below 200 seeds", () => {
   const noEvents = new Map<string, number>();
   expect(belowMinimums(noEvents, 199)).toEqual([]);
   const kills = belowMinimums(noEvents, 2_000).find(({ state }) => state === "fault kill");

@@ -28,7 +28,7 @@ function storeLease(kind: LeaseKind) {
 }
 
 test.each(["plain", "requested"] as const)(
-  "a lease of kind '%s' is not allowed to outlive its TTL",
+  "the simulator's expiry check allows a '%s' lease no time beyond its TTL",
   (kind) => {
     const { leases, read } = storeLease(kind);
     expect(leases.limitsOf(read)).toBeUndefined();
@@ -38,22 +38,22 @@ test.each(["plain", "requested"] as const)(
 test.each([
   // The expected end is the last start of a timer, plus the TTL of 2,000 ms, plus 500 ms for message delays.
   [
-    "restarts when a 0.6.0 replica stores it after its expiry",
+    "restarts when a 0.6.0 replica stores the lease after its expiry",
     { id: "n2", isPreviousRelease: true, now: 3_000 },
     5_500,
   ],
   [
-    "restarts when an upgraded replica stores it before its expiry",
+    "restarts when an upgraded replica stores the lease before its expiry",
     { id: "n2", isPreviousRelease: false, now: 1_000 },
     3_500,
   ],
   [
-    "does not restart when an upgraded replica stores it after its expiry",
+    "does not restart when an upgraded replica stores the lease after its expiry",
     { id: "n2", isPreviousRelease: false, now: 3_000 },
     2_500,
   ],
   [
-    "does not restart when the same replica stores it again",
+    "does not restart when the same replica stores the lease again",
     { id: "n1", isPreviousRelease: true, now: 3_000 },
     2_500,
   ],
@@ -62,13 +62,13 @@ test.each([
     { id: "n2", isPreviousRelease: true, now: 11_000 },
     2_500,
   ],
-])("the timer of an inferred lease %s", (_, replica, timersEndAt) => {
+])("the simulator's model of a lease timer %s", (_, replica, timersEndAt) => {
   const { leases, bytes, read } = storeLease("inferred");
   leases.noteStored({ ...replica, wallMs: replica.now }, KEY, bytes);
   expect(leases.limitsOf(read)).toEqual({ marginMs: 1_000, timersEndAt });
 });
 
-test("a restart resets the lease timer only on a 0.6.0 node", () => {
+test("the simulator's model of a lease timer is reset by a node restart only on release 0.6.0", () => {
   const { leases, bytes, read } = storeLease("inferred");
   const replica = { id: "n1", now: 1_000, wallMs: 1_000 };
   leases.noteStarted({ ...replica, isPreviousRelease: false }, [[KEY, bytes]]);

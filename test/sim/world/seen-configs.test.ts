@@ -36,17 +36,17 @@ function isInHistory(
 describe.for([
   ["from before majority voting", BEFORE_VOTING],
   ["that names the first voters", WITH_FIRST_VOTERS],
-] as const)("a cluster configuration %s", ([, clusterConfig]) => {
-  test("is left out of the history if it was lost before all members had it", () => {
+] as const)("in the simulator, a cluster configuration %s", ([, clusterConfig]) => {
+  test("is not checked if it was lost before all members had it", () => {
     expect(isInHistory(clusterConfig, { appliedBy: 1, disksLost: 1 })).toBe(false);
   });
 
-  test("stays in the history if a disk still has it, or if all members had it", () => {
+  test("is checked if a disk still has it, or if all members had it", () => {
     expect(isInHistory(clusterConfig, { appliedBy: 2, disksLost: 1 })).toBe(true);
     expect(isInHistory(clusterConfig, { appliedBy: 3, disksLost: 3 })).toBe(true);
   });
 });
 
-test("a configuration chosen by a majority stays in the history even if every disk that had it is lost", () => {
+test("the simulator checks a configuration that a majority chose, even after every disk that had it is lost", () => {
   expect(isInHistory(CHOSEN_BY_MAJORITY, { appliedBy: 1, disksLost: 1 })).toBe(true);
 });
