@@ -29,11 +29,13 @@ function sample(contender: string, round: number, perSecond: number): Sample {
   };
 }
 
-test("the table's ratio is the median of the per-round ratios, not the ratio of the medians", () => {
+test("the client benchmark reports the median of the per-round ratios, not the ratio of the medians", () => {
   const samples = [
     ...[1_000, 2_000, 9_000].map((rate, round) => sample("KvClient", round, rate)),
     ...[250, 2_000, 1_000].map((rate, round) => sample("etcd3", round, rate)),
   ];
+  // `calls` compares rates, whose ratios per round are 4, 1 and 9. `lone` compares p50 latencies. Columns: workload,
+  // client, rate, p50, p99, client CPU, server CPU, errors, median ratio (range).
   const { calls, lone } = partsOf({ rounds: 3, seconds: 2 });
   expect(tableOf(calls, samples).split("\n").at(-1)).toBe(
     "| GET | etcd3 | 1,000 | 1.00 | 9.00 | 50.0 | 70.0 | 3 | 4.00 (1.00–9.00) |",
@@ -41,7 +43,8 @@ test("the table's ratio is the median of the per-round ratios, not the ratio of 
   expect(tableOf(lone, samples)).toContain("| 0.25 (0.11–1.00) |");
 });
 
-test("a verifying session reports a missing key, a wrong value and a rejected call as failures", async () => {
+test("the client benchmark counts a missing key, a wrong value and a rejected call as failures", async () => {
+  // valueOf(key) is the value expected for a key, so "b" has a wrong one.
   const values = new Map([["b", valueOf("a")]]);
   const failures: string[] = [];
   const session = verifyingSession(
@@ -61,7 +64,7 @@ test("a verifying session reports a missing key, a wrong value and a rejected ca
   expect(failures).toHaveLength(3);
 });
 
-test("200 keys make three full batches of 64 without a repeated key", () => {
+test("batchBodies makes three full batches of 64 from 200 keys, without repeating a key", () => {
   const batches = batchBodies("put", { prefix: "k", count: 200 }, 64).map(
     (body) => (JSON.parse(body) as { operations: { key: string }[] }).operations,
   );
@@ -69,14 +72,15 @@ test("200 keys make three full batches of 64 without a repeated key", () => {
   expect(new Set(batches.flat().map(({ key }) => key)).size).toBe(192);
 });
 
-test("each round runs every workload on every contender, and rotates which contender goes first", () => {
+test("each benchmark round runs every workload on every system, and rotates which system goes first", () => {
+  // Two rounds of workloads P and G on systems a and b.
   const order = [...interleaved(2, ["P", "G"], ["a", "b"])];
   expect(
     order.map(({ round, workload, contender }) => round + workload + contender).join(" "),
   ).toBe("0Pa 0Pb 0Ga 0Gb 1Pb 1Pa 1Gb 1Ga");
 });
 
-test("rejects --before without --matrix clients, and an unknown --part", () => {
+test("the comparison benchmark rejects --before without --matrix clients, and an unknown --part", () => {
   expect(() => parseOptions(["--before", "HEAD"])).toThrow("need --matrix clients");
   expect(() => parseOptions(["--matrix", "clients", "--part", "all"])).toThrow("--part must be");
   expect(parseOptions(["--matrix", "clients", "--part", "lone"])).toMatchObject({

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { commandLine, COMMANDS, helpFor, parseCommand } from "../../../bench/commands.ts";
 
-test("options without a command go to the default command", () => {
+test("npm run bench without a command passes its options to the default command", () => {
   expect(parseCommand([])).toMatchObject({ kind: "run", command: { name: "cost" }, args: [] });
   expect(parseCommand(["--rounds", "1"])).toMatchObject({
     command: { name: "cost" },
@@ -12,7 +12,7 @@ test("options without a command go to the default command", () => {
   });
 });
 
-test("a command gets the arguments after its name", () => {
+test("a benchmark command gets the arguments after its name", () => {
   expect(parseCommand(["k6", "smoke", "--rate=10"])).toMatchObject({
     kind: "run",
     command: { name: "k6" },
@@ -20,14 +20,14 @@ test("a command gets the arguments after its name", () => {
   });
 });
 
-test("--help and an unknown command run nothing", () => {
+test("npm run bench runs nothing for --help or an unknown command", () => {
   expect(parseCommand(["--help"])).toEqual({ kind: "help", command: undefined });
   expect(parseCommand(["soak", "-h"])).toMatchObject({ kind: "help", command: { name: "soak" } });
   expect(parseCommand(["sock"])).toEqual({ kind: "unknown", name: "sock" });
 });
 
 test.each(COMMANDS)(
-  "$name has a program, and its help lists the options that it parses",
+  "the benchmark $name has a source file, and its help lists exactly the options that it parses",
   (command) => {
     const program = commandLine(command, ".").find((it) => !it.startsWith("-")) ?? "";
     const source = program.replace(/^dist\/(.*)\.js$/, "$1.ts");

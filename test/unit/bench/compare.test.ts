@@ -64,17 +64,18 @@ const RESULTS: Results = {
   samples: SAMPLES,
 };
 
-test("the basic, small and full matrices have 2, 6 and 36 workloads", () => {
+test("the basic, small and full benchmark suites have 2, 6 and 36 workloads", () => {
   expect(matrixOf("basic").map(({ name }) => name)).toEqual([
     "PUT 100 B quorum",
     "GET 100 B quorum",
   ]);
   expect(matrixOf("small")).toHaveLength(6);
+  // 4 request mixes × 3 value sizes × 3 quorums.
   expect(matrixOf("full")).toHaveLength(4 * 3 * 3);
   expect(new Set(matrixOf("full").map(({ name }) => name)).size).toBe(36);
 });
 
-test("three rounds are summarised as median, minimum, maximum and total errors", () => {
+test("three benchmark rounds are summarised as the median, minimum and maximum rate, and the total errors", () => {
   expect(rowsOf(SAMPLES)).toEqual([
     expect.objectContaining({ perSecond: 20, perSecondLeast: 10, perSecondMost: 30, errors: 3 }),
   ]);
@@ -89,7 +90,7 @@ describe("the comparison report", () => {
     expect(page).toContain("<svg ");
   });
 
-  test("lists missing contenders in both the text table and the HTML page", () => {
+  test("lists unavailable stores in both the text table and the HTML page", () => {
     expect(tableText(RESULTS)).toContain("missing: etcd: 'etcd' is not on PATH");
     expect(tableText(RESULTS)).toContain("not offered: etcd, GET 100 B all");
     expect(pageOf(RESULTS)).toContain("etcd: &#39;etcd&#39; is not on PATH");
@@ -100,7 +101,7 @@ describe("the comparison report", () => {
   });
 });
 
-describe("contenders", () => {
+describe("benchmarked stores", () => {
   test("etcd does not support quorum 'all', and uses serializable reads for 'one'", () => {
     const targetFor = (quorum: "one" | "quorum" | "all"): ReturnType<typeof etcdTarget> =>
       etcdTarget("http://127.0.0.1:1", { quorum, valueBytes: 3 });
@@ -146,6 +147,7 @@ test("a process's resource usage includes its children and no other process", as
   await once(child.stdout, "data");
   const pid = child.pid ?? 0;
   try {
+    // The shell and its `sleep`.
     expect(familyOf([pid])).toHaveLength(2);
     expect(usageOf([pid]).residentBytes).toBeGreaterThan(usageOf([]).residentBytes);
     expect(usageOf([process.pid]).cpuSeconds).toBeGreaterThan(usageOf([pid]).cpuSeconds);

@@ -77,7 +77,7 @@ describe("the tail latency report", () => {
     expect(phaseOf(series, "after")).toMatchObject({ p99Ms: 2, worstP99Ms: 2 });
   });
 
-  test("plots both variants of a fault in one chart, and escapes HTML", () => {
+  test("plots the runs with and without hedged requests in one chart, and escapes HTML", () => {
     const page = tailPage({
       format: 1,
       machine: MACHINE,
@@ -91,7 +91,7 @@ describe("the tail latency report", () => {
   });
 });
 
-test("the growth report plots only the dimensions that were varied", () => {
+test("the growth benchmark's report has charts only for the parameter that was varied (the key count)", () => {
   const row = { size: 1_000, perSecond: 1, p99Ms: 1, errors: 0, residentBytes: 1 } as const;
   const page = growthPage({
     format: 1,

@@ -8,7 +8,7 @@ import { parseOptions } from "../../../bench/large/options.ts";
 import { recordSession, recordsOf, verifyAll, writeAll } from "../../../bench/large/records.ts";
 import { drawnKeys } from "../../../bench/load/keys.ts";
 
-test("a load writes each record once, and verification finds a single wrong version", async () => {
+test("the large-data benchmark writes each record once, and its verification detects a single wrong value", async () => {
   const stored = new Map<string, string>();
   const session = recordSession({
     get: (key) => Promise.resolve(stored.get(key)),
@@ -18,16 +18,17 @@ test("a load writes each record once, and verification finds a single wrong vers
   const records = recordsOf(1);
   expect(await writeAll(session, records)).toMatchObject({ requests: 1_000 });
   await verifyAll(session, records);
+  // The prefix changes only the value, so this overwrites the first record.
   await writeAll(session, { prefix: "other:", count: 1 });
   expect(stored.size).toBe(1_000);
   await expect(verifyAll(session, records)).rejects.toThrow("1 of 1000 records");
 });
 
-test("a uniform load on 200,000 records reaches most of them", () => {
+test("uniform key selection over 200,000 records picks more than half of them", () => {
   expect(new Set(drawnKeys("uniform", recordsOf(200))).size).toBeGreaterThan(100_000);
 });
 
-test("a data set is reused only if it loaded completely, and changes to a copy do not affect it", async () => {
+test("a benchmark data set is reused only if it loaded completely, and changes to a copy do not affect it", async () => {
   const directory = await mkdtemp(join(tmpdir(), "large-"));
   onTestFinished(() => rm(directory, { recursive: true }));
   await expect(loadOnce(directory, () => Promise.reject(new Error("full")))).rejects.toThrow(
@@ -44,7 +45,7 @@ test("a data set is reused only if it loaded completely, and changes to a copy d
     expect(await readFile(join(directory, name), "utf8")).toBe("loaded");
 });
 
-test("--part selects the systems that it applies to, and is rejected if there are none", () => {
+test("the large-data benchmark runs only the systems that support --part, and fails if there are none", () => {
   expect(parseOptions(["--part", "join,upgrade"]).systems).toEqual(["before", "current"]);
   expect(() => parseOptions(["--part", "upgrade", "--only", "etcd"])).toThrow("needs before");
   expect(() => parseOptions(["--only", "redis"])).toThrow("not 'redis'");

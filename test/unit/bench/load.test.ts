@@ -46,7 +46,7 @@ describe("generated values", () => {
   });
 
   test.skipIf(!hasWrk())(
-    "are incompressible and have the requested size, from both wrk and the open loop",
+    "are incompressible and have the requested size, whether wrk or the open-loop generator sends them",
     async () => {
       const bodies: Promise<string>[] = [];
       const server = createServer((request, response) => {
@@ -58,6 +58,7 @@ describe("generated values", () => {
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
       const target = etcdTarget(url, { quorum: "quorum", valueBytes: 100 }) as HttpTarget;
       const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 0 } as const;
+      // The second argument is requests per second.
       await openLoop({ ...load, seconds: 0.1 }, 200);
       await driveWithWrk({ ...load, seconds: 1 }, target);
       const values = (await Promise.all(bodies)).map((body) =>
@@ -95,6 +96,7 @@ describe("wrk", () => {
   });
 
   test("output is parsed into milliseconds and requests per second", () => {
+    // Fields: requests, then duration, p50, p99 and p99.9 in µs, then errors.
     const result = parseWrk("Running 2s test\nRESULT 1000 2000000 500 9000 12000 3\n");
     expect(result).toMatchObject({ perSecond: 500, p50Ms: 0.5, p99Ms: 9, p999Ms: 12, errors: 3 });
     expect(() => parseWrk("unable to connect")).toThrow("unable to connect");
@@ -129,31 +131,34 @@ test("NatsReader parses NATS frames that are split at any byte", () => {
   }
 });
 
-test.skipIf(!hasWrk())("both wrk and the open loop spread requests over all servers", async () => {
-  const requestCounts = [0, 0, 0];
-  const servers = requestCounts.map((_, index) =>
-    createServer((request, response) => {
-      requestCounts[index] = (requestCounts[index] ?? 0) + 1;
-      request.resume();
-      response.end("ok");
-    }).listen(0, "127.0.0.1"),
-  );
-  await Promise.all(servers.map((server) => once(server, "listening")));
-  const [url = "", ...otherUrls] = servers.map(
-    (server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-  );
-  const target = { ...targetAt(url), otherUrls };
-  const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 1, seconds: 1 } as const;
-  try {
-    expect((await driveWithWrk(load, target)).errors).toBe(0);
-    expect(Math.min(...requestCounts)).toBeGreaterThan(0);
-    requestCounts.fill(0);
-    expect(await openLoop(load, 60)).toMatchObject({ requests: 60, errors: 0 });
-    expect(requestCounts).toEqual([20, 20, 20]);
-  } finally {
-    for (const server of servers) server.close();
-  }
-});
+test.skipIf(!hasWrk())(
+  "both wrk and the open-loop generator spread requests over all servers",
+  async () => {
+    const requestCounts = [0, 0, 0];
+    const servers = requestCounts.map((_, index) =>
+      createServer((request, response) => {
+        requestCounts[index] = (requestCounts[index] ?? 0) + 1;
+        request.resume();
+        response.end("ok");
+      }).listen(0, "127.0.0.1"),
+    );
+    await Promise.all(servers.map((server) => once(server, "listening")));
+    const [url = "", ...otherUrls] = servers.map(
+      (server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    );
+    const target = { ...targetAt(url), otherUrls };
+    const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 1, seconds: 1 } as const;
+    try {
+      expect((await driveWithWrk(load, target)).errors).toBe(0);
+      expect(Math.min(...requestCounts)).toBeGreaterThan(0);
+      requestCounts.fill(0);
+      expect(await openLoop(load, 60)).toMatchObject({ requests: 60, errors: 0 });
+      expect(requestCounts).toEqual([20, 20, 20]);
+    } finally {
+      for (const server of servers) server.close();
+    }
+  },
+);
 
 describe("load generators", () => {
   async function serve(gate: (arrived: number) => Promise<unknown>): Promise<Load> {

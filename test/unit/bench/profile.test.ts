@@ -19,6 +19,7 @@ const PROFILE: CpuProfile = {
     { id: 4, callFrame: frame("(idle)") },
   ],
   startTime: 1_000,
+  // The id of the node that was running at each sample.
   samples: [2, 2, 3, 4, 3, 2],
   timeDeltas: [100, 100, 100, 100, 100, 100],
 };
@@ -50,6 +51,7 @@ describe("the call tree of a profile", () => {
 test("the flame graph is self-contained and escapes HTML in function names", () => {
   const page = flamePage("<t>", "a & b", callTree(PROFILE, ALL, "/project"));
   expect(page).not.toMatch(/<b>|<t>|\b(src|href)=/);
+  // Only the page's own two scripts are closed.
   expect(page.match(/<\/script>/g)).toHaveLength(2);
   expect(page).toContain("&#60;/script&#62;");
 });

@@ -51,6 +51,7 @@ describe("leak detection in a soak test", () => {
       const spike = nth % 10 === 0 ? 2 : 1;
       return { ...BASELINE, residentBytes: BASELINE.residentBytes * filled * spike };
     });
+    // One verdict for each of the five gauges.
     expect(judge(samples, ["n1"]).map(({ verdict }) => verdict)).toEqual(Array(5).fill("flat"));
   });
 
@@ -119,6 +120,7 @@ describe("a client with several endpoints", () => {
       sessionOf("c", sent),
     ]);
     for (const key of ["1", "2", "3"]) expect(await session.send("get", key)).toBeUndefined();
+    // Each entry is "endpoint key". The rotation starts at b.
     expect(sent).toEqual(["b 1", "c 1", "c 2", "a 3"]);
     await session.close();
     expect(sent.slice(4)).toEqual(["a closed", "b closed", "c closed"]);
@@ -154,12 +156,14 @@ describe("the soak report", () => {
     expect(page).not.toContain("<script");
     expect(page).toContain("70 % of the 10000");
     expect(page.match(/<svg/g)).toHaveLength(6);
+    // Both restarts are marked in each of the six charts.
     expect(page.match(/class="mark"/g)).toHaveLength(12);
   });
 
   test("leaves a gap in a line where a value is missing", () => {
     const points = [1, undefined, 3, 4].map((y, x) => ({ x, y }));
     const plot = linePlot({ title: "t", unit: "s", lines: [{ label: "l", points }] });
+    // In an SVG path, M starts a new segment and L continues it.
     expect(/class="line"[^>]* d="([^"]*)"/.exec(plot)?.[1]?.match(/[ML]/g)).toEqual([
       "M",
       "M",

@@ -1,5 +1,7 @@
 // Runs all checkers on anomalies known from other databases.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `remove` is a delete, whose version names
+// its tombstone. `refused` is a rejected put. `replicasHolding` takes each replica's final [version, timestamp].
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll, STRONG_CHECKERS } from "../../../src/checker/check-all.ts";
@@ -51,7 +53,7 @@ const KNOWN_ANOMALIES: readonly Anomaly[] = [
     reportedBy: ["durability"],
   },
   {
-    name: "lost write: replicas fall back to the version before",
+    name: "lost write: all replicas revert to the previous version",
     input: history(
       [put("a", 0, 1, { timestamp: 1 }), put("b", 2, 3, { timestamp: 2 })],
       replicasHolding(["a", 1], ["a", 1], ["a", 1]),
@@ -105,12 +107,12 @@ const KNOWN_ANOMALIES: readonly Anomaly[] = [
     reportedBy: ["monotonic-reads", "session-monotonic-reads", LINEARIZABLE],
   },
   {
-    name: "aborted read: a write proven without effect is read (Redis-Raft, Scylla LWT)",
+    name: "aborted read: a get returns a rejected write (Redis-Raft, Scylla LWT)",
     input: history([refused("a", 0, 1), get("a", 2, 3)]),
     reportedBy: ["outcome-honesty", LINEARIZABLE],
   },
   {
-    name: "aborted write that is there after a restart (EIO reported as failed)",
+    name: "aborted write: the replicas store a rejected write (EIO reported as failed)",
     input: history([refused("a", 0, 1)], replicasHolding(["a", 1], ["a", 1], ["a", 1])),
     reportedBy: ["outcome-honesty"],
   },
@@ -168,7 +170,7 @@ const KNOWN_ANOMALIES: readonly Anomaly[] = [
     ],
   },
   {
-    name: "a write gets a new timestamp on conflict, so one version has two",
+    name: "one version is seen with two timestamps",
     input: history([put("v", 0, 9, { timestamp: 7 }), get("v", 1, 2, { timestamp: 3 })]),
     reportedBy: ["write-order"],
   },
@@ -221,11 +223,11 @@ const ALLOWED: readonly Omit<Anomaly, "reportedBy">[] = [
     input: history([put("u", 0), put("a", 1, 2), get("a", 3, 4), get("u", 90, 91)]),
   },
   {
-    name: "a get that overlaps a write returns the version before",
+    name: "a get that overlaps a write returns the previous version",
     input: history([put("a", 0, 1), put("b", 2, 9), get("a", 3, 4), get("b", 5, 6)]),
   },
   {
-    name: "operations that touch at one instant are concurrent",
+    name: "an operation that starts at the instant another ends is concurrent with it",
     input: history([put("a", 0, 1), put("b", 1, 2), get("a", 2, 3), get("b", 3, 4)]),
   },
   {

@@ -1,5 +1,7 @@
 // Properties that all consistency checkers share.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing.
+// Random histories: `atomicHistory` comes from a correct register; `shuffledTimestamps` has arbitrary timestamps.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -38,7 +40,7 @@ const EVERY_CHECKER = [
   expiry([{ least: -1, greatest: 1 }]),
 ];
 
-describe("a correct register", () => {
+describe("a history from a correct register", () => {
   const sizes = { operationsMax: 80, keys: 3 };
 
   test("passes all checkers, with any interleaving and with unknown outcomes", () => {
@@ -117,7 +119,7 @@ describe("all checkers", () => {
     });
   });
 
-  test("give the same findings for an indexed history", () => {
+  test("give the same findings whether or not the history is indexed in advance", () => {
     forAll([atomicHistory({ operationsMax: 12, keys: 2 })], (recorded) => {
       for (const checker of EVERY_CHECKER) {
         expect(checker(indexed(recorded))).toEqual(checker(recorded));
@@ -172,7 +174,7 @@ describe("checking cost, measured in field accesses", () => {
   });
 });
 
-describe("the summary", () => {
+describe("the summary of checker results", () => {
   const finding = (checker: string, verdict: Finding["verdict"]): Finding => ({
     checker,
     verdict,

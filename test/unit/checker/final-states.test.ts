@@ -1,5 +1,7 @@
 // Checkers of what the replicas store when a run ends. `replicasHolding` takes a [version, timestamp] per replica.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. `refused` is a rejected put.
+// Random histories: `atomicHistory` comes from a correct register.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { convergence } from "../../../src/checker/guarantees/convergence.ts";
@@ -39,7 +41,7 @@ function acknowledgedFinals({ operations, replicas }: History): readonly [string
   return [...(replicas[0]?.records ?? [])].filter(([, it]) => acknowledged.has(it.version));
 }
 
-describe("durability: an acknowledged write is in the final state, or was superseded", () => {
+describe("the durability checker", () => {
   test("reports an acknowledged write that is removed or rolled back on all replicas", () => {
     let dropped = 0;
     forAll([atomicHistory(SIZES)], (recorded) => {
@@ -107,7 +109,7 @@ describe("durability: an acknowledged write is in the final state, or was supers
     expect(writeOrder(recorded).verdict).toBe("false");
   });
 
-  test("an earlier W=1 or async write may win, because the later write's timestamp query can miss it", () => {
+  test("accepts that an earlier W=1 or async write wins, because a later write may not see its timestamp", () => {
     for (const weakWrite of [{ w: 1 }, { durability: "async" }] as const) {
       const operations = [
         put("a", 0, 1, { timestamp: 9, ...weakWrite }),
@@ -121,13 +123,13 @@ describe("durability: an acknowledged write is in the final state, or was supers
     }
   });
 
-  test("is unknown without dumps of the replicas, unless there is nothing to lose", () => {
+  test("returns 'unknown' without the replicas' final state, unless no write was acknowledged", () => {
     expect(durability(history([put("a", 0, 1)])).verdict).toBe("unknown");
     expect(durability(history([put("a", 0)])).verdict).toBe("true");
   });
 });
 
-describe("convergence: all N replicas hold equal bytes in the end", () => {
+describe("the convergence checker", () => {
   test("reports a replica that has a different digest or lacks the key", () => {
     forAll([atomicHistory(SIZES)], (recorded) => {
       expect(convergence(recorded).verdict).toBe("true");
@@ -142,7 +144,7 @@ describe("convergence: all N replicas hold equal bytes in the end", () => {
     });
   });
 
-  test("nodes beyond the N of a key need not hold it (5 nodes, N=3)", () => {
+  test("accepts that a node lacks a key if N other nodes store it", () => {
     const recorded = history(
       [put("a", 0, 1)],
       replicasHolding(["a", 1], undefined, ["a", 1], ["a", 1]),
@@ -150,13 +152,13 @@ describe("convergence: all N replicas hold equal bytes in the end", () => {
     expect(convergence(recorded).verdict).toBe("true");
   });
 
-  test("is unknown without dumps of the replicas", () => {
+  test("returns 'unknown' without the replicas' final state", () => {
     expect(convergence(history([put("a", 0, 1)])).verdict).toBe("unknown");
     expect(convergence(history([])).verdict).toBe("true");
   });
 });
 
-describe("every version on a replica must come from a client's write", () => {
+describe("checking where stored versions came from", () => {
   test("reports a stored version that no client attempted to write", () => {
     const recorded = history([put("a", 0, 1)], replicasHolding(["a", 1], ["x", 2]));
     expect(unwritten(recorded).violations.map(({ sentence }) => sentence)).toEqual([
@@ -164,7 +166,7 @@ describe("every version on a replica must come from a client's write", () => {
     ]);
   });
 
-  test("a stored write that was reported as rejected fails the outcome-honesty checker, not the unwritten checker", () => {
+  test("a rejected write that a replica stores is reported as a wrong outcome, not as a value that nobody wrote", () => {
     const recorded = history([refused("a", 0, 1)], replicasHolding(["a", 1]));
     expect(unwritten(recorded).verdict).toBe("true");
     expect(outcomeHonesty(recorded).verdict).toBe("false");

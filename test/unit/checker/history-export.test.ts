@@ -1,5 +1,8 @@
 // The JSON Lines format of a history, as an external tool reads it.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `remove` is a delete, whose version names
+// its tombstone. `refused` is a rejected put.
+// Random histories: `atomicHistory` comes from a correct register.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { historyLines } from "../../../src/checker/lines/history-lines.ts";
@@ -37,7 +40,7 @@ describe("an exported history, read with JSON.parse alone", () => {
     expect(OPERATIONS.filter((line) => line["return"] === null).length).toBeGreaterThan(0);
   });
 
-  test("has the fields of every operation", () => {
+  test("preserves the field values of every operation", () => {
     const types = { ok: "ok", "not-applied": "fail", unknown: "info" };
     const expected = SAMPLE.operations.map((it) => ({
       process: it.client,

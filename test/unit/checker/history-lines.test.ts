@@ -1,5 +1,7 @@
 // Writing and parsing a history of operations as JSON Lines.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `refused` is a rejected put.
+// Random histories: `atomicHistory` comes from a correct register.
 import { describe, expect, test } from "vitest";
 import {
   historyLines,
@@ -58,7 +60,7 @@ test("a small history serialises to the expected lines, and parses from one file
   });
 });
 
-test("round-trips a get of an expired version", () => {
+test("the history format round-trips a get of an expired version", () => {
   const recorded = get("a", 1, 2, { timestamp: 7, expired: true, expiresAt: 1 });
   expect(operationLine(recorded)).toMatch(/"expiresAt":1,"expired":true/);
   expect(parseHistory([operationLine(recorded)])).toEqual({
@@ -67,7 +69,7 @@ test("round-trips a get of an expired version", () => {
   });
 });
 
-test("round-trips siblings in a get and in a replica's record", () => {
+test("the history format round-trips siblings in a get and in a replica's record", () => {
   const siblings = [
     { version: "a", dot: "9e-2k", timestamp: 77, expiresAt: undefined, expired: false },
   ];
@@ -91,7 +93,7 @@ test("round-trips siblings in a get and in a replica's record", () => {
   expect(parseHistory(lines)).toEqual({ kind: "history", history: recorded });
 });
 
-test("round-trips a write's condition, and the state that a rejected write found", () => {
+test("the history format round-trips a write's condition, and the state that a rejected write found", () => {
   const condition = { version: "a", timestamp: 7 };
   const found = { version: undefined, timestamp: undefined };
   const operations = [
@@ -104,7 +106,7 @@ test("round-trips a write's condition, and the state that a rejected write found
   expect(parseHistory(lines)).toEqual({ kind: "history", history: { operations, replicas: [] } });
 });
 
-test("ignores a byte order mark and carriage returns", () => {
+test("the history parser ignores a byte order mark and carriage returns", () => {
   const lines = [`\u{feff}${operationLine(put("a", 0, 1))}\r`, "\r"];
   expect(parseHistory(lines)).toEqual({
     kind: "history",
@@ -112,7 +114,7 @@ test("ignores a byte order mark and carriage returns", () => {
   });
 });
 
-test("blank lines are allowed, such as the last one of a file", () => {
+test("the history parser ignores blank lines", () => {
   const text = `\n${operationLine(put("a", 0, 1))}\n`;
   expect(parseHistory(text.split("\n"))).toEqual({
     kind: "history",

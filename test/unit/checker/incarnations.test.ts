@@ -1,6 +1,8 @@
 // Each attempt of a retried write may get its own timestamp. The checkers treat each such "incarnation" as a separate
 // version, named like "a@5" for write "a" with timestamp 5.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. `refused` is a rejected put. `replicasHolding` takes each replica's final
+// [version, timestamp].
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -42,7 +44,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
     expect(split(recorded)).toBe(recorded);
   });
 
-  test("in siblings mode, splits even one attempt into two versions, each with its own expiry", () => {
+  test("in siblings mode, splits a single attempt that is read with two timestamps, and keeps each version's expiry", () => {
     const causality = {
       blindWrites: "overwrite",
       siblingsMax: 32,
@@ -85,6 +87,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
         get("a", 4, 5, { timestamp: 5 }),
       ),
     ).toEqual([
+      // [version, call time, outcome]; the gets come first.
       ["a@8", 4, "ok"],
       ["a@5", 4, "ok"],
       ["a@8", 2, "ok"],
@@ -100,7 +103,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
     ]);
   });
 
-  test("attributes a timestamp that only a get saw to every attempt without a timestamp", () => {
+  test("if only a get reports a timestamp, assigns it to every attempt whose timestamp is unknown", () => {
     expect(
       splitSummary(
         put("a", 0, 1, { timestamp: 5 }),
@@ -220,7 +223,7 @@ function isExplained(operations: readonly Operation[]): boolean {
   );
 }
 
-describe("compared with every assignment of timestamps to attempts", () => {
+describe("checkers on retried writes, compared with brute force", () => {
   const checkers = [
     { name: "monotonic reads", checker: monotonicReads, oracle: isMonotonic },
     { name: "regular", checker: regular, oracle: isWeaklyRegular },
@@ -228,7 +231,7 @@ describe("compared with every assignment of timestamps to attempts", () => {
   ] as const;
 
   test.each(checkers)(
-    "$name: accepts a history that is legal under some assignment",
+    "the $name checker accepts a history if some choice of the unknown timestamps makes it legal",
     ({ checker, oracle }) => {
       const verdictCounts = { explained: 0, rejected: 0 };
       forAll(
@@ -240,7 +243,7 @@ describe("compared with every assignment of timestamps to attempts", () => {
           if (verdict === "false") verdictCounts.rejected += 1;
           expect(explained && verdict !== "true").toBe(false);
         },
-        1_000,
+        1_000, // runs
       );
       expect(verdictCounts.explained).toBeGreaterThan(100);
       expect(verdictCounts.rejected).toBeGreaterThan(0);
@@ -248,7 +251,7 @@ describe("compared with every assignment of timestamps to attempts", () => {
   );
 
   test.each(checkers)(
-    "$name: agrees with brute force if every attempt has a known, distinct timestamp",
+    "the $name checker agrees if every attempt has a known, distinct timestamp",
     ({ checker, oracle }) => {
       let compared = 0;
       forAll(
@@ -261,7 +264,7 @@ describe("compared with every assignment of timestamps to attempts", () => {
           expect(verdict).toBe(oracle(merged) ? "true" : "false");
           compared += 1;
         },
-        1_000,
+        1_000, // runs
       );
       expect(compared).toBeGreaterThan(50);
     },

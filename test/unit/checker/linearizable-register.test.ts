@@ -1,6 +1,10 @@
 // The linearizability checker. It has a fast "zone test", which compares the intervals in which versions were current,
 // and a search over orders for conditional writes.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `remove` is a delete, whose version names
+// its tombstone. `refused` is a rejected put.
+// Random histories: `atomicHistory` comes from a correct register; `conditionalHistory` is correct and has conditional
+// writes; `anyHistory` has arbitrary reads; `withOneReadChanged` is correct except for one get.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -42,8 +46,8 @@ const byKey = (operations: readonly Operation[]): readonly (readonly Operation[]
 
 const toVerdict = (linearizable: boolean): Verdict => (linearizable ? "true" : "false");
 
-describe("compared with brute force on up to 7 operations", () => {
-  test("the zone test and the search, with and without closeUnknown, give the same verdict", () => {
+describe("the linearizability checker agrees with brute force on up to 7 operations", () => {
+  test("with both the fast interval check and the full search", () => {
     const results = new Map<boolean, number>();
     forAll(
       [fc.oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))],
@@ -65,7 +69,7 @@ describe("compared with brute force on up to 7 operations", () => {
     expect(Math.min(results.get(true) ?? 0, results.get(false) ?? 0)).toBeGreaterThan(10);
   });
 
-  test("the verdict matches even if writes share a version, which the format forbids", () => {
+  test("when two writes have the same version", () => {
     const withSharedVersion = ({ version, ...rest }: Operation): Operation => ({
       ...rest,
       version: version === undefined ? undefined : `v${Number(version.slice(1)) >> 1}`,
@@ -77,7 +81,7 @@ describe("compared with brute force on up to 7 operations", () => {
   });
 });
 
-describe("the zone test agrees with the search on histories too large for brute force", () => {
+describe("the fast linearizability check and the full search, on large histories", () => {
   /** Compares the zone test with the search whenever the search finishes, which it usually does. */
   function expectAgreement(histories: fc.Arbitrary<History>, verdicts: readonly Verdict[]): void {
     let decided = 0;
@@ -89,19 +93,21 @@ describe("the zone test agrees with the search on histories too large for brute 
       expect(verdicts).toContain(verdict);
       expect(verdictOf(operations)).toBe(verdict);
     });
+    // Out of 200 random histories.
     expect(decided).toBeGreaterThan(150);
   }
 
-  test("histories of an atomic register are linearizable", () => {
+  test("both accept histories from an atomic register", () => {
     expectAgreement(atomicHistory(LARGE), ["true"]);
   });
 
-  test("histories with one changed read get the same verdict from both", () => {
+  test("give the same verdict if one read is altered", () => {
     expectAgreement(withOneReadChanged(LARGE), ["true", "false"]);
   });
 });
 
-describe("conditional writes", () => {
+describe("linearizability of conditional writes", () => {
+  // ifVersion(undefined) means "if absent".
   const ifVersion = (version: string | undefined) => ({
     condition: { version, timestamp: undefined },
   });
@@ -133,7 +139,7 @@ describe("conditional writes", () => {
     });
   });
 
-  test("a delete of unknown outcome explains a later create-if-absent, even beside a chain of puts of unknown outcome", () => {
+  test("a create-if-absent may succeed after an unacknowledged delete that is concurrent with unacknowledged puts", () => {
     const unknown = [put("b", 2), put("c", 3, undefined, ifVersion("b")), remove("d", 4)];
     const recorded = history([put("a", 0, 1), ...unknown, put("e", 5, 6, ifVersion(undefined))]);
     expect(linearizableRegister(recorded).verdict).toBe("true");
@@ -153,19 +159,19 @@ describe("conditional writes", () => {
     expect(verdictOf([put("a", 0, 1, { expiresAt: 3 }), created])).toBe("true");
   });
 
-  test("a create-if-absent of unknown outcome with a TTL cannot explain why an existing key became absent", () => {
+  test("an existing key cannot expire through the TTL of an unacknowledged create-if-absent", () => {
     const lost = put("l", 0, undefined, { expires: true, ...ifVersion(undefined) });
     expect(verdictOf([put("a", 0, 0), lost, put("b", 1, 1, ifVersion(undefined))])).toBe("false");
   });
 
-  test("an unconditional put of unknown outcome with a TTL can explain why a key became absent", () => {
+  test("an existing key can expire through the TTL of an unacknowledged unconditional put", () => {
     const lost = (expires: boolean) => put("l", 2, undefined, { expires });
     const created = put("b", 4, 5, ifVersion(undefined));
     expect(verdictOf([put("a", 0, 1), lost(false), created])).toBe("false");
     expect(verdictOf([put("a", 0, 1), lost(true), created])).toBe("true");
   });
 
-  test("the version that a rejected write found counts as a read, and must differ from its condition", () => {
+  test("a write whose condition fails must report the current version, which must differ from the required one", () => {
     const written = [put("a", 0, 1), put("b", 2, 3)];
     expect(verdictOf([...written, failedCondition("c", 4, "a", "b")])).toBe("true");
     expect(verdictOf([...written, failedCondition("c", 4, undefined, "a")])).toBe("false");
@@ -243,7 +249,7 @@ describe("a delete of unknown outcome whose retry takes effect a second time", (
   });
 });
 
-describe("the search", () => {
+describe("the linearizability search", () => {
   test("gives up after stepsMax steps with the verdict unknown", () => {
     const operations = [put("a", 0, 9), put("a", 0, 9), get("a", 10, 11)];
     expect(linearizableRegister(history(operations), { stepsMax: 2 }).verdict).toBe("unknown");
@@ -287,7 +293,7 @@ describe("the search", () => {
   });
 });
 
-describe("evidence", () => {
+describe("a linearizability violation", () => {
   test("lists the reads and writes of two versions that cannot be ordered", () => {
     const [a, b, early, late] = [put("a", 0), put("b", 0), get("a", 1, 2), get("a", 5, 6)];
     const between = get("b", 3, 4);

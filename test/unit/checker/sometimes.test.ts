@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Sometimes } from "../../../src/checker/sometimes.ts";
 
-test("counts states across runs, and lists the required states that never occurred", () => {
+test("the coverage counter sums events across runs, and lists the required events that never occurred", () => {
   const run = new Sometimes();
   run.note("a stale replica was seen");
   run.note("a stale replica was seen");

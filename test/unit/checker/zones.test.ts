@@ -6,13 +6,14 @@ import { conflictsOf, emptyZone, type Zone } from "../../../src/checker/indexed/
 import { forAll } from "../core/support/for-all.ts";
 import { pairs, permutations } from "./support/brute-force.ts";
 
+// `firstEnd` is the earliest end, and `lastCall` the latest call, of the operations on a version.
 const zone: fc.Arbitrary<Zone> = fc
   .tuple(fc.nat(9), fc.nat(9))
   .map(([firstEnd, lastCall]) => ({ ...emptyZone("v"), firstEnd, lastCall }));
 
 const isBefore = (one: Zone, other: Zone): boolean => one.firstEnd < other.lastCall;
 
-test("finds no conflict if and only if the zones have a valid order (up to 6 zones)", () => {
+test("conflictsOf finds no conflict if and only if the versions' time intervals can be ordered (up to 6 versions)", () => {
   forAll([fc.array(zone, { maxLength: 6 })], (zones) => {
     const ordered = permutations(zones).some((order) =>
       order.every((later, i) => order.slice(0, i).every((earlier) => !isBefore(later, earlier))),
@@ -21,7 +22,7 @@ test("finds no conflict if and only if the zones have a valid order (up to 6 zon
   });
 });
 
-test("each conflict names two zones that must each precede the other", () => {
+test("each conflict from conflictsOf names two versions that must each precede the other", () => {
   forAll([fc.array(zone, { maxLength: 40 })], (zones) => {
     const conflicts = conflictsOf(zones);
     for (const { one, other } of conflicts) {

@@ -85,7 +85,7 @@ function subsets<T>(items: readonly T[]): readonly (readonly T[])[] {
   );
 }
 
-test("the set checker agrees with a register per element (R + W > N, up to 7 operations)", () => {
+test("the set checker agrees with a linearizability check of each element (R + W > N, up to 7 operations)", () => {
   const elements = fc.subarray(["x", "y", "z"]);
   const operation = fc.oneof(additions(fc.constantFrom("x", "y", "z")), reads(elements));
   const verdictCounts = new Map<boolean, number>();
@@ -97,8 +97,9 @@ test("the set checker agrees with a register per element (R + W > N, up to 7 ope
       verdictCounts.set(isLegal, (verdictCounts.get(isLegal) ?? 0) + 1);
       expect(verdict !== "false").toBe(isLegal);
     },
-    1_000,
+    1_000, // runs
   );
+  // The random histories must include both legal and illegal ones.
   expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(0);
 });
 
@@ -114,12 +115,12 @@ test("the counter checker agrees with brute force over subsets of additions (R +
       verdictCounts.set(isLegal, (verdictCounts.get(isLegal) ?? 0) + 1);
       expect(verdict).toBe(isLegal ? "true" : "false");
     },
-    1_000,
+    1_000, // runs
   );
   expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(0);
 });
 
-describe("a set with unknown N, R and W, where reads may be stale and the final reads decide", () => {
+describe("the set checker, when N, R and W are unknown", () => {
   const added = add("x", 0, 1);
 
   test("an element that is missing at first but appears later counts as stale, not lost", () => {

@@ -58,7 +58,7 @@ describe("the set checker's verdict", () => {
       message: '"a" is lost',
     },
     {
-      name: "an element that a read in between did not show",
+      name: "an element that one read misses and a later read returns",
       input: historyOf(add("a", 0, 1), read([], 2, 3), read(["a"], 4, 5)),
       verdict: "false",
       message: '"a" was temporarily missing',
@@ -110,7 +110,7 @@ describe("the set checker's verdict", () => {
     expect(found.violations.map(({ sentence }) => sentence).join()).toContain(message);
   });
 
-  test("with R + W ≤ N is true for a stale read, and unknown if the last read lacks an element", () => {
+  test("with R + W ≤ N is 'true' for a stale read, and 'unknown' if the last read lacks an element", () => {
     const weak = (it: CollectionOperation): CollectionOperation => ({
       ...it,
       sizes: { n: 3, r: 1, w: 1 },
@@ -174,6 +174,7 @@ const atomicSteps = fc
       isAdd: fc.boolean(),
       amount: fc.integer({ min: 1, max: 5 }),
       call: fc.integer({ min: 0, max: 40 }),
+      // The operation's duration before and after its linearization point.
       before: fc.integer({ min: 0, max: 6 }),
       after: fc.integer({ min: 1, max: 6 }),
       outcome: fc.constantFrom<Outcome>("ok", "ok", "ok", "unknown", "not-applied"),
@@ -184,7 +185,7 @@ const atomicSteps = fc
   .map((steps) => steps.toSorted((a, b) => a.call + a.before - (b.call + b.before)));
 
 describe("a random history of an atomic set or counter", () => {
-  test("passes, and fails once its last read is corrupted", () => {
+  test("passes its checker, but fails it once the last read is corrupted", () => {
     fc.assert(
       fc.property(atomicSteps, (steps) => {
         const elements: string[] = [];
@@ -223,7 +224,7 @@ describe("a random history of an atomic set or counter", () => {
   });
 });
 
-test("an element whose addition is in flight may appear and disappear with R=1 W=3, but not with R=W=2", () => {
+test("the set checker lets reads see and then miss an in-flight addition with R=1 W=3, but not with R=W=2", () => {
   const sizes = { n: 3, r: 1, w: 3 };
   const operations = [add("a", 0, 9), read(["a"], 1, 2), read([], 3, 4), read(["a"], 10, 11)];
   const input = historyOf(...operations.map((it) => ({ ...it, sizes })));

@@ -1,5 +1,7 @@
 // Conversion to and from Jepsen's EDN histories.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// `remove` is a delete, whose version names its tombstone. `refused` is a rejected put.
+// Random histories: `atomicHistory` comes from a correct register; `plainHistory` may write a value twice.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { parseJepsenHistory } from "../../../../src/harness/edn/read-edn.ts";
@@ -73,6 +75,7 @@ describe("importing a Jepsen EDN history", () => {
     const text = lines.map((it) => it.replace("{", "{:time 100 ")).join("\n");
     expect(verdictOf(text)).toBe("false");
     expect(parseJepsenHistory(text).faults).toEqual([
+      // Equal times are spread one apart, so the ninth entry is at 108.
       { fault: "start", what: "n1 | n2", begin: 100, end: 108 },
     ]);
   });
@@ -96,7 +99,7 @@ describe("importing a Jepsen EDN history", () => {
   });
 });
 
-test("with repeated values the verdict matches brute force, before and after an EDN round trip", () => {
+test("for histories that write a value twice, the linearizability verdict matches brute force before and after an EDN round trip", () => {
   const verdicts = new Map<string, number>();
   forAll([plainHistory(11, { wrongReads: true })], (operations) => {
     const verdict = String(isRegisterOfValues(operations));
@@ -104,6 +107,7 @@ test("with repeated values the verdict matches brute force, before and after an 
     expect(linearizableValues(history(operations)).verdict).toBe(verdict);
     expect(verdictOf(exported(operations, true))).toBe(verdict);
   });
+  // The random histories must include both legal and illegal ones.
   expect(Math.min(verdicts.get("true") ?? 0, verdicts.get("false") ?? 0)).toBeGreaterThan(10);
 });
 
@@ -123,7 +127,7 @@ describe("exporting a Jepsen EDN history", () => {
     ).toBe("true");
   });
 
-  test("exports a delete as a write of nil, adds a read for a failed cas, and retires a process after :info", () => {
+  test("exports a delete as a write of nil, a failed cas with an extra read, and a new process id after :info", () => {
     const found = {
       condition: { version: "a", timestamp: 1 },
       found: { version: undefined, timestamp: undefined },

@@ -1,5 +1,7 @@
 // A linearizability violation is reported with the smallest set of operations that shows it.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Random histories: `conditionalHistory` is correct and has conditional writes; `anyHistory` has arbitrary reads;
+// `withOneReadChanged` is correct except for one get; `plainHistory` may write a value twice.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Finding, Operation } from "../../../../src/checker/history.ts";
@@ -58,7 +60,7 @@ function expectMinimal(all: readonly Operation[]): number {
   return sets.length;
 }
 
-describe("a reported conflict is minimal: it is not linearizable, but becomes so if any operation is removed", () => {
+describe("a reported linearizability violation has no unnecessary operation", () => {
   test("for unconditional writes, which the fast interval check decides", () => {
     const sizes = { operationsMax: 30, keys: 1 };
     let sets = 0;
@@ -128,7 +130,7 @@ describe("a stale read after a chain of 300 conditional writes", () => {
   );
   const all = [...chain, get("v298", 600, 601)];
 
-  test("is shown with the write that it read and the one that replaced it", () => {
+  test("is reported with the write that it read and the write that overwrote that one", () => {
     const [set = []] = conflictSets(linearizableRegister(history(all)));
     expect(set.map(({ kind, version }) => `${kind} ${version}`)).toEqual([
       "put v298",
@@ -137,7 +139,7 @@ describe("a stale read after a chain of 300 conditional writes", () => {
     ]);
   });
 
-  test("is found among its neighbours, without a search of the entire key", () => {
+  test("is found by searching only nearby operations", () => {
     expect(localConflict(all, {})?.operations).toEqual(all.slice(-3));
     expect(localConflict(chain, {})).toBeUndefined();
   });
@@ -148,7 +150,7 @@ describe("a stale read after a chain of 300 conditional writes", () => {
   });
 });
 
-test("with repeated values, the evidence shows the last write of the stale value", () => {
+test("if a stale value was written twice, the reported violation includes only its last write", () => {
   const all = [put("1", 0, 1), put("2", 2, 3), put("1", 4, 5), put("2", 6, 7), get("1", 8, 9)];
   expect(conflictSets(linearizableValues(history(all)))).toEqual([all.slice(2)]);
 });

@@ -1,5 +1,7 @@
 // The TTL checker. A ClockRange is the lowest and highest offset of one node's clock, in ms.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `remove` is a delete, whose version names
+// its tombstone.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll } from "../../../../src/checker/check-all.ts";
@@ -28,7 +30,7 @@ function expiredRead(call: number): Operation {
   return get("a", call, call + 10, { timestamp: 1, expired: true });
 }
 
-describe("expiry: a version is absent after its expiry time, allowing for clock skew", () => {
+describe("the expiry checker", () => {
   const accurateClocks = [ACCURATE, ACCURATE, ACCURATE];
 
   test("accepts a version that is live before its expiry time and expired after it", () => {
@@ -37,7 +39,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
     expect(verdict(accurateClocks, expiredRead(995), liveRead(995))).toBe("true");
   });
 
-  test("reports two expiry times for one version, unless two attempts may share its timestamp", () => {
+  test("reports two expiry times for one version, unless its write was retried", () => {
     const other = get("a", 20, 30, { timestamp: 1, expiresAt: 1_001 });
     expect(verdict(accurateClocks, other)).toBe("false");
     expect(verdict(accurateClocks, put("a", 11, 12, { timestamp: 1 }), other)).toBe("true");
@@ -83,20 +85,21 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
     expect(verdict(accurateClocks, liveRead(1_100))).toBe("false");
   });
 
-  test("at R=2, a read after expiry is explained by two slow clocks, but not by one", () => {
+  test("accepts an R=2 read of an expired value if two clocks are slow, but not if only one is", () => {
     expect(verdict([BEHIND, ACCURATE, ACCURATE], liveRead(1_100))).toBe("false");
     expect(verdict([BEHIND, ACCURATE, ACCURATE], liveRead(1_100, 1))).toBe("true");
     expect(verdict([BEHIND, BEHIND, ACCURATE], liveRead(1_100))).toBe("true");
     expect(verdict([BEHIND, BEHIND, ACCURATE], liveRead(1_502))).toBe("false");
   });
 
-  test("one slow clock explains a read after expiry if it lags by more than the maximum clock offset can correct", () => {
+  test("with one slow clock, accepts a read of an expired value only if clockOffsetMaxMs is too small to correct that clock", () => {
     const recorded = history([
       put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }),
       liveRead(1_300),
     ]);
     const verdictWith = (clockOffsetMaxMs: number): string =>
       expiry([BEHIND, ACCURATE, ACCURATE], { clockOffsetMaxMs })(recorded).verdict;
+    // At 1,300 the slow clock shows 800. Corrected by 100 it is still before the expiry, but by 400 it is past it.
     expect([100, 400].map(verdictWith)).toEqual(["true", "false"]);
   });
 
@@ -110,7 +113,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
     expect(verdictWith(alwaysAhead, ACCURATE, ACCURATE, ACCURATE)).toBe("false");
   });
 
-  test("reports an expired version that is live again beyond the clock skew, even if its expiry time is unknown", () => {
+  test("reports a version that is read as expired and later as live, unless clock skew explains it", () => {
     const read = { timestamp: 1 };
     const verdictOfReadAt = (call: number): string =>
       expiry([BEHIND, BEHIND, ACCURATE])(
@@ -120,6 +123,7 @@ describe("expiry: a version is absent after its expiry time, allowing for clock 
           get("a", call, call + 1, read),
         ]),
       ).verdict;
+    // The version was expired by time 30, and clocks differ by at most 500.
     expect(verdictOfReadAt(500)).toBe("true");
     expect(verdictOfReadAt(540)).toBe("false");
   });
@@ -161,7 +165,7 @@ test("a get that reports a version as expired counts as a read of that version",
   expect(regular(fresh).verdict).toBe("true");
 });
 
-test("a get may find nothing after a version's expiry time, but not before", () => {
+test("the checkers accept a get that finds nothing after the value's expiry time, but not before", () => {
   const verdicts = (...gets: readonly Operation[]): readonly string[] =>
     checkAll(history([put("a", 0, 10, { expiresAt: 1_000 }), ...gets]), [
       regular,
@@ -173,7 +177,7 @@ test("a get may find nothing after a version's expiry time, but not before", () 
   expect(verdicts(get("a", 20, 30), before)).toEqual(["false", "false", "false"]);
 });
 
-test("an earlier expiry explains an empty get, unless the history reports expired versions explicitly", () => {
+test("a get that finds nothing is accepted after an older version's expiry, unless gets in the history identify expired versions", () => {
   const operations = [
     put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }),
     put("b", 2_000, 2_010, { timestamp: 2 }),

@@ -1,5 +1,6 @@
 // The liveness checker: operations must succeed in time during the fault-free (`quiescent`) periods.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// `refused` is a rejected put.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -11,7 +12,7 @@ import { get, put, refused } from "../support/operations.ts";
 /** No fault is active from 100 to 200, and a response may take at most 10. */
 const FAULT_FREE = { responseLimit: 10, quiescent: [{ from: 100, to: 200 }] };
 
-describe("liveness while no fault is active", () => {
+describe("the liveness checker, while no fault is active", () => {
   test("accepts operations that succeed within the response limit", () => {
     expect(liveness([put("a", 100, 110), get("a", 190, 200)], FAULT_FREE)).toMatchObject({
       verdict: "true",
@@ -35,7 +36,7 @@ describe("liveness while no fault is active", () => {
     expect(violations[0]?.sentence).toContain(message);
   });
 
-  test("accepts an excused error code, but only within the response limit", () => {
+  test("accepts an error whose code is on the allowed list, but only within the response limit", () => {
     const options = { ...FAULT_FREE, excused: ["too-many-siblings"] };
     const error = "too-many-siblings";
     expect(liveness([{ ...refused("a", 100, 101), error }], options).verdict).toBe("true");
@@ -43,16 +44,16 @@ describe("liveness while no fault is active", () => {
   });
 });
 
-test("ignores operations called during a fault, or less than the response limit before one", () => {
+test("the liveness checker ignores operations that start during a fault or just before one", () => {
   const recorded = [put("a", 99), put("b", 191), put("c", 300)];
   expect(liveness(recorded, FAULT_FREE)).toMatchObject({ verdict: "true", examined: 0 });
 });
 
-test("the verdict is unknown without a fault-free period", () => {
+test("the liveness checker returns 'unknown' if there is no fault-free period", () => {
   expect(liveness([put("a", 0, 1)], { responseLimit: 10, quiescent: [] }).verdict).toBe("unknown");
 });
 
-test("agrees with the naive definition on random operations and fault-free periods", () => {
+test("the liveness checker agrees with a naive implementation on random histories", () => {
   const time = fc.nat(30);
   const operations = fc.array(
     fc

@@ -1,5 +1,8 @@
 // The monotonic-reads checker: a get never returns an older version than an earlier get.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing.
+// Random histories: `anyHistory` has arbitrary reads; `withOneReadChanged` is correct except for one get;
+// `shuffledTimestamps` has arbitrary timestamps.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -30,7 +33,7 @@ describe("monotonic reads without timestamps, compared with brute force", () => 
         violationCount += 1;
         expect(isMonotonic(recorded.operations)).toBe(false);
       },
-      500,
+      500, // runs
     );
     expect(violationCount).toBeGreaterThan(10);
   });
@@ -47,15 +50,16 @@ describe("monotonic reads without timestamps, compared with brute force", () => 
         verdictCounts.set(monotonic, (verdictCounts.get(monotonic) ?? 0) + 1);
         expect(verdictOf(...operations)).toBe(monotonic ? "true" : "false");
       },
-      500,
+      500, // runs
     );
+    // The random histories must include both legal and illegal ones.
     expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(
       10,
     );
   });
 });
 
-test("reports a get that returns a lower timestamp than an earlier get", () => {
+test("the monotonic-reads checker reports a get that returns a lower timestamp than an earlier get", () => {
   const timestampOf = (it: Operation): number =>
     it.timestamp ?? (it.version === undefined ? -1 : NaN);
   const goesBack = ({ operations }: History): boolean =>
@@ -74,7 +78,7 @@ test("reports a get that returns a lower timestamp than an earlier get", () => {
         failsWithoutTimestamps || hasOlderRead ? "false" : "true",
       );
     },
-    500,
+    500, // runs
   );
   expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(10);
 });
@@ -119,7 +123,9 @@ describe("a get that returns an older version than an earlier get", () => {
     ).toBe("false");
   });
 
-  test("is reported without timestamps only if the newer write's timestamp query must have seen the older write", () => {
+  test("is reported without timestamps only if the two writes' quorums guarantee their order", () => {
+    // A write with R + W > N first queries max(R, N + 1 − R) replicas for timestamps. It is certain to be newer only if
+    // they overlap the W replicas of the older write.
     const verdict = (older: Partial<Operation>, newer: Partial<Operation> = {}): Verdict =>
       verdictOf(
         put("a", 0, 1, older),
@@ -145,7 +151,7 @@ describe("a get that returns an older version than an earlier get", () => {
   });
 });
 
-test("the violation message names both gets and both writes", () => {
+test("the message for non-monotonic reads names both gets and both writes", () => {
   const operations = [put("a", 0, 1), put("b", 2), get("b", 3, 4), get("a", 5, 6)];
   const { violations } = monotonicReads(history(operations));
   expect(violations[0]?.operations).toEqual(operations);

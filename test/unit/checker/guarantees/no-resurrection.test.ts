@@ -1,5 +1,9 @@
 // The no-resurrection checker: a deleted or overwritten value never reappears.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `remove` is a delete, whose version names
+// its tombstone. `replicasHolding` takes each replica's final [version, timestamp].
+// Random histories: `atomicHistory` comes from a correct register; `anyHistory` has arbitrary reads;
+// `withOneReadChanged` is correct except for one get.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -41,14 +45,14 @@ function hasResurrection({ operations }: History): boolean {
   );
 }
 
-test("a correct register passes, with and without timestamps", () => {
+test("the no-resurrection checker accepts histories from a correct register, with and without timestamps", () => {
   forAll([atomicHistory({ operationsMax: 60, keys: 2 })], (recorded) => {
     expect(noResurrection(recorded).verdict).toBe("true");
     expect(noResurrection(withoutTimestamps(recorded)).verdict).toBe("true");
   });
 });
 
-test("agrees with the naive definition on up to 7 operations without timestamps", () => {
+test("the no-resurrection checker agrees with a naive implementation on up to 7 operations without timestamps", () => {
   const verdictCounts = new Map<boolean, number>();
   forAll(
     [fc.oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))],
@@ -58,8 +62,9 @@ test("agrees with the naive definition on up to 7 operations without timestamps"
       const { verdict } = noResurrection(withoutTimestamps({ ...recorded, replicas: [] }));
       expect(verdict).toBe(broken ? "false" : "true");
     },
-    4_000,
+    4_000, // runs
   );
+  // The random histories must include both legal and illegal ones.
   expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(0);
 });
 
@@ -71,7 +76,7 @@ describe("a deleted value, N=3 R=W=2", () => {
     expect(verdictOf(...deleted, get(undefined, 4, 5), get("a", 6, 7))).toBe("false");
   });
 
-  test("is not reported if no get has seen the delete yet: `regular` covers stale reads", () => {
+  test("is not reported as resurrected if it is read before any get has seen the delete", () => {
     expect(verdictOf(...deleted, get("a", 4, 5))).toBe("true");
     expect(verdictOf(...deleted, get("a", 4, 5), get("b", 6, 7))).toBe("true");
   });
@@ -84,7 +89,7 @@ describe("a deleted value, N=3 R=W=2", () => {
     expect(verdictOf(put("a", 0, 1), remove("b", 2), get("b", 3, 4), get("a", 5, 6))).toBe("true");
   });
 
-  test("is reported if it reappears and only timestamps order it before the delete", () => {
+  test("is reported if it reappears after a concurrent delete with a higher timestamp", () => {
     const concurrent = [put("a", 0, 3, { timestamp: 1 }), remove("b", 0, 3, { timestamp: 2 })];
     const recorded = [get("b", 4, 5, { timestamp: 2 }), get("a", 6, 7, { timestamp: 1 })];
     expect(verdictOf(...concurrent, ...recorded)).toBe("false");
@@ -104,7 +109,7 @@ describe("a deleted value, N=3 R=W=2", () => {
   });
 });
 
-test("checks 1,000 gets of one stale version without comparing every pair", () => {
+test("the no-resurrection checker handles 1,000 gets of one stale version without comparing every pair", () => {
   const gets = Array.from({ length: 1_000 }, (_, i) => get("a", 2 * i + 4, 2 * i + 5));
   const { operations } = history([put("a", 0, 1), put("b", 2, 3), ...gets]);
   let accesses = 0;

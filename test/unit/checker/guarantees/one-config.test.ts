@@ -83,7 +83,7 @@ describe("the cluster configuration checker", () => {
     );
   });
 
-  test("reports a response that lacks the change that it acknowledges", () => {
+  test("reports an acknowledged change that is missing from the configuration in its response", () => {
     expect(verdict({ requests: [acked(1, raiseR, INITIAL_CONFIG)] })).toBe("false");
   });
 

@@ -1,6 +1,7 @@
 // The idempotency checker: a retried write takes effect once. Puts of the same version are attempts of one write. A
 // record keeps the ids of its last 16 writes, for 10 minutes.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. `replicasHolding` takes each replica's final [version, timestamp].
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import type { Operation, Verdict } from "../../../../src/checker/history.ts";
@@ -13,7 +14,7 @@ const verdictOf = (...operations: readonly Operation[]): Verdict =>
 
 const FIRST_ATTEMPT = put("a", 0, 1, { timestamp: 100 });
 
-describe("a retry after the acknowledgement", () => {
+describe("the retry of an acknowledged write", () => {
   test("must be acknowledged with the original timestamp", () => {
     expect(oneEffect(history([FIRST_ATTEMPT, put("a", 2, 3, { timestamp: 100 })]))).toMatchObject({
       verdict: "true",
@@ -55,14 +56,14 @@ describe("deduplication of retries", () => {
     { what: "concurrent with the first attempt", retry: { call: 1 }, isRequired: false },
     { what: "called after the first attempt ended", retry: { call: 2 }, isRequired: true },
     {
-      what: "whose timestamp query may miss the first attempt",
+      what: "whose quorum may miss the first attempt",
       retry: { call: 2, r: 1, w: 2 },
       isRequired: false,
     },
     { what: "of an async write", first: "async", isRequired: false },
     { what: "of a write that one replica acknowledged", w: 1, isRequired: false },
   ] as const)(
-    "a retry $what must be deduplicated: $isRequired",
+    "whether a retry $what must be deduplicated: $isRequired",
     ({ retry, first, w = 2, isRequired }) => {
       const acknowledged: Operation = { ...FIRST_ATTEMPT, durability: first ?? "sync", w };
       const again = put("a", 2, 3, { timestamp: 101, ...retry });
@@ -77,12 +78,12 @@ describe("deduplication of retries", () => {
     );
   const RETRY = put("a", 4, 5, { timestamp: 999 });
 
-  test("a retry must be deduplicated after 15 newer writes, but not after 16", () => {
+  test("a retry must be deduplicated after 15 newer writes, but need not be after 16", () => {
     expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(15), RETRY)).toBe("false");
     expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16), RETRY)).toBe("true");
   });
 
-  test("writes with an equal timestamp count towards the limit of 16", () => {
+  test("writes with the first attempt's timestamp count towards the deduplication window of 16 writes", () => {
     expect(
       verdictOf(FIRST_ATTEMPT, ...otherWrites(15, { timestamp: FIRST_ATTEMPT.timestamp }), RETRY),
     ).toBe("false");
@@ -91,7 +92,8 @@ describe("deduplication of retries", () => {
     ).toBe("true");
   });
 
-  test("writes of unknown outcome count towards the limit; older, later, rejected and other keys' writes do not", () => {
+  test("the 16-write deduplication window counts writes of unknown outcome, but not writes that cannot have come between the attempts", () => {
+    // Not counted: older writes, writes after the retry, rejected writes, and writes to other keys.
     expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { timestamp: 99 }), RETRY)).toBe("false");
     expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { call: 6, end: 7 }), RETRY)).toBe("false");
     const unknown = { timestamp: undefined, end: undefined, outcome: "unknown" } as const;

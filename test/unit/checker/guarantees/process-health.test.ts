@@ -6,7 +6,7 @@ const CLEAN_LOG = [
   '{"level":"warn","msg":"slow operation"}',
 ];
 
-describe("process health", () => {
+describe("the process health checker", () => {
   test("passes if every exit was expected and no log shows a bug", () => {
     const exits = [{ at: 5, how: "SIGKILL", expected: true }];
     const found = processHealth([

@@ -1,5 +1,9 @@
 // The regular-register checker: a get returns the last acknowledged write or a concurrent one.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `replicasHolding` takes each replica's final
+// [version, timestamp].
+// Random histories: `anyHistory` has arbitrary reads; `withOneReadChanged` is correct except for one get;
+// `shuffledTimestamps` has arbitrary timestamps.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -33,10 +37,11 @@ test("without timestamps, the checkers for stale, unwritten and rejected values 
     verdictCounts.set(isRegular, (verdictCounts.get(isRegular) ?? 0) + 1);
     expect(findings.every(({ verdict }) => verdict === "true")).toBe(isRegular);
   });
+  // The random histories must include both legal and illegal ones.
   expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(10);
 });
 
-test("reports a get whose timestamp is below that of an earlier acknowledged write", () => {
+test("the stale-read checker reports a get whose timestamp is below that of an earlier acknowledged write", () => {
   const hasStaleTimestamp = ({ operations }: History): boolean =>
     operations.some(
       (it) =>
@@ -73,12 +78,12 @@ describe("a get must see an earlier write only if R + W > N", () => {
   });
 });
 
-describe("without timestamps, two writes are ordered only if the later timestamp query overlaps the earlier quorum", () => {
+describe("the stale-read checker without timestamps", () => {
   // A query of L = N + 1 − min(R, W) replicas overlaps every write to at least min(R, W) replicas.
   const stale = (older: Partial<Operation>, newer: Partial<Operation>): Verdict =>
     verdictOf(put("a", 0, 1, older), put("b", 2, 3, newer), get("a", 4, 5));
 
-  test("a write with R=W=2 may miss an earlier write with W=1", () => {
+  test("accepts that a write with R=W=2 loses to an earlier write with W=1", () => {
     expect(stale({ w: 1 }, {})).toBe("true");
   });
 
@@ -87,23 +92,23 @@ describe("without timestamps, two writes are ordered only if the later timestamp
     expect(stale({ w: 3 }, { r: 1, w: 3 })).toBe("false");
   });
 
-  test("a write with R + W ≤ N may miss even an earlier write with W=3", () => {
+  test("accepts that a write with R + W ≤ N loses to an earlier write, even one with W=3", () => {
     expect(stale({ w: 3 }, { r: 1, w: 2 })).toBe("true");
   });
 });
 
-describe("durability async", () => {
+describe("the stale-read checker with async durability", () => {
   test("a get may miss an async write, which a power loss can erase", () => {
     expect(verdictOf(put("a", 0, 1, { durability: "async" }), get(undefined, 2, 3))).toBe("true");
   });
 
-  test("an older async write may win, because the newer write's timestamp query can miss it", () => {
+  test("an older async write may win, because the newer write may not see its timestamp", () => {
     const newer = put("b", 2, 3);
     expect(verdictOf(put("a", 0, 1, { durability: "async" }), newer, get("a", 4, 5))).toBe("true");
   });
 });
 
-test("checks a get by the timestamp that it returned, even if the write was acknowledged with another", () => {
+test("the stale-read checker reports a get that returns a version with a lower timestamp than was acknowledged", () => {
   const written = put("a", 0, 1, { timestamp: 9 });
   expect(verdictOf(written, get("a", 2, 3, { timestamp: 3 }))).toBe("false");
   expect(verdictOf(written, get("a", 2, 3))).toBe("true");
@@ -116,7 +121,7 @@ test("a retried write may take effect as early as its first attempt", () => {
   expect(verdictOf(first, between, again, get("b", 5, 6))).toBe("true");
 });
 
-test("examines nothing in a history without gets", () => {
+test("the stale-read checker examines nothing in a history without gets", () => {
   expect(regular(history([put("a", 0, 1)]))).toMatchObject({ verdict: "true", examined: 0 });
 });
 

@@ -1,6 +1,8 @@
 // Checkers for buckets that keep concurrent writes as siblings. `context` is the causal context that a response
 // returned, and `sent` is the one that a write sent. A blind write sends none.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
+// Notation: put(version, callTime, endTime) and get(siblings, callTime, endTime), with N=3 R=W=2. A put without an end
+// time has an unknown outcome. A dot is the unique id of a version.
 import { describe, expect, test } from "vitest";
 import { checkAll, passed, SIBLINGS_CHECKERS } from "../../../../src/checker/check-all.ts";
 import { falseSiblings } from "../../../../src/checker/guarantees/false-siblings.ts";
@@ -78,8 +80,8 @@ function versionsOfLastGet({ history }: SiblingsHistory): readonly string[] {
   return last.map(({ version }) => version);
 }
 
-describe("against a model store that tracks the full causal history", () => {
-  test("its histories pass all checkers and survive a round trip through JSON Lines", () => {
+describe("random histories from a correct store with siblings", () => {
+  test("pass all checkers and survive a round trip through JSON Lines", () => {
     forAll([siblingsHistory], ({ history }) => {
       if (history.replicas.length === 0) return;
       expect(summary(checkAll(history, SIBLINGS_CHECKERS))).toMatch(/^passed$/m);
@@ -88,7 +90,7 @@ describe("against a model store that tracks the full causal history", () => {
     });
   });
 
-  test("lost-siblings reports any sibling that is removed from the last get", () => {
+  test("fail the lost-siblings checker if any sibling is removed from the last get", () => {
     forAll([siblingsHistory], (model) => {
       const shown = versionsOfLastGet(model);
       for (const lost of shown) {
@@ -104,7 +106,7 @@ describe("against a model store that tracks the full causal history", () => {
     });
   });
 
-  test("false-siblings reports any superseded version that is added to the last get", () => {
+  test("fail the false-siblings checker if any superseded version is added to the last get", () => {
     forAll([siblingsHistory], (model) => {
       const shown = versionsOfLastGet(model);
       for (const old of model.seenBy.keys()) {
@@ -125,6 +127,7 @@ describe("against a model store that tracks the full causal history", () => {
 });
 
 describe("the lost-siblings checker (a version vanishes although nothing superseded it)", () => {
+  // `siblings` is what the replicas store at the end: by default, what the last get returned.
   const verdict = (operations: readonly Operation[], siblings?: readonly string[]): string =>
     lostSiblings({
       operations,
@@ -150,7 +153,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
     expect(verdict(ops)).toBe("false");
   });
 
-  test("a blind write of unknown outcome cannot supersede writes made after it was read or superseded", () => {
+  test("once an unacknowledged blind write has been read or superseded, it cannot supersede later writes", () => {
     const setup = [put("v1", 0), put("v2", 10, 20), get(["v2"], 30, 35, { context: "c2" })];
     const later = put("v3", 40, 45, { sent: "c2" });
     expect(verdict([...setup, later, get(["v3"], 50, 55)])).toBe("true");
@@ -184,7 +187,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
     ).toBe("false");
   });
 
-  test("a version that one get returned must be visible to later gets with R + R' > N", () => {
+  test("a version that one get returned must be visible to later gets whose read quorums overlap it", () => {
     const ops = [put("v1", 0), get(["v1"], 10, 15), get([], 20, 25)];
     expect(verdict(ops, ["v1"])).toBe("false");
     expect(verdict([put("v1", 0), get(["v1"], 10, 15, { r: 1 }), get([], 20, 25)], ["v1"])).toBe(
@@ -243,7 +246,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
   });
 });
 
-test("if one attempt creates two versions, neither is attributed to a rejected retry", () => {
+test("the sibling checkers accept a second version of an acknowledged write whose retry was rejected", () => {
   const refused = put("v1", 10, 15, { outcome: "not-applied" });
   const secondVersion = { ...sibling("v1"), timestamp: 9, dot: "another" };
   const operations = [put("v1", 0, 5), refused, get([], 20, 25, { siblings: [secondVersion] })];
@@ -291,7 +294,8 @@ describe("the false-siblings checker (a superseded version is still returned)", 
     expect(verdict(...shown, put("v2", 10, 15, keepAsSibling), both)).toBe("true");
   });
 
-  test("an acknowledged but unread write may survive a blind write, because two replicas may each have assigned it a dot", () => {
+  test("accepts that an acknowledged write survives a blind write if no get had returned it", () => {
+    // Two replicas may each have assigned v1 a dot.
     expect(verdict(put("v1", 0, 5), put("v2", 10, 15), get(["v1", "v2"], 20, 25))).toBe("true");
   });
 
@@ -331,7 +335,7 @@ test("the sibling limit checker reports more than N × siblingsMax siblings", ()
   expect(siblingLimit({ operations: [shown(7)], replicas: [] }).verdict).toBe("false");
 });
 
-test("reports siblings that were never written or whose write was rejected", () => {
+test("the sibling checkers report siblings that were never written or whose write was rejected", () => {
   const refused = put("v2", 0, 5, { outcome: "not-applied" });
   const ops = [put("v1", 0, 5), refused, get(["v1", "v2", "v3"], 10, 15)];
   const findings = checkAll(

@@ -1,5 +1,7 @@
 // The write-order checker: a write that begins after another was acknowledged gets a higher timestamp.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. `replicasHolding` takes each replica's final [version, timestamp].
+// Random histories: `atomicHistory` comes from a correct register; `shuffledTimestamps` has arbitrary timestamps.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import type { History, Operation, Verdict } from "../../../../src/checker/history.ts";
@@ -15,7 +17,7 @@ const verdictOf = (...operations: readonly Operation[]): Verdict =>
 const writesOf = ({ operations }: History): readonly Operation[] =>
   operations.filter((it) => it.kind !== "get" && it.outcome !== "not-applied");
 
-describe("write order, compared with a check of every pair of writes", () => {
+describe("the write-order checker on random histories", () => {
   test("reports exactly the histories whose timestamps or final state contradict real-time order", () => {
     const verdictCounts = new Map<boolean, number>();
     forAll([shuffledTimestamps({ operationsMax: 10, keys: 2 })], (recorded) => {
@@ -37,6 +39,7 @@ describe("write order, compared with a check of every pair of writes", () => {
       verdictCounts.set(isDisordered, (verdictCounts.get(isDisordered) ?? 0) + 1);
       expect(writeOrder(recorded).verdict).toBe(isDisordered ? "false" : "true");
     });
+    // The random histories must include both legal and illegal ones.
     expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(
       10,
     );
@@ -62,7 +65,8 @@ describe("write order, compared with a check of every pair of writes", () => {
 });
 
 describe("timestamps of sequential writes", () => {
-  // Those with L + W > N, where L = max(R, N + 1 − R) is from the later write and W from the earlier one.
+  // Timestamps must increase if the later write has R + W > N, and the max(R, N + 1 − R) replicas that it queries
+  // overlap the W replicas of the earlier write.
   test.each([
     { earlier: 1, r: 2, w: 2, isRequired: false },
     { earlier: 2, r: 2, w: 2, isRequired: true },
@@ -73,7 +77,7 @@ describe("timestamps of sequential writes", () => {
     { earlier: 3, r: 1, w: 1, isRequired: false },
     { earlier: 3, r: 2, w: 1, isRequired: false },
   ])(
-    "must increase for W=$earlier followed by R=$r W=$w (N=3): $isRequired",
+    "whether they must increase when a W=$earlier write precedes an R=$r W=$w write (N=3): $isRequired",
     ({ earlier, r, w, isRequired }) => {
       const verdict = verdictOf(
         put("a", 0, 1, { timestamp: 9, w: earlier }),
@@ -83,27 +87,27 @@ describe("timestamps of sequential writes", () => {
     },
   );
 
-  test("an async write is exempt as the earlier write, which may have been lost, but not as the later one", () => {
+  test("may decrease if the earlier write is async, but not if only the later one is", () => {
     const older = { timestamp: 9, durability: "async" } as const;
     const newer = { timestamp: 5, durability: "async" } as const;
     expect(verdictOf(put("a", 0, 1, older), put("b", 2, 3, { timestamp: 5 }))).toBe("true");
     expect(verdictOf(put("a", 0, 1, { timestamp: 9 }), put("b", 2, 3, newer))).toBe("false");
   });
 
-  test("reports sequential writes with equal timestamps", () => {
+  test("must not be equal", () => {
     expect(verdictOf(put("a", 0, 1, { timestamp: 9 }), put("b", 2, 3, { timestamp: 9 }))).toBe(
       "false",
     );
   });
 
-  test("checks an unacknowledged later write if a get reveals its timestamp", () => {
+  test("must also increase if the later write is unacknowledged but was read", () => {
     expect(
       verdictOf(put("a", 0, 1, { timestamp: 9 }), put("b", 2), get("b", 3, 4, { timestamp: 5 })),
     ).toBe("false");
   });
 });
 
-test("reports a version whose stored timestamp differs from the acknowledged one", () => {
+test("the write-order checker reports a version whose stored timestamp differs from the acknowledged one", () => {
   const recorded = history(
     [put("a", 0, 1, { timestamp: 9 })],
     replicasHolding(["a", 9], ["a", 10]),

@@ -1,5 +1,6 @@
 // The session token checker: a client never goes back behind a timestamp that it has read or written.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// get(undefined, …) found nothing.
 import { describe, expect, test } from "vitest";
 import type { Operation } from "../../../../src/checker/history.ts";
 import { sessionFloor } from "../../../../src/checker/sessions/session-floor.ts";
@@ -17,7 +18,7 @@ function isViolation(...operations: readonly Operation[]): boolean {
   return sessionFloor(history(operations)).verdict === "false";
 }
 
-describe("in one session", () => {
+describe("the session token checker", () => {
   test("a get must not return an older version than the client wrote or read, even with R=W=1", () => {
     const ownWrite = put("a", 0, 1, inSession(5));
     expect(isViolation(ownWrite, get("z", 2, 3, inSession(4)))).toBe(true);

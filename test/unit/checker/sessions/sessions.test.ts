@@ -1,5 +1,9 @@
 // Checkers of the four session guarantees. A process is one sequential client, as in Jepsen.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `replicasHolding` takes each replica's final
+// [version, timestamp].
+// Random histories: `atomicHistory` comes from a correct register; `anyHistory` has arbitrary reads;
+// `withOneReadChanged` is correct except for one get; `shuffledTimestamps` has arbitrary timestamps.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -50,7 +54,7 @@ const byClient = (client: number, timestamp?: number): Partial<Operation> => ({
   timestamp,
 });
 
-test("the sessions of a correct register pass, with and without timestamps", () => {
+test("the session checkers accept histories from a correct register, with and without timestamps", () => {
   forAll([atomicHistory({ operationsMax: 60, keys: 2 }).map(inSessions)], (recorded) => {
     expect(failingCheckers(recorded)).toEqual([]);
     expect(failingCheckers(withoutTimestamps(recorded))).toEqual([]);
@@ -73,8 +77,9 @@ describe("session checkers without timestamps, on up to 7 operations", () => {
         verdictCounts.set(broken, (verdictCounts.get(broken) ?? 0) + 1);
         expect(checker(withoutTimestamps(recorded)).verdict).toBe(broken ? "false" : "true");
       },
-      2_000,
+      2_000, // runs
     );
+    // The random histories must include both legal and illegal ones.
     expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(
       0,
     );
@@ -96,7 +101,7 @@ describe("session checkers without timestamps, on up to 7 operations", () => {
         if (verdict === "false") violationCount += 1;
         expect(verdict === "false" && explained).toBe(false);
       },
-      1_000,
+      1_000, // runs
     );
     expect(violationCount).toBeGreaterThan(0);
   });
@@ -140,7 +145,7 @@ describe("session checkers with random timestamps", () => {
   );
 });
 
-describe("each guarantee, N=3 R=W=2, processes 1 and 2", () => {
+describe("session guarantees (N=3 R=W=2)", () => {
   test("read your writes: a get must see its own process's writes, but may miss those of others", () => {
     const own = [
       put("a", 0, 1, byClient(1)),
@@ -194,7 +199,7 @@ describe("each guarantee, N=3 R=W=2, processes 1 and 2", () => {
   });
 });
 
-test("examines only writes that follow an earlier write or read of their process", () => {
+test("the session checkers examine a write only if it follows a write or read by the same client", () => {
   const recorded = history([
     put("a", 0, 1, byClient(1)),
     put("b", 2, 3, byClient(1)),
@@ -252,7 +257,7 @@ describe("anomalies outside the session guarantees are not reported", () => {
   });
 });
 
-test("accepts any order among overlapping operations of one process", () => {
+test("the session checkers accept any order of one client's overlapping operations", () => {
   const operations = [
     put("a", 0, 1),
     put("b", 4, 50),
@@ -265,13 +270,14 @@ test("accepts any order among overlapping operations of one process", () => {
   expect(failingCheckers(history(operations))).toEqual([]);
 });
 
-test("handles 200,000 writes of one process, more than the limit on function arguments", () => {
+test("checkDependentWrites handles 200,000 writes by one client without a stack overflow", () => {
   const key = new KeyHistory("k");
   const [acknowledged, later] = [put("a", 0, 1), put("b", 2, 3)];
   for (const operation of [acknowledged, later]) key.add(operation);
   const known = Array<Known>(200_000).fill({
     version: key.version("a"),
     by: acknowledged,
+    // The number of replicas that are known to store the version.
     reach: 2,
   });
   const evidence = new Evidence("followers");

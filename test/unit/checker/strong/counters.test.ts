@@ -69,7 +69,8 @@ describe("the counter checkers", () => {
       [increment(10, 1, { ttlMs: 5 }), getAbsent(20), increment(30, 1, { ttlMs: 5 })],
     ],
     [
-      "a touch that keeps the value",
+      "a TTL update that keeps the value",
+      // A touch updates only the TTL.
       [increment(10, 1), attempt("touch", 20, {}), get(30, 20, 1), increment(40, 2)],
     ],
     [
@@ -95,7 +96,7 @@ describe("the counter-order checker", () => {
     ],
     ["a final value that is too high", [increment(10, 1), unknownIncrement(20), get(30, 25, 3)]],
     ["a final value that is too low", [increment(10, 1), increment(20, 2), get(30, 25, 1)]],
-    ["a final value that is gone", [increment(10, 1), getAbsent(20)]],
+    ["a counter that disappears without a delete", [increment(10, 1), getAbsent(20)]],
     ["one version with two values", [increment(10, 1), get(20, 10, 2)]],
     [
       "an increment of unknown outcome that is applied twice",
@@ -113,11 +114,11 @@ describe("the counter-order checker", () => {
     ],
     ["a value that survives its delete", [increment(10, 1), remove(20), increment(30, 2)]],
     [
-      "a touch that resurrects a deleted counter",
+      "a TTL update that resurrects a deleted counter",
       [increment(10, 1), remove(20), attempt("touch", 30, {})],
     ],
     [
-      "a touch that changes the value",
+      "a TTL update that changes the value",
       [increment(10, 1), attempt("touch", 20, {}), get(30, 20, 0)],
     ],
     [
@@ -169,7 +170,7 @@ test.for<[string, string, CounterAttempt[]]>([
   expect(failingCheckers(attempts)).toEqual([checker]);
 });
 
-test("a violation names the results that contradict each other", () => {
+test("a counter-order violation names the two increments that contradict each other", () => {
   expect(counterOrder([increment(10, 1), increment(20, 3)]).violations[0]?.sentence).toContain(
     'increment "w20" by client 0 [20, 21, token 20, value 3] of 1 follows increment "w10"',
   );
@@ -182,6 +183,7 @@ function correctHistory(rng: SeededRng, length: number): CounterAttempt[] {
   return Array.from({ length }, (_, i) => {
     const at = 10 * (i + 1);
     const times = { call: at - rng.below(50), end: at + 1 + rng.below(50) };
+    // 20% gets, 10% deletes and 70% increments by -3 to 5.
     const kind = rng.fraction();
     if (kind < 0.2)
       return { ...(value === undefined ? getAbsent(at) : get(at, token, value)), ...times };
@@ -200,7 +202,7 @@ function correctHistory(rng: SeededRng, length: number): CounterAttempt[] {
   });
 }
 
-test("200 random histories of a correct counter pass, and so does one of 3,000 attempts", () => {
+test("the counter checkers accept random histories from a correct counter, with up to 3,000 attempts", () => {
   for (let seed = 0; seed <= 200; seed++) {
     const attempts = correctHistory(new SeededRng(String(seed)), seed === 0 ? 3_000 : 40);
     expect(failingCheckers(attempts), `seed ${seed}`).toEqual([]);

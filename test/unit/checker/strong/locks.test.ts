@@ -38,12 +38,15 @@ function failingCheckers(attempts: readonly LockAttempt[], margins = MARGINS): r
 
 describe("the lock checkers", () => {
   test.for<[string, LockAttempt[]]>([
-    ["a hand-over by release", [ACQUIRE_A, renew(20, 10), release(30, 20), acquire(40, "b")]],
+    ["a new holder after a release", [ACQUIRE_A, renew(20, 10), release(30, 20), acquire(40, "b")]],
     [
-      "a hand-over by a release of unknown outcome",
+      "a new holder after a release of unknown outcome",
       [ACQUIRE_A, release(20, 10, UNKNOWN), acquire(30, "b")],
     ],
-    ["a hand-over by expiry, early within the margin", [ACQUIRE_A, acquire(99, "b")]],
+    [
+      "a new holder just before the lease expires, within the allowed margin",
+      [ACQUIRE_A, acquire(99, "b")],
+    ],
     ["a lease that ends late within the margin", [ACQUIRE_A, get(161, 10), get(170, "absent")]],
     [
       "a waiter that calls first but acquires second",
@@ -55,7 +58,7 @@ describe("the lock checkers", () => {
     ],
     ["the same token on another key", [ACQUIRE_A, acquire(10, "b", { key: "other" })]],
     [
-      "a retry that is acknowledged after its lease has passed to another",
+      "a retried acquire that is acknowledged after the lock has passed to another holder",
       [acquire(10, "a", UNKNOWN), acquire(120, "b"), acquire(130, "a", { token: 10 })],
     ],
   ])("accept %s", ([, attempts]) => {
@@ -97,7 +100,7 @@ describe("lock violations", () => {
     ["mutual-exclusion", "a lease that ends early", [ACQUIRE_A, get(50, "absent")]],
     [
       "mutual-exclusion",
-      "a second holder within a lease that began after a reported wait",
+      "a second holder during a lease that started late because its acquire had to wait",
       [acquire(10, "a", { end: 70, waitedMs: 50 }), acquire(120, "b")],
     ],
     ["lease-renewal", "a renewal after the release", [...released, renew(30, 10)]],
@@ -128,11 +131,12 @@ describe("lock violations", () => {
   });
 });
 
-test("a restart may reset a lease's timer, but only once", () => {
+test("the lease-length checker allows a lease one more TTL after a fault, but no longer", () => {
   const quiescent = [
     { from: 0, to: 50 },
     { from: 100, to: Infinity },
   ];
+  // The fault ends at 100, so the lease may last until about 100 + 100 (TTL) + 50 (margin).
   const attempts = [ACQUIRE_A, get(110, 10), get(250, 10)];
   expect(failingCheckers(attempts, { ...MARGINS, quiescent })).toEqual([]);
   expect(failingCheckers([...attempts, get(270, 10)], { ...MARGINS, quiescent })).toEqual([

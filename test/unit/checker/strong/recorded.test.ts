@@ -39,6 +39,7 @@ const REJECTION_VIOLATION = ["lock-refusals false"];
 const ACQUIRE_A = acquire(0, "a", 1);
 
 test.each<[string, string[], string[]]>([
+  // Columns: name, history, expected failures (none if the history is legal).
   ["concurrent increments in either order", [increment(0, 2), increment(1, 1)], []],
   [
     "concurrent increments with the same result",
@@ -51,17 +52,17 @@ test.each<[string, string[], string[]]>([
     COUNTER_VIOLATION,
   ],
   [
-    "a gap that an unknown increment explains",
+    "a skipped counter value after an unacknowledged increment",
     [unknownIncrement(0), increment(10, 1), increment(20, 3)],
     [],
   ],
   [
-    "a gap before the unknown increment",
+    "a skipped counter value before an unacknowledged increment",
     [increment(0, 2), unknownIncrement(10)],
     COUNTER_VIOLATION,
   ],
   [
-    "two gaps and one unknown increment",
+    "two skipped counter values and only one unacknowledged increment",
     [unknownIncrement(0), increment(10, 2), increment(20, 4)],
     COUNTER_VIOLATION,
   ],
@@ -87,13 +88,17 @@ test.each<[string, string[], string[]]>([
     EXCLUSION_VIOLATION,
   ],
   [
-    "a lease lost in its first half",
+    "a lease reported as lost in the first half of its TTL",
     [ACQUIRE_A, rejectedRelease(10, "lease-lost")],
     REJECTION_VIOLATION,
   ],
-  ["a lease lost in its second half", [ACQUIRE_A, rejectedRelease(495, "lease-lost")], []],
   [
-    "a lease lost to its own earlier release",
+    "a lease reported as lost in the second half of its TTL",
+    [ACQUIRE_A, rejectedRelease(495, "lease-lost")],
+    [],
+  ],
+  [
+    "a lease reported as lost after its holder's unacknowledged release",
     [ACQUIRE_A, unknownRelease(10, "a"), rejectedRelease(20, "lease-lost")],
     [],
   ],
@@ -104,7 +109,7 @@ test.each<[string, string[], string[]]>([
   ],
   ["a rejected acquire during the release", [ACQUIRE_A, release(10, "a"), rejectedAcquire(15)], []],
   [
-    "a rejected acquire after an unknown release",
+    "a rejected acquire after an unacknowledged release",
     [ACQUIRE_A, unknownRelease(10, "a"), rejectedAcquire(20)],
     [],
   ],
@@ -124,7 +129,7 @@ test.each<[string, string[], string[]]>([
     REJECTION_VIOLATION,
   ],
   [
-    "a rejected acquire that a late acquire explains",
+    "a rejected acquire while an unacknowledged acquire may hold the lock",
     [
       line(1, { op: "acquire", value: "c", ttl: 9, ...UNKNOWN }),
       acquire(10, "a", 1),
@@ -153,11 +158,11 @@ test.each<[string, string[], string[]]>([
     [line(0, { op: "add", value: 1, result: 1, ...UNKNOWN })],
     ["result needs type ok"],
   ],
-])("a history with %s fails exactly the listed checks", (_, lines, expected) => {
+])("the counter and lock checkers give the expected verdict for %s", (_, lines, expected) => {
   expect(failuresOf(lines)).toEqual(expected);
 });
 
-test("a repeated result is reported once, with both increments", () => {
+test("two increments with the same result are reported as one violation that lists both", () => {
   const parsed = parseHistory([increment(0, 1), increment(10, 1)]);
   if (parsed.kind !== "history") throw new Error("expected a well-formed history");
   const findings = checkAll(parsed.history, checkersFor(parsed.history));

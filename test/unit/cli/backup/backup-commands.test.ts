@@ -60,6 +60,7 @@ describe("kv backup create", () => {
 describe("a parent backup with corrupt rows", () => {
   async function corruptRows(path: string): Promise<void> {
     const bytes = await readFile(path);
+    // Zero 8 bytes of the compressed rows, which follow the file's header (BEGIN).
     await writeFile(path, bytes.fill(0, BEGIN.length + 12, BEGIN.length + 20));
   }
 
@@ -83,7 +84,7 @@ describe("a parent backup with corrupt rows", () => {
 });
 
 describe("kv backup verify", () => {
-  test("reads a full backup from stdin, and says what is wrong with any other stream", async () => {
+  test("accepts a full backup on stdin, but rejects a truncated backup, an incremental one and other data", async () => {
     const verifyStdin = async (
       stdin: Uint8Array | PassThrough,
     ): Promise<readonly [number, string]> => {
@@ -107,7 +108,7 @@ describe("kv backup verify", () => {
     expect(await verifyStdin(endless)).toEqual([2, expect.stringContaining("is not a backup")]);
   });
 
-  test("reads a named pipe, and skips one in a folder", async () => {
+  test("reads a backup from a named pipe, but skips named pipes when given a folder", async () => {
     const first = await backUpTo(join(folder, "first"), [bucket]);
     const pipe = join(folder, "pipe");
     execFileSync("mkfifo", [pipe]);
@@ -145,6 +146,7 @@ describe("kv backup verify", () => {
     expect(await verify(folder)).toEqual([9, expect.stringContaining(`'${damaged}' is truncated`)]);
     await rm(damaged);
     await backUpTo(damaged, [bucket], { clusterId: "other" });
+    // "c" is the default cluster id of backUpTo.
     expect(await verify(folder)).toEqual([
       2,
       expect.stringContaining("has backups of several clusters: 'other', 'c'"),

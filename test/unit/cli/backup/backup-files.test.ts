@@ -48,7 +48,7 @@ async function verifyBackup(path: string): Promise<void> {
   await verifyChain(chain, { signal: SIGNAL, onRead: () => undefined });
 }
 
-describe("a chain of backups", () => {
+describe("a full backup with incremental backups", () => {
   test("restores the final state of each key exactly once, despite writes during the backups", async () => {
     // [key, value], where the value 0 is a delete.
     const op = fc.tuple(fc.integer({ min: 0, max: 11 }), fc.integer({ min: 0, max: 3 }));
@@ -63,6 +63,7 @@ describe("a chain of backups", () => {
     await fc.assert(
       fc.asyncProperty(runs, async (backups) => {
         runCount += 1;
+        // "off" disables the change feed, so that bucket is always copied in full.
         const [withFeed, other] = [new FakeBucket("feed"), new FakeBucket("other", "off")];
         const apply = ([key, value]: readonly [number, number], to: FakeBucket): void =>
           value === 0 ? to.delete(`k${key}`) : to.put(`k${key}`, `v${value}`);
@@ -70,6 +71,7 @@ describe("a chain of backups", () => {
         for (const [at, { before, meanwhile }] of backups.entries()) {
           for (const one of before) for (const to of [withFeed, other]) apply(one, to);
           const pendingWrites = [...meanwhile];
+          // Runs between the pages that the backup reads.
           withFeed.onPage = () => {
             for (const one of pendingWrites.splice(0, 2)) apply(one, withFeed);
           };
@@ -90,6 +92,7 @@ describe("a chain of backups", () => {
       new FakeBucket("weak", "off", { r: 1, w: 1 }),
     ];
     await backUp("one", [majority, weak]);
+    // The listing needs R = N − W + 1.
     expect([majority.lastListR, weak.lastListR]).toEqual([2, 3]);
   });
 
@@ -144,7 +147,7 @@ describe("a backup of changing buckets", () => {
     expect(await restored(third, ["b"])).toEqual(rowsOf(next));
   });
 
-  test("discards the partial increment and takes a full copy if the change feed cursor expires", async () => {
+  test("falls back from an incremental to a full copy if the change feed cursor expires", async () => {
     const bucket = new FakeBucket("b");
     for (const key of ["a", "b", "c", "d"]) bucket.put(key, "old");
     const first = await backUp("first", [bucket]);
@@ -154,6 +157,7 @@ describe("a backup of changing buckets", () => {
       bucket.stored.delete("a");
       bucket.stored.set("b", "newest");
     };
+    // The feed resumes at position 4 and a page has 3 changes, so the second page fails.
     bucket.cursorExpiresAt = 7;
     const second = await backUp("second", [bucket], first);
     await using chain = await Chain.open(second);
