@@ -17,6 +17,7 @@ import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 
 const INITIAL_CONFIG = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));
 const NAME = parseBucketName("carts");
+// `expect` is a precondition on the bucket: "absent" creates, "present" updates, "any" does either.
 const CREATE = { kind: "put", name: NAME, properties: { w: 3 }, expect: "absent" } as const;
 const CREATED = changedConfig(INITIAL_CONFIG, CREATE);
 const errorWithCode = (wanted: string) => expect.objectContaining({ code: wanted });
@@ -33,7 +34,7 @@ test("repeating a change does not create a new version", () => {
   expect(changedConfig(CREATED, { ...CREATE, expect: "any" })).toBe(CREATED);
 });
 
-test("rejects creating an existing bucket with different properties, and updating a missing bucket", () => {
+test("a bucket cannot be created again with other properties, or updated before it exists", () => {
   expect(() => changedConfig(CREATED, { ...CREATE, properties: {} })).toThrow(
     errorWithCode("bucket-exists"),
   );
@@ -84,7 +85,7 @@ test("the name of a removed bucket can be reused once its reservation is release
   expect(changedConfig(free, CREATE).buckets.has(NAME)).toBe(true);
 });
 
-test("change feeds require a finalised upgrade, and restart each time they are turned on", () => {
+test("a bucket's change feed needs a finalised upgrade, and restarts each time it is turned on", () => {
   const setChanges = (config: ClusterConfig, changes: "on" | "off") =>
     changedConfig(config, { ...CREATE, properties: { changes }, expect: "present" });
   expect(() => setChanges(CREATED, "on")).toThrow(
@@ -102,7 +103,7 @@ test("change feeds require a finalised upgrade, and restart each time they are t
   expect(setChanges(off, "on").buckets.get(NAME)?.changesSince).toBe(off.version + 1);
 });
 
-test("rejects removing a missing bucket or the default bucket", () => {
+test("neither a missing bucket nor the default bucket can be removed", () => {
   expect(() => changedConfig(INITIAL_CONFIG, { kind: "remove", name: NAME })).toThrow(
     errorWithCode("bucket-not-found"),
   );

@@ -16,7 +16,7 @@ test("the initial configuration does not depend on the order of the peer list", 
   expect(other?.buckets).toEqual(one?.buckets);
 });
 
-test("no bucket asks for more replicas than there are members (1 to 5 of them)", () => {
+test("in a new cluster of 1 to 5 members, N, R and W do not exceed the number of members", () => {
   for (let count = 1; count <= 5; count++) {
     const { layout, buckets } = firstClusterConfig(members(count));
     for (const { n, r, w } of buckets.values()) {

@@ -13,13 +13,14 @@ const REWEIGHT_PLAN = { ...NO_PLAN, adjust: [{ id: N1, weight: 2 }] };
 
 /** A cluster that is rebalancing to remove a dead member. */
 function removingDeadMember(n: number): ClusterConfig {
+  // Every member votes on configuration changes. The values are data directory ids.
   const voters = new Map(IDS.map((id) => [id, id.slice(1).repeat(16)]));
   const before = { ...clusterConfigOf(IDS, { n, r: n, w: n }), voters };
   const config = planned(before, { ...NO_PLAN, dead: [N4], acceptsLoss: true });
   return advanced(config, { kind: "advance", epoch: config.layout.epoch.number });
 }
 
-test("rejects a new plan while a moving partition's only replica is dead (N=1), unless data loss is accepted", () => {
+test("while a partition's only replica is dead, a rebalance plan can be replaced only by accepting data loss", () => {
   const config = removingDeadMember(1);
   expect(() => planned(config, REWEIGHT_PLAN)).toThrowError(
     /wait until the current rebalance has finished/,
@@ -31,6 +32,6 @@ test("rejects a new plan while a moving partition's only replica is dead (N=1), 
   expect(planned(config, { ...NO_PLAN, dead: [N4] })).toBe(config);
 });
 
-test("a new plan replaces the current one if every partition has a live old replica (N=2)", () => {
+test("a rebalance plan can be replaced if every partition still has a live replica (N=2)", () => {
   expect(planned(removingDeadMember(2), REWEIGHT_PLAN).layout.transfer?.stage).toBe("planned");
 });

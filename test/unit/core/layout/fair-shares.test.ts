@@ -32,7 +32,7 @@ test.each([
   // Three replicas in two zones: each has one or two of each partition.
   [[1, 1, 2, 2], 3, "aabb", [128, 128, 256, 256]],
 ] as const)(
-  "weights %j at n=%i in zones '%s' give shares of %j partitions",
+  "members with weights %j (N=%i, zones '%s') have fair shares of %j partitions",
   (weights, n, zones, shares) => {
     expect(sharesOf(weights, n, zones)).toEqual(shares);
   },
@@ -46,7 +46,7 @@ const someMembers = fc.array(
   { minLength: 1, maxLength: 12 },
 );
 
-test("shares are proportional to weight, unless a member has every partition or zone spread prevents it", () => {
+test("a member's share of partitions is proportional to its weight, as far as N and the zones allow", () => {
   forAll([someMembers, fc.nat(11)], (list, index) => {
     const n = (index % list.length) + 1;
     const shares = fairShares(list, n);
@@ -55,6 +55,7 @@ test("shares are proportional to weight, unless a member has every partition or 
       const inZone = shares.filter((_, other) => list[other]?.zone === zone);
       const replicas = inZone.reduce((sum, it) => sum + it, 0) / 256;
       const share = shares[i] ?? 0;
+      // A zone with a whole number of replicas per partition may be at its minimum or maximum.
       const isAtBound = Math.abs(replicas - Math.round(replicas)) < 1e-6;
       return { zone, isAtBound, isFull: share > 256 - 1e-6, perUnit: share / weight };
     });

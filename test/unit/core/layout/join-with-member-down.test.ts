@@ -55,10 +55,11 @@ test.each([
   [6, []],
   [9, ["a", "b", "c"]],
 ] as const)(
-  "when one of %i members is down, it gains no partitions from a join (zones %j)",
+  "if one of %i members is down while a node joins, no partition moves to the down member (zones %j)",
   (count, zones) => {
     const before = clusterOf(count, zones);
     const add = { kind: "add-member", member: memberOf(count + 1, zones[0]) } as const;
+    // `participants` are the members that join or gain partitions. With all members up, n2 is one.
     expect(participants(changedConfig(before, add))).toContain(DOWN[0]);
     const planned = changedConfig(before, add, DOWN);
     expect(participants(planned)).not.toContain(DOWN[0]);

@@ -20,7 +20,7 @@ const someMembers = fc
   .tuple(fc.integer({ min: 1, max: 8 }), fc.constantFrom(undefined, 2, 3))
   .map(([n, zones]) => members(n, (i) => (zones === undefined ? undefined : `z${i % zones}`)));
 
-describe("a layout", () => {
+describe("a ring layout", () => {
   test("is the same for every order of the peer list", () => {
     const shuffled = someMembers.chain((list) =>
       fc.tuple(fc.constant(list), fc.shuffledSubarray([...list], { minLength: list.length })),
@@ -82,13 +82,13 @@ describe("a preference list", () => {
   });
 });
 
-describe("an epoch", () => {
+describe("a layout's epoch", () => {
   // Computed by an independent implementation. Peers reject a node that computes a different hash.
   test.each([
     ["n1, n2, n3", THREE_MEMBERS, 0x16d9f090],
     ["n1 and n2 in zone a, n3 and n4 in zone b", ZONED, 0x638a919d],
     ["n1 to n5", members(5), 0x5a6e3603],
-  ])("of %s has a pinned hash", (_, list, hash) => {
+  ])("has a hash that is stable across releases (members %s)", (_, list, hash) => {
     expect(layoutOf(list).epoch).toEqual({ number: 1, hash });
   });
 

@@ -35,7 +35,7 @@ const PLANNED = changedConfig(THREE_MEMBERS, add("n4=h4:4"));
 const MOVING = advance(PLANNED);
 const FOUR_MEMBERS = advance(MOVING);
 
-test("a join has three stages, each with a new epoch and version", () => {
+test("a join goes from planned to moving to done, with a new epoch and version at each stage", () => {
   expect([PLANNED, MOVING, FOUR_MEMBERS].map(stateOf)).toEqual([
     [2, "planned", "n1,n2,n3,n4"],
     [3, "moving", "n1,n2,n3,n4"],
@@ -45,7 +45,7 @@ test("a join has three stages, each with a new epoch and version", () => {
   expect(advance(FOUR_MEMBERS)).toBe(FOUR_MEMBERS);
 });
 
-test("a decommission has three stages, each with a new epoch", () => {
+test("a decommission goes from planned to moving to done, with a new epoch at each stage", () => {
   const planned = changedConfig(FOUR_MEMBERS, remove("n1"));
   expect([planned, advance(planned), advance(advance(planned))].map(stateOf)).toEqual([
     [5, "planned", "n1,n2,n3,n4"],
@@ -54,7 +54,7 @@ test("a decommission has three stages, each with a new epoch", () => {
   ]);
 });
 
-test("an advance for an earlier epoch is ignored", () => {
+test("a request to advance a rebalance to its next stage is ignored if it names an old epoch", () => {
   expect(changedConfig(MOVING, { kind: "advance", epoch: 2 })).toBe(MOVING);
 });
 
@@ -128,7 +128,7 @@ test("removing a non-member fails with member-not-found", () => {
   );
 });
 
-test("a bucket created during a decommission cannot have more replicas than remaining members", () => {
+test("during a decommission, a new bucket's N cannot exceed the number of members that will stay", () => {
   const properties = { n: 4 };
   const create = { kind: "put", name: parseBucketName("b"), properties, expect: "absent" } as const;
   expect(() => changedConfig(changedConfig(FOUR_MEMBERS, remove("n4")), create)).toThrow(
@@ -151,7 +151,7 @@ test("layouts and membership changes round-trip through JSON", () => {
   }
 });
 
-test("rejects a configuration whose layout hash differs from the computed one", () => {
+test("a cluster configuration is rejected if its layout does not match its stored hash", () => {
   const json = clusterConfigJson(FOUR_MEMBERS);
   const layout = { ...(json.layout as object), hash: 7 };
   expect(() => parseClusterConfig({ ...json, layout }, THREE_MEMBERS.layout)).toThrow(
@@ -175,10 +175,11 @@ describe("a member's weight", () => {
   const [member] = parsePeers("n4=h4:4");
   const json = { id: "n4", zone: null, address: "h4:4" };
   const voters = new Map(THREE_MEMBERS.layout.members.map(({ id }) => [id, "0".repeat(16)]));
+  // A configuration with voters stands for a cluster that has finalised its upgrade to 0.3.0.
   const FINALISED: ClusterConfig = { ...THREE_MEMBERS, voters };
   const heavy = { kind: "add-member", member: { ...member, weight: 2 } } as ConfigChange;
 
-  test("is serialised unless it is 1, because release 0.2.0 does not know the field", () => {
+  test("is omitted from JSON if it is 1, for compatibility with release 0.2.0", () => {
     const added = changedConfig(FINALISED, heavy);
     const text = JSON.stringify(clusterConfigJson(added));
     expect(text.match(/"weight":\d+/g)).toEqual(['"weight":2']);

@@ -18,7 +18,7 @@ const membersRunning = (...releases: readonly (string | undefined)[]) =>
     identity: undefined,
   }));
 
-test("finalisation requires every member to be connected and to run the release or a later one", () => {
+test("an upgrade can be finalised only if every member is connected and runs at least that release", () => {
   expect(
     finalisationBlocker("0.2.0", CONFIG, membersRunning("0.2.0", "0.2.3", "0.3.0")),
   ).toBeUndefined();
@@ -27,7 +27,7 @@ test("finalisation requires every member to be connected and to run the release 
   );
 });
 
-test("finalisation is blocked while members join or leave", () => {
+test("an upgrade cannot be finalised while members join or leave", () => {
   const moving = changedConfig(CONFIG, { kind: "remove-member", id: parseNodeId("n4") });
   expect(finalisationBlocker("0.2.0", moving, membersRunning("0.2.0"))).toBe(
     "members are joining or leaving",

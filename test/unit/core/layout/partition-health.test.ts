@@ -10,6 +10,7 @@ const FIVE_MEMBERS = firstClusterConfig(
 );
 const PARTITION_COUNT = FIVE_MEMBERS.layout.partitionCount;
 
+// Five members, and one bucket for each given N.
 function configWithN(...sizes: readonly number[]) {
   const properties = FIVE_MEMBERS.buckets.get(DEFAULT_BUCKET);
   if (properties === undefined) throw new Error("the default bucket is missing");
@@ -52,7 +53,7 @@ test("with N=3 on five members, a partition's health depends only on its own rep
   expect(Math.min(...Object.values(expected))).toBeGreaterThan(0);
 });
 
-test("the least healthy bucket decides: N=1 has no quorum where N=5 is degraded", () => {
+test("if buckets differ in N, a partition has the health of its worst-affected bucket", () => {
   const health = partitionHealth(configWithN(5, 1), allUpExcept("n1"));
   const first = Array.from(
     { length: PARTITION_COUNT },

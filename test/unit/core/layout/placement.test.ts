@@ -31,6 +31,7 @@ function referenceLists(members: readonly Placeable[]): PreferenceLists {
         const load = result.flat().filter(({ id }) => id === it.id).length;
         const over = Math.max(0, load + 1 - Math.ceil((256 * position) / members.length));
         const score = 2 ** 32 - hash32(utf8(`${partition}/${it.id}`));
+        // Prefer the least used zone, then the least overloaded member, then the highest hash.
         const columns = [zoneUses, over, score].map((n) => String(n).padStart(10, "0"));
         return `${columns.join()},${it.id}`;
       };
@@ -124,7 +125,7 @@ describe("placement", () => {
     expect(() => placeMembers([])).toThrow(AssertionError);
   });
 
-  test("the first min(Z, n) replicas of every partition lie in distinct zones", () => {
+  test("with Z zones, the first Z replicas of every partition are in different zones", () => {
     forAll(
       [zoned],
       (members) => {
@@ -162,7 +163,7 @@ describe("placement", () => {
  * n=3. The limit of 8 at n=1 is exact, because each of 12 members gets at most 22 partitions.
  */
 describe("imbalance (max − min partitions per member) with 3 to 12 members", () => {
-  test("is at most 8 at n=1, and 48 at n=2 and n=3, whatever the names", () => {
+  test("is at most 8 at N=1 and at most 48 at N=2 or 3, for random member names", () => {
     forAll(
       [unzoned(3, 12)],
       (members) => {
@@ -204,7 +205,7 @@ describe("data movement when one member joins or leaves a cluster of 3 to 11 oth
     })),
   );
 
-  test("is at most 2.5, 2.2 and 2 times the ideal share at n=1, 2, 3", () => {
+  test("exceeds the ideal by a factor of at most 2.5 (N=1), 2.2 (N=2) or 2 (N=3)", () => {
     forAll(
       [joined],
       ({ before, after }) => {

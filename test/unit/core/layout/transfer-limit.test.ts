@@ -27,7 +27,7 @@ test("setting a transfer limit is rejected until the upgrade to 0.7.0 is finalis
   expect(() => changedConfig(finalAt("0.6.0"), LIMIT)).toThrow(/upgrade to 0\.7\.0/);
 });
 
-test("the transfer limit survives a rebalance plan and serialisation, and changing it does not restart the rebalance", () => {
+test("the transfer rate limit is kept when a rebalance starts, and can be reset without restarting it", () => {
   const limited = changedConfig(finalAt("0.7.0"), LIMIT);
   expect(changedConfig(limited, LIMIT)).toBe(limited);
   const planned = changedConfig(limited, { kind: "remove-member", id: parseNodeId("n4") });

@@ -24,6 +24,7 @@ describe.each([
   test("each quorum of a moving partition contains a majority of both the old and the new replicas", () => {
     for (const partition of PARTITIONS) {
       const list = moving.preferenceList(partition, n);
+      // A moving partition has both its old and new replicas. The quorum of 2 grows by the added ones.
       const extra = list.length - n;
       const [oldReplicas, newReplicas] = [before, after].map((it) =>
         it.preferenceList(partition, n),
@@ -38,14 +39,14 @@ describe.each([
     }
   });
 
-  test("moves less than 10% more than the share of the member that joins or leaves", () => {
+  test("moves at most 10% more replicas than the joining or leaving member's fair share", () => {
     const moved = PARTITIONS.reduce((sum, it) => sum + moving.gaining(it, { n }).length, 0);
     const share = (n * PARTITION_COUNT) / Math.max(from, to);
     expect(moved).toBeGreaterThan(0.95 * share);
     expect(moved).toBeLessThan(1.1 * share);
   });
 
-  test("placement is unchanged in the planned stage", () => {
+  test("keeps the old preference lists while it is only planned", () => {
     const planned = layoutOf(members(from), members(to), "planned");
     for (const partition of PARTITIONS) {
       expect(planned.preferenceList(partition, n)).toEqual(before.preferenceList(partition, n));
@@ -60,7 +61,8 @@ describe.each([
   });
 });
 
-test("a joining or leaving member is not chosen as the sequencer of configuration changes", () => {
+test("a joining or leaving member is not chosen to order configuration changes", () => {
+  // The sequencer is the lowest id that neither joins nor leaves. n1 joins, leaves, then stays.
   const [first, ...others] = members(3);
   expect(layoutOf(others, members(3)).sequencer).toBe("n2");
   expect(layoutOf(members(3), others).sequencer).toBe("n2");

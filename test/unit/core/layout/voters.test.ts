@@ -36,11 +36,11 @@ function retirementOrder(
   }
 }
 
-test("of two leaving members, the one that is down loses its vote first", () => {
+test("if two members are leaving, the one that is down is removed from the voters first", () => {
   expect(retirementOrder(3, [N1, N2], [N2])).toEqual([N2, N1]);
 });
 
-test("a leaving member keeps its vote while the others have no live majority without it", () => {
+test("a leaving member stays a voter if the other voters could not form a live majority", () => {
   expect(retirementOrder(5, [N1, N2, N3], [])).toEqual([N1, N2, N3]);
   expect(retirementOrder(5, [N1, N2, N3], [N4])).toEqual([N1, N2]);
 });
@@ -60,7 +60,7 @@ test("a member cannot be declared dead while a majority needs its vote", () => {
   expect(() => checkVotesWithout([], { layout, voters: twoVoters })).not.toThrow();
 });
 
-test("a live member cannot lose its vote if a majority would then need a dead member", () => {
+test("removing a live voter is rejected if a majority would then depend on a dead one", () => {
   const ids = [N1, N2, N3];
   const voters = new Map(ids.map((id) => [id, id.slice(1).repeat(16)]));
   const before: ClusterConfig = { ...clusterConfigOf(ids, { n: 1, r: 1, w: 1 }), voters };

@@ -51,7 +51,7 @@ describe.each([
 ])("%i members in %i zones", (count, zones, hash) => {
   const list = members(count, (index) => (zones === 0 ? undefined : `z${index % zones}`));
   test.each([undefined, 2])(
-    "with equal weights of %s are placed as if they had no weights",
+    "have the same placement with every weight set to %s as without weights",
     (weight) => {
       const weights = list.map(() => weight);
       expect(layoutOf(withWeights(list, weights)).epoch.hash).toBe(hash);
@@ -94,7 +94,7 @@ test.each([
   [[1, 1, 2], 2, [128, 128, 256]],
   [[1, 1, 2], 3, [256, 256, 256]],
   [[1, 2, 1, 2], 3, [128, 256, 128, 256]],
-])("weights %j at n=%i give the members %j partitions", (memberWeights, n, loads) => {
+])("members with weights %j at N=%i own %j partitions", (memberWeights, n, loads) => {
   expect(loadsOf(withWeights(members(memberWeights.length), memberWeights), n)).toEqual(loads);
 });
 
@@ -102,7 +102,7 @@ test.each([
  * In 3,000 random clusters up to n=3, the error was below 1 partition without zones and below 4
  * with zones.
  */
-test("each member is within 1 partition of its fair share, or 10 with zones, at n=1, 2, 3", () => {
+test("a weighted member owns its fair share of partitions to within 1 (within 10 if there are zones)", () => {
   forAll(
     [differing, fc.boolean()],
     (memberWeights, isZoned) => {

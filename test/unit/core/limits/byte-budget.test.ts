@@ -35,7 +35,7 @@ describe("ByteBudget", () => {
     expect(entered).toEqual(["small"]);
   });
 
-  test("admits an oversized request when empty, and nothing else until there is capacity", () => {
+  test("admits a request larger than the whole budget if it is unused, and makes later ones wait", () => {
     const { budget, entered, wait } = budgetOfTen();
     expect(budget.enter(100)).toBe(true);
     wait("next", 1);
@@ -57,7 +57,7 @@ describe("a budget of 100 bytes shared by several tenants", () => {
     return { admitted, budget, request };
   }
 
-  test("lets other tenants use 25 extra bytes without waiting when one tenant has filled it", () => {
+  test("admits 25 more bytes from other tenants after one tenant has taken all 100", () => {
     const { admitted, request } = shared();
     for (const bytes of [50, 50, 1]) request("noisy", bytes);
     for (const tenant of "abcdef") request(tenant, 5);
@@ -66,12 +66,13 @@ describe("a budget of 100 bytes shared by several tenants", () => {
 
   test("gives freed capacity to the tenant that holds the least", () => {
     const { admitted, budget, request } = shared();
+    // Tenant a gets 2 × 50 bytes and queues two more requests. Tenant b queues last.
     for (const tenant of "aaaab") request(tenant, tenant === "a" ? 50 : 80);
     budget.leave(50, "a");
     expect(admitted.join("")).toBe("aab");
   });
 
-  test("admits an oversized request although another tenant holds a small reservation", () => {
+  test("admits a 500-byte request while another tenant holds 1 byte", () => {
     const { admitted, request } = shared();
     request("small", 1);
     request("large", 500);

@@ -17,21 +17,26 @@ function disk(freeBytes: number, totalBytes: number, freeFiles = Infinity, total
 }
 
 describe("free space", () => {
+  // The default threshold (watermark) is 256 MiB or the space that compaction needs, whichever is
+  // larger, but at most a tenth of the disk.
   test.each([
     [100 * GiB, 256 * MiB],
     [1 * GiB, 0.1 * GiB],
     [64 * MiB, 6.4 * MiB],
-  ])("on a disk of %i bytes, the default read-only watermark is %i", (totalBytes, watermark) => {
-    expect(spaceOf(watermark + 1, { totalBytes }).readOnly).toBe(false);
-    expect(spaceOf(watermark - 1, { totalBytes }).readOnly).toBe(true);
-  });
+  ])(
+    "by default, a node with a disk of %i bytes becomes read-only below %i free bytes",
+    (totalBytes, watermark) => {
+      expect(spaceOf(watermark + 1, { totalBytes }).readOnly).toBe(false);
+      expect(spaceOf(watermark - 1, { totalBytes }).readOnly).toBe(true);
+    },
+  );
 
   test.each([
     [100 * GiB, 1 * MiB, 256 * MiB],
     [100 * GiB, 4 * GiB, 4 * GiB],
     [10 * GiB, 4 * GiB, 1 * GiB],
   ])(
-    "on a disk of %i bytes, a headroom of %i makes the watermark %i",
+    "with a disk of %i bytes and %i needed for compaction, a node becomes read-only below %i free bytes",
     (total, headroomBytes, watermark) => {
       const space = new FreeSpace({ diskFreeBytesMin: undefined });
       space.measured({ ...disk(watermark + 1, total), headroomBytes });
@@ -41,14 +46,14 @@ describe("free space", () => {
     },
   );
 
-  test("a configured watermark overrides the default, and 0 disables it", () => {
+  test("diskFreeBytesMin sets the read-only threshold, and 0 disables it", () => {
     expect(spaceOf(999, { min: 1_000, totalBytes: 2_000 }).readOnly).toBe(true);
     expect(spaceOf(1_000, { min: 1_000, totalBytes: 2_000 }).readOnly).toBe(false);
     const unlimited = spaceOf(0, { min: 0 });
     expect([unlimited.admits("client"), unlimited.admits("repair")]).toEqual([true, true]);
   });
 
-  test("repair writes are admitted down to a quarter of the watermark", () => {
+  test("repair writes are accepted down to a quarter of the read-only threshold", () => {
     for (const [free, client, repair] of [
       [1_000, true, true],
       [999, false, true],
@@ -64,8 +69,9 @@ describe("free space", () => {
     }
   });
 
-  test("written bytes count double until the next measurement", () => {
+  test("between disk measurements, each byte written lowers the estimate by two bytes", () => {
     const space = spaceOf(1_100, { min: 1_000 });
+    // The storage writes each byte twice: to its log and to a table.
     space.spent(50);
     expect(space.readOnly).toBe(false);
     space.spent(1);
@@ -76,7 +82,7 @@ describe("free space", () => {
     expect(space.admits("repair")).toBe(true);
   });
 
-  test("read-only mode ends only at 25% above the watermark, to avoid flapping", () => {
+  test("read-only mode ends only at 25% above the threshold at which it began, to avoid flapping", () => {
     const space = spaceOf(999, { min: 1_000 });
     for (const freeBytes of [1_000, 1_249, 999, 1_249]) {
       space.measured(disk(freeBytes, 10_000));
@@ -89,6 +95,7 @@ describe("free space", () => {
   });
 
   test.each([
+    // Total inodes, and the free inodes required: 128, but at most a tenth of the total.
     ["a large disk", 1_000_000, 128],
     ["a disk with 600 inodes", 600, 60],
   ])("running out of inodes is treated like running out of space: %s", (_, total, enough) => {

@@ -13,6 +13,7 @@ describe("a log rate limit of 10 lines per second with a burst of 5", () => {
     const limiter = new LogRateLimiter({ perSecond: PER_SECOND, burst: BURST });
     const takeAt = (now: number) => limiter.take(now);
     expect([0, 0, 0, 0, 0, 0, 0].map(takeAt)).toEqual([0, 0, 0, 0, 0, undefined, undefined]);
+    // The next line is allowed after 100 ms. By then 3 lines have been suppressed.
     expect([99, 101, 102].map(takeAt)).toEqual([undefined, 3, undefined]);
   });
 

@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { RecentlyDelivered } from "../../../../src/core/limits/recently-delivered.ts";
 
-test("detects a repeat of a key's last delivered state, for the 1,000 most recent keys", () => {
+test("RecentlyDelivered detects a duplicate of a key's last event, for the 1,000 most recent keys", () => {
   const delivered = new RecentlyDelivered();
   const add = (key: string, state: string) => delivered.add(key, state);
   expect([add("a", "1"), add("a", "1"), add("a", "2"), add("a", "1")]).toEqual([

@@ -44,6 +44,7 @@ describe("PeerClock", () => {
     const clock = new PeerClock();
     expect(clock.offset(localClocks(0))).toBeUndefined();
     clock.add({ sentAt: 0, respondedAt: 1_000, wallMs: WALL_MS + 90_500 });
+    // The offset is measured at the midpoint of the round trip. The error is half the trip plus 1 ms.
     expect(clock.offset(localClocks(0))).toEqual({ offsetMs: 90_000, errorMs: 501 });
     clock.add({ sentAt: 0, respondedAt: 250, wallMs: WALL_MS + 90_100 });
     clock.add({ sentAt: 0, respondedAt: 1_000, wallMs: WALL_MS + 90_500 });
@@ -75,7 +76,7 @@ describe("PeerClock", () => {
   });
 });
 
-describe("clocksAgainst", () => {
+describe("clock skew detection (clocksAgainst)", () => {
   const offsets = (
     ...all: readonly (ClockOffset | undefined)[]
   ): ReadonlyMap<NodeId, ClockOffset> => {
@@ -93,7 +94,7 @@ describe("clocksAgainst", () => {
     ...all: readonly (ClockOffset | undefined)[]
   ): number => clocksAgainst(offsets(...all), { members, clockOffsetMaxMs: LIMIT_MS }).length;
 
-  test("returns the peers whose offset certainly exceeds the limit, if they are a majority of the members", () => {
+  test("reports the peers beyond the offset limit only if they are a majority of the members", () => {
     const offset = fc.option(
       fc.record({
         offsetMs: fc.integer({ min: -2_000, max: 2_000 }),
@@ -117,7 +118,7 @@ describe("clocksAgainst", () => {
     );
   });
 
-  test("with three members, both peers must disagree with the local clock", () => {
+  test("with three members, reports skew only if both peers disagree with the local clock", () => {
     expect(disagreeingCount(3, precise(60_000), precise(59_000))).toBe(2);
     expect(disagreeingCount(3, precise(60_000), precise(0))).toBe(0);
     expect(disagreeingCount(3, precise(60_000), undefined)).toBe(0);
@@ -132,7 +133,7 @@ describe("clocksAgainst", () => {
     expect(disagreeingCount(5)).toBe(0);
   });
 
-  test("ignores an offset that is within its measurement error of the limit", () => {
+  test("ignores an offset that exceeds the limit by no more than its measurement error", () => {
     const imprecise = { offsetMs: 600, errorMs: 100 };
     expect(disagreeingCount(3, imprecise, imprecise)).toBe(0);
     expect(disagreeingCount(3, { ...imprecise, errorMs: 99 }, { ...imprecise, errorMs: 99 })).toBe(

@@ -179,11 +179,13 @@ describe("FailureDetector", () => {
   test.each([
     [1, 20, MIN_MS],
     [50, 20, MIN_MS],
+    // 480 = mean + 5.6 × deviation, where the deviation counts as at least a quarter of the mean.
     [200, 20, 480],
     [500, 20, MAX_MS],
+    // Fewer than 8 responses are too few for an estimate.
     [1, 3, MAX_MS],
   ])(
-    "with a latency of %i ms over %i responses, a peer is marked silent after %i ms",
+    "a peer that took %i ms for each of %i responses is suspected after %i ms of silence",
     (tookMs, count, expected) => {
       const { detector, now } = warmedUp(tookMs, count);
       expect(suspectAfter(detector, now)).toBe(expected + 1);
@@ -196,7 +198,7 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 3_600_000)).toBe("prompt");
   });
 
-  test("one response clears the silent status, and responses delayed by the outage do not count as late", () => {
+  test("a suspected peer is healthy after one response, and stays so as its delayed responses arrive", () => {
     const { detector, now } = warmedUp(1);
     const held = [now, now + 10, now + 20].map((at) => detector.sent(at));
     detector.evaluate(now + 2_000);
@@ -209,15 +211,16 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 2_200)).toBe("prompt");
   });
 
-  test("a request that timed out still counts towards marking the peer silent", () => {
+  test("a peer is suspected for an unanswered request even after the caller has stopped waiting", () => {
     const { detector, now } = warmedUp(1);
+    // `ended`: the caller gives up without a response.
     detector.ended(detector.sent(now), now + 100);
     expect(detector.inFlight).toBe(0);
     detector.evaluate(now + MIN_MS + 1);
     expect(detector.status(now + MIN_MS + 1)).toBe("silent");
   });
 
-  test("a peer that responds only to heartbeats is marked late", () => {
+  test("a peer that responds to heartbeats but not to a request is rated slow ('late')", () => {
     const { detector, now } = warmedUp(1);
     detector.sent(now);
     const heartbeat = (at: number): void => {
@@ -228,7 +231,7 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 1_000)).toBe("late");
   });
 
-  test("the late status clears 5 s after the last late response", () => {
+  test("a slow peer is rated healthy again 5 s after its last slow response", () => {
     const { detector, now } = warmedUp(1);
     detector.recordResponse(detector.sent(now), now + 100);
     const slow = detector.sent(now);
@@ -238,8 +241,9 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 700 + LATE_MS)).toBe("prompt");
   });
 
-  test("a pending large write marks a peer late only if its disk has stored nothing else meanwhile", () => {
+  test("a peer with a large write pending is rated slow only once its disk stops completing other writes", () => {
     const { detector, now } = warmedUp(1);
+    // "disk" marks a request that may queue behind other large writes.
     detector.sent(now, "disk");
     const statusAt = (at: number): string => {
       detector.recordResponse(detector.sent(at - 1), at);
@@ -251,7 +255,7 @@ describe("FailureDetector", () => {
     expect(statusAt(now + 501 + MAX_MS)).toBe("late");
   });
 
-  test("requests queued on one key do not mark a peer late while its disk completes writes quickly", () => {
+  test("a peer is not rated slow for requests queued on one key, as long as its disk is fast", () => {
     const { detector, now } = warmedUp(1);
     const [first, second] = [detector.sent(now, "key"), detector.sent(now, "key")];
     const heartbeat = (at: number): void => detector.recordResponse(detector.sent(at), at + 1);
@@ -276,7 +280,7 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 10_000)).toBe("prompt");
   });
 
-  test("an unsent request does not reset the wait for an earlier unanswered one", () => {
+  test("an unsent request does not delay suspecting a peer that ignored an earlier request", () => {
     const { detector, now } = warmedUp(1);
     detector.ended(detector.sent(now), now + 10);
     detector.unsent(detector.sent(now + 20));
@@ -288,6 +292,7 @@ describe("FailureDetector", () => {
     const { detector, now } = warmedUp(1);
     const id = detector.sent(now);
     detector.evaluate(now + 50);
+    // Reports that the local node was stalled for 5,000 ms.
     detector.excuse(5_000, now + 5_050);
     detector.evaluate(now + 5_050);
     expect(detector.status(now + 5_050)).toBe("prompt");
@@ -296,7 +301,7 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 5_100)).toBe("prompt");
   });
 
-  test("a peer that stays unresponsive after a local pause is still marked silent", () => {
+  test("a peer that stays unresponsive after a pause of the local node is still suspected", () => {
     const { detector, now } = warmedUp(1);
     detector.sent(now);
     detector.excuse(5_000, now + 5_000);

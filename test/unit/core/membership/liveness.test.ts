@@ -23,11 +23,11 @@ test.each<[string, Partial<LivenessSignals>, Liveness]>([
   ["that is silent", { status: "silent" }, "met"],
   ["that responds late", { status: "late" }, "late"],
   ["that is healthy", {}, "prompt"],
-])("derives the liveness of a member %s", (_, signals, liveness) => {
+])("livenessOf classifies a member %s", (_, signals, liveness) => {
   expect(livenessOf({ ...HEALTHY, ...signals })).toBe(liveness);
 });
 
-test("isAtLeast orders the liveness levels from away to prompt", () => {
+test("isAtLeast orders the liveness levels from disconnected ('away') to healthy ('prompt')", () => {
   const levels: Liveness[] = ["away", "connected", "answered", "met", "late", "prompt"];
   for (const [i, liveness] of levels.entries()) {
     expect(levels.filter((level) => isAtLeast(liveness, level))).toEqual(levels.slice(0, i + 1));

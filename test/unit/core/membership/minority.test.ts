@@ -22,7 +22,7 @@ test.each([
   ["5 members, 3 unreachable", "rlll", true],
   ["5 members, 2 unreachable", "rrll", false],
   ["5 members, 3 stopped", "reee", false],
-])("isInMinority for %s (%s) is %s", (_, states, expected) => {
+])("with %s (peer states '%s'), isInMinority returns %s", (_, states, expected) => {
   expect(isInMinority(reachabilityOf(states), [MAJORITY_QUORUMS])).toBe(expected);
 });
 

@@ -22,25 +22,37 @@ function rejectionReason(
 }
 
 test.each([
-  ["an unfinalised cluster accepts release 0.5.0", "0.5.0", {}],
-  ["an unfinalised cluster accepts any cluster identity", "0.5.0", { identity: FOREIGN_IDENTITY }],
+  ["before an upgrade is finalised, a peer on release 0.5.0 is accepted", "0.5.0", {}],
   [
-    "a finalised cluster accepts its own members",
+    "before an upgrade is finalised, a peer with any cluster identity is accepted",
+    "0.5.0",
+    { identity: FOREIGN_IDENTITY },
+  ],
+  [
+    "after an upgrade is finalised, a peer of the same cluster is accepted",
     "0.5.0",
     { final: "0.5.0", identity: OWN_IDENTITY },
   ],
-  ["a finalised cluster accepts a peer with no identity yet", "0.5.0", { final: "0.5.0" }],
   [
-    "a finalised cluster accepts a later release",
+    "after an upgrade is finalised, a peer with no cluster identity yet is accepted",
+    "0.5.0",
+    { final: "0.5.0" },
+  ],
+  [
+    "after an upgrade is finalised, a peer on a later release is accepted",
     "0.10.0",
     { final: "0.5.0", identity: OWN_IDENTITY },
   ],
-  ["a finalised cluster accepts the same release", "0.5.0", { final: "0.5.0" }],
+  [
+    "after an upgrade is finalised, a peer on that release is accepted",
+    "0.5.0",
+    { final: "0.5.0" },
+  ],
 ])("%s", (_name, release, cluster) => {
   expect(rejectionReason(release, cluster)).toBeUndefined();
 });
 
-test("a finalised cluster rejects an earlier release and advises upgrading it", () => {
+test("after an upgrade is finalised, a peer on an earlier release is rejected with advice to upgrade", () => {
   expect(rejectionReason(undefined, { final: "0.5.0" })).toBe(
     "'n2' runs release 0.1.0, and this cluster's upgrade to 0.5.0 is final: start 'n2' with 0.5.0 or a later release",
   );
@@ -54,18 +66,22 @@ test.each([
   ["0.4.9", {}],
   ["0.4.0", { final: "0.4.0" }],
   ["0.2.0", { final: "0.3.0" }],
-])("rejects a peer older than 0.5.0 and names both upgrade paths (%s, %o)", (release, cluster) => {
-  expect(partsOfRefusal(rejectionReason(release, cluster) ?? "")).toEqual({
-    what: `'n2' runs release ${release ?? "0.1.0"}, and 'n1' needs peers on 0.5.0 or later`,
-    advice:
-      "upgrade the cluster one release at a time, or stop all nodes and start them on the new release",
-  });
-});
+])(
+  "a peer older than 0.5.0 is rejected with upgrade instructions (release %s, cluster %o)",
+  (release, cluster) => {
+    expect(partsOfRefusal(rejectionReason(release, cluster) ?? "")).toEqual({
+      what: `'n2' runs release ${release ?? "0.1.0"}, and 'n1' needs peers on 0.5.0 or later`,
+      advice:
+        "upgrade the cluster one release at a time, or stop all nodes and start them on the new release",
+    });
+  },
+);
 
-describe("a finalised node and an unfinalised node", () => {
+describe("two nodes, of which only one has finalised an upgrade,", () => {
   const [oldDirectory, currentDirectory, unknownDirectory] = ["1", "2", "3"].map((digit) =>
     digit.repeat(16),
   );
+  // A node's own data directory id, and the ids that it remembers for the other node.
   const acquainted = {
     directoryId: currentDirectory,
     remembered: [oldDirectory, currentDirectory],
@@ -116,16 +132,19 @@ describe("a finalised node and an unfinalised node", () => {
 test.each([
   ["another cluster", { identity: FOREIGN_IDENTITY }, "correct --peers, and give each"],
   ["an earlier release", {}, "start 'n2' with 0.6.0"],
-])("a rejection reason splits into problem and advice: %s", (_name, nodeInfo, advice) => {
-  const reason = rejectionReason("0.5.0", { final: "0.6.0", ...nodeInfo }) ?? "";
-  const parts = partsOfRefusal(reason);
-  expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
-  expect(parts?.advice.startsWith(advice)).toBe(true);
-  expect(partsOfRefusal(`refused: ${reason}`)).toEqual(parts);
-  expect(partsOfRefusal("refused: 'n2' is not a member")).toBeUndefined();
-});
+])(
+  "the message that rejects a peer from %s splits into a problem and advice",
+  (_name, nodeInfo, advice) => {
+    const reason = rejectionReason("0.5.0", { final: "0.6.0", ...nodeInfo }) ?? "";
+    const parts = partsOfRefusal(reason);
+    expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
+    expect(parts?.advice.startsWith(advice)).toBe(true);
+    expect(partsOfRefusal(`refused: ${reason}`)).toEqual(parts);
+    expect(partsOfRefusal("refused: 'n2' is not a member")).toBeUndefined();
+  },
+);
 
-test("a finalised cluster rejects a member of another cluster, even on a later release", () => {
+test("after an upgrade is finalised, a peer from another cluster is rejected", () => {
   const reason = rejectionReason("0.6.0", { final: "0.5.0", identity: FOREIGN_IDENTITY });
   expect(reason).toContain("'n2' belongs to another cluster of the same name");
   for (const part of [OWN_IDENTITY, FOREIGN_IDENTITY, "--peers", "--cluster-id", "--secret"]) {
