@@ -63,8 +63,8 @@ describe("Hlc", () => {
   });
 
   test("assigns timestamps above those reserved by an earlier run, even if the wall clock went back", () => {
-    const lease = fc.integer({ min: 0, max: YEAR_2026_MS }).map(timestampOfMs);
-    forAll([lease, wallMs], (notBefore, wall) => {
+    const reserved = fc.integer({ min: 0, max: YEAR_2026_MS }).map(timestampOfMs);
+    forAll([reserved, wallMs], (notBefore, wall) => {
       const clock = new Hlc(notBefore);
       expect(clock.last).toBe(notBefore);
       expect(clock.assign(wall)).toBeGreaterThan(notBefore);
@@ -80,13 +80,14 @@ describe("Hlc", () => {
     expect(clock.assign(YEAR_2026_MS + 3)).toBe(timestampOfMs(YEAR_2026_MS + 3));
   });
 
-  test("fails an assertion after the largest safe integer", () => {
+  test("fails an assertion if the next timestamp would exceed the largest safe integer", () => {
     const clock = new Hlc((Number.MAX_SAFE_INTEGER - 1) as HlcTimestamp);
     expect(clock.assign(0)).toBe(Number.MAX_SAFE_INTEGER);
     expect(() => clock.assign(0)).toThrow(AssertionError);
   });
 });
 
+// Picks a write's timestamp from the local clock (`own`) and the key's `newest` stored timestamp.
 describe("timestampAfter", () => {
   const near = fc.integer({ min: 1, max: 3 });
   const timestamps = fc

@@ -25,6 +25,7 @@ interface IdFormat {
   readonly code: ErrorCode;
   readonly lengthMin: number;
   readonly lengthMax: number;
+  // The characters allowed in the first position, and in later positions.
   readonly first: string;
   readonly later: string;
 }
@@ -122,7 +123,7 @@ describe.each(ID_FORMATS)("a %s", (_, format) => {
     }
   });
 
-  test("accepts only its alphabet among the first 384 code points, in first and later positions", () => {
+  test("may contain only characters of its alphabet (checked for code points 0 to 383)", () => {
     const rest = char.repeat(lengthMin - 1);
     for (let unit = 0; unit < 384; unit++) {
       const one = String.fromCharCode(unit);

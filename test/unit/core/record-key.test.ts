@@ -43,7 +43,7 @@ test("isInBucket distinguishes buckets whose names share a prefix", () => {
 });
 
 describe("recordKey", () => {
-  test("is 'r', the partition in 2 bytes, the bucket, NUL, the key", () => {
+  test("concatenates 'r', the 2-byte partition number, the bucket, NUL and the key", () => {
     forAll([bucketName, key], (bucket, k) => {
       const bucketAndKey = [...utf8(bucket), 0, ...k];
       const partition = Math.floor(hash32(Uint8Array.from(bucketAndKey)) / 2 ** 24);
@@ -126,7 +126,7 @@ describe("parseRecordKey", () => {
     forAll([recordKeys], (storageKey) => expect(parseRecordKey(storageKey)).toBe(storageKey));
   });
 
-  test("refuses all of the 65,535 wrong partitions", () => {
+  test("accepts only one of the 65,536 possible partition numbers for a key", () => {
     const storageKey = recordKey(DEFAULT, parseKey(utf8("a")));
     let accepted = 0;
     for (let partition = 0; partition < 65_536; partition++) {
@@ -137,7 +137,7 @@ describe("parseRecordKey", () => {
     expect(accepted).toBe(1);
   });
 
-  test("refuses another kind byte", () => {
+  test("rejects a first byte other than 'r'", () => {
     const storageKey = recordKey(DEFAULT, parseKey(utf8("a")));
     for (let kind = 0; kind < 256; kind++) {
       const other = Uint8Array.from([kind, ...storageKey.subarray(1)]);
@@ -228,7 +228,7 @@ describe("parseRecordKey", () => {
   });
 });
 
-describe("with two partition segments", () => {
+describe("in a bucket partitioned by the first two path segments of each key", () => {
   const addressOf = (text: string, segments = 2) =>
     recordKey(DEFAULT, parseKey(utf8(text)), segments);
 
@@ -242,6 +242,7 @@ describe("with two partition segments", () => {
   ])("%s has the partition key %s", (text, partitionKey) => {
     const storageKey = addressOf(text);
     expect(partitionOfRecordKey(storageKey)).toBe(
+      // The byte after the bucket is the segment count. The hash's top byte is the partition.
       hash32(utf8(`default\u0002${partitionKey}`)) >>> 24,
     );
     expect([parseRecordKey(storageKey), bucketOfRecordKey(storageKey)]).toEqual([

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { tlsFailureOf } from "../../../src/core/tls-failure.ts";
 
+// "untrusted" blames the other side's certificate, "own" this side's files, "protocol" anything else.
 test.each([
   ["SELF_SIGNED_CERT_IN_CHAIN", "untrusted", "the error message"],
   ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", "untrusted", "the error message"],
@@ -13,7 +14,7 @@ test.each([
     "no TLS connection: the OpenSSL reason",
   ],
   ["ERR_OSSL_X509_KEY_VALUES_MISMATCH", "own", "the OpenSSL reason"],
-])("classifies %s as a TLS failure of kind '%s'", (code, kind, detail) => {
+])("the error code %s is a TLS failure of kind '%s'", (code, kind, detail) => {
   const error = Object.assign(new Error("the error message"), {
     code,
     reason: "the OpenSSL reason",

@@ -32,6 +32,7 @@ describe("the cursor of a listing", () => {
     forAll([bucketName, key, fc.nat(30)], (bucket, lastKey, length) => {
       const listing = { bucket, prefix: lastKey.subarray(0, length) };
       const token = cursors.tokenOf(listing, lastKey);
+      // This node is rotating from "secret" to "new", and accepts both.
       const found = new CursorTokens(["new", "secret"]).parse(listing, token);
       expect(Buffer.from(found)).toEqual(Buffer.from(lastKey));
     });
@@ -65,11 +66,12 @@ describe("the cursor of a listing", () => {
     }
   });
 
-  test("fits in a request target together with its prefix, even for the longest key", () => {
+  test("fits in a URL together with the key prefix, even for the longest key", () => {
     const longest = parseKey(new Uint8Array(KEY_BYTES_MAX).fill(0xff));
     for (const length of [0, 1, 512, KEY_BYTES_MAX]) {
       const prefix = longest.subarray(0, length);
       const token = cursors.tokenOf({ ...LISTING, prefix }, longest);
+      // Percent-encoding takes up to 3 characters per byte of the prefix.
       expect(token.length + 3 * length).toBeLessThan(3_300);
     }
   });

@@ -46,6 +46,7 @@ describe("the bounds of a range of keys in a partition", () => {
           last !== undefined && isWithin({ bucket, prefix, after: undefined }, last)
             ? last
             : undefined;
+        // 7 is an arbitrary partition.
         const bounds = boundsIn({ bucket, prefix, after }, 7);
         const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
         const expected =
@@ -71,7 +72,7 @@ describe("the bounds of a range of keys in a partition", () => {
     });
   });
 
-  test("start at a key inclusively when built with keyBelow", () => {
+  test("include a key and all later ones if the cursor is keyBelow(key)", () => {
     forAll<[Key, Key]>(
       [keys, keys],
       (candidate, first) => {

@@ -42,6 +42,8 @@ function collect(
     read += run.length;
     const last = run.length < inRange.length ? run.at(-1) : undefined;
     const live = run.map((number) => ({ key: keyOf(number), value: 1 }));
+    // `reach` is the last key read if the partition has more. `fit` shortens a page that is growing too
+    // large, given the fraction of partitions read.
     keys.add({ live, reach: last === undefined ? undefined : keyOf(last) });
     keys.fit((i + 1) / partitions.length);
   }
@@ -59,7 +61,7 @@ const partition = fc
   .map((numbers) => numbers.toSorted((a, b) => a - b));
 
 describe("collecting live keys from many partitions", () => {
-  test("returns a page within its limits that omits no key before its end", () => {
+  test("returns a page that respects its key and byte limits and skips no key", () => {
     forAll(
       [
         fc.array(partition, { minLength: 1, maxLength: 12 }),

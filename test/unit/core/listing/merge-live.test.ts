@@ -112,7 +112,7 @@ const pageEnds = fc.array(fc.nat(2 * KEYS.length), { minLength: 3, maxLength: 3 
 
 describe("merging the live keys that replicas report", () => {
   test.each(MODES)(
-    "lists the same keys as a merge of all records, once disputed keys are looked up (%s)",
+    "matches a merge of all records, after looking up the keys that some replicas omit (%s)",
     (_mode, recordOf) => {
       forAll([versions, pageEnds, pageEnds, reading, reading], (all, first, second, a, b) => {
         const [aliveAt, now] = a < b ? [a, b] : [b, a];
@@ -144,7 +144,7 @@ describe("merging the live keys that replicas report", () => {
     },
   );
 
-  test("ends the page at the 1,000th disputed key", () => {
+  test("ends the page after 1,000 keys that only some replicas report", () => {
     const keys = Array.from({ length: 1_500 }, (_, i) => parseKey(Uint8Array.of(i >> 8, i & 0xff)));
     const some = keys.map((key) => ({ key, value: 1 }));
     const { entries, doubtful, through } = mergeLive([

@@ -30,7 +30,7 @@ function pageOf(name: number, { page, ended }: { page: string[]; ended: boolean 
 }
 
 describe("mergePages", () => {
-  test("returns a prefix of the union of the sequences, with every sequence's value for each key", () => {
+  test("returns the keys of all inputs in order without gaps, each with all its values", () => {
     forAll([fc.array(sequence, { maxLength: 5 })], (sequences) => {
       const merged = mergePages(sequences.map((it, name) => pageOf(name, it)));
       const union = [...new Set(sequences.flatMap(({ all }) => all))].toSorted();
@@ -46,7 +46,7 @@ describe("mergePages", () => {
     });
   });
 
-  test("ends at the lowest last key of the pages that have more to come", () => {
+  test("stops at the earliest page end among the inputs that have further pages", () => {
     forAll([fc.array(sequence, { minLength: 1, maxLength: 5 })], (sequences) => {
       const { through, entries } = mergePages(sequences.map((it, name) => pageOf(name, it)));
       const open = sequences.filter(({ ended }) => !ended).map(({ page }) => page.at(-1) ?? "");

@@ -68,7 +68,7 @@ describe("a heartbeat response", () => {
   });
 });
 
-describe("scan pages", () => {
+describe("the pages of a replica's scan response", () => {
   const entry = fc
     .tuple(recordKeys, version)
     .map(([key, fields]) => ({ key, record: newLwwRecord(key, fields) }));
@@ -92,6 +92,7 @@ describe("scan pages", () => {
         plain(sent),
       );
       const sizes = sent.entries.map(({ key, record }) => scanEntryBytes(key, record.bytes));
+      // The page header has 2 bytes.
       expect(payload).toHaveLength(sizes.reduce((sum, size) => sum + size, 2));
     });
   });
@@ -111,7 +112,7 @@ describe("scan pages", () => {
   });
 });
 
-describe("list pages", () => {
+describe("the pages of a replica's key listing", () => {
   const bucket = parseBucketName("b");
   const listRequest = {
     range: { bucket, prefix: utf8("k"), after: undefined },
@@ -140,6 +141,7 @@ describe("list pages", () => {
       const plain = (page: Pick<ListResponse, "entries">): unknown =>
         page.entries.map(({ key, value }) => [hex(key), hex(value.bytes)]);
       expect(plain(found.value)).toEqual(plain({ entries }));
+      // The page header has 10 bytes.
       const bytes = entries.reduce((sum, it) => sum + listEntryBytes(it), 10);
       expect(payload).toHaveLength(bytes);
     }
@@ -168,11 +170,11 @@ describe("list pages", () => {
     expect(() => decodeListResponse(sent({ entries }), request)).toThrow(DecodeError);
   });
 
-  describe("of live keys", () => {
+  describe("with live keys only", () => {
     const live = { ...listRequest, aliveAt: 5 as HlcTimestamp };
     const through = parseKey(utf8("k5"));
 
-    test("carry their end key, which may be past their last entry", () => {
+    test("include the key at which the scan stopped, which may be past their last entry", () => {
       for (const entries of [[], [entry("k1")], [entry("k5")]]) {
         const found = decodeListResponse(sent({ entries, ended: false, through }), live);
         if (found.kind !== "ok") throw new Error("expected a page");

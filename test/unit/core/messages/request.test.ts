@@ -33,11 +33,12 @@ import {
   readOf,
 } from "./support.ts";
 
-describe("requests", () => {
+describe("peer requests", () => {
   test("of every kind round-trip through the wire format", () => {
     forAll(
       [message],
       (sent) => {
+        // `plain` converts bytes to hex for comparison.
         expect(plain(decodeRequest(requestBytes(sent)))).toEqual(plain(sent));
       },
       500,
@@ -48,7 +49,7 @@ describe("requests", () => {
     ["read", '{"ifMatch":[]}'],
     ["repair", '{"ifMatch":["\\"none\\""]}'],
   ] as const)(
-    "for a strong %s are encoded with the placeholder condition %s, as in earlier releases",
+    "for a %s in a strong bucket carry the dummy condition %s, as in earlier releases",
     (intent, expected) => {
       const noValue = { content: undefined, ttlSeconds: undefined };
       const identity = writeIdentity({ ...noValue, writeId: parseWriteId("w") });
@@ -68,7 +69,7 @@ describe("requests", () => {
     },
   );
 
-  test("a remaining time is rounded up to whole milliseconds and never negative", () => {
+  test("carry their remaining timeout rounded up to whole milliseconds, and never negative", () => {
     const remaining = fc.double({ min: -1_000, max: 30_000, noNaN: true });
     forAll([message, remaining], ({ envelope: header, request }, remainingMs) => {
       const payload = requestBytes({ envelope: { ...header, remainingMs }, request });
@@ -95,6 +96,7 @@ describe("requests", () => {
   test("are rejected if truncated or followed by an extra byte", () => {
     forAll([message, fc.nat(255)], (sent, extraByte) => {
       const payload = requestBytes(sent);
+      // `decodedOr` returns undefined on a DecodeError.
       const accepted = truncationsOf(payload).filter((truncated) =>
         decodedOr(() => decodeRequest(truncated)),
       );
@@ -128,7 +130,7 @@ describe("requests", () => {
   });
 
   // The record's checksum does not cover the envelope. TCP's does, and a wrong epoch is rejected.
-  test("a write is rejected if any bit outside the envelope is flipped", () => {
+  test("a write fails to decode if any bit is flipped, except in its epoch or timeout", () => {
     forAll(
       [envelope, write],
       (header, request) => {
@@ -182,6 +184,7 @@ describe("payloadBytesMax", () => {
     expiresAt: Number.MAX_SAFE_INTEGER,
   };
   const record = encodeRecord(key, longest, new Uint8Array(RECENT_MAX * RECENT_ENTRY_BYTES));
+  // A marker, the trace id, the span id, and the trace state with its length.
   const TRACE_BYTES = 1 + 16 + 8 + 2 + 512;
   const largest: Envelope = {
     trace: { traceId: "a".repeat(32), spanId: "b".repeat(16), state: "s".repeat(512) },
@@ -192,6 +195,7 @@ describe("payloadBytesMax", () => {
   test("covers the largest request: a 63-character bucket, a 1,024-byte key and a 1 MiB value", () => {
     const request: PeerRequest = { kind: "write", key, record, durability: "sync" };
     const payload = requestBytes({ envelope: largest, request });
+    // Trace + request kind + envelope + key length + (record key) + (record overhead) + value.
     expect(payload.byteLength).toBe(
       TRACE_BYTES +
         1 +
@@ -211,7 +215,7 @@ describe("payloadBytesMax", () => {
     expect(payload.byteLength).toBeLessThanOrEqual(payloadBytesMax(VALUE_BYTES));
   });
 
-  test("exceeds the largest write by less than a counter's write-id window plus 1 KiB, and grows with the value limit", () => {
+  test("grows with the value limit, and leaves no more slack than a counter's write ids plus 1 KiB", () => {
     const request: PeerRequest = { kind: "write", key, record, durability: "sync" };
     const { byteLength } = requestBytes({ envelope: largest, request });
     expect(payloadBytesMax(VALUE_BYTES) - byteLength).toBeLessThan(

@@ -20,6 +20,7 @@ import { forAll } from "../support/for-all.ts";
 import { u32, keyed, encoded, decodedOr, truncationsOf, readOf, FAILURES } from "./support.ts";
 
 describe("replica responses", () => {
+  // `keyed` generates a key with a record. `readOf` wraps a record in a successful read response.
   const records = fc.option(keyed, { nil: undefined, freq: 5 });
   const known = fc.record({ timestamp, contentHash: u32 });
   const queryResult = fc.record({ newest: timestamp, known: fc.option(known, { nil: undefined }) });
@@ -85,10 +86,11 @@ describe("replica responses", () => {
     }
   });
 
-  test("a record of another key is refused", () => {
+  test("a read response fails to decode if its record belongs to another key", () => {
     forAll([keyed, recordKeys], ({ key, record }, other) => {
       fc.pre(hex(other) !== hex(key));
       const payload = encoded((w) => encodeReadResponse(w, readOf(record)));
+      // `decodedOr` returns undefined on a DecodeError.
       expect(decodedOr(() => decodeReadResponse(payload, other))).toBeUndefined();
     });
   });
@@ -171,6 +173,7 @@ describe("replica responses", () => {
     forAll(
       [recordKeys, fc.oneof(short, bytes({ maxLength: 40 }))],
       (key, payload) => {
+        // A failure has 2 bytes: its kind (1 is rejected, 2 is outcome unknown) and its reason's index.
         const [kind, index = 255] = payload;
         const reason = [undefined, REFUSALS, DOUBTS][kind ?? 0]?.[index];
         const failure = payload.byteLength === 2 ? reason : undefined;

@@ -21,6 +21,7 @@ function withVoters(ids: readonly (typeof IDS)[0][]): ClusterConfig {
   return { ...clusterConfigOf(ids), voters };
 }
 
+// `participants` returns the members that a rebalance waits for.
 describe("a rebalance waits for", () => {
   test("the joining member, but not for members that gain no partitions", () => {
     expect(participants(changedConfig(withVoters([N1, N2, N3]), additionOf({ id: N4 })))).toEqual([
@@ -33,7 +34,7 @@ describe("a rebalance waits for", () => {
     expect(participants(changedConfig(withVoters(IDS), change))).toEqual([N1, N3, N4]);
   });
 
-  test("all remaining members when N is lowered, because they may lack acknowledged writes", () => {
+  test("every member that stays when N is lowered, because each may lack acknowledged writes", () => {
     const sizes = new Map([[DEFAULT_BUCKET, { n: 2 }]]);
     const change = { ...NO_PLAN, leave: [N4], sizes };
     expect(participants(changedConfig(withVoters(IDS), change))).toEqual([N1, N2, N3]);
@@ -44,7 +45,7 @@ describe("a rebalance waits for", () => {
     expect(participants(changedConfig(config, additionOf({ id: N4 })))).toEqual([N4]);
   });
 
-  test("every member in a cluster that does not use majority voting yet", () => {
+  test("every member, if the cluster does not yet change its configuration by majority vote", () => {
     const config = changedConfig(clusterConfigOf([N1, N2, N3]), additionOf({ id: N4 }));
     expect(participants(config)).toEqual(IDS);
   });
@@ -56,6 +57,7 @@ test("a member blocks a rebalance while it is unreachable, outdated, resyncing, 
   const moving = changedConfig(planned, { kind: "advance", epoch });
   const done = { configVersion: moving.version, resynchronising: false, transferring: false };
   const inPlanned = { ...done, configVersion: planned.version };
+  // The second argument is the status that the member reports, if any.
   expect(blockerOf(moving, undefined)).toBe("unreachable");
   expect(blockerOf(moving, inPlanned)).toBe("outdated");
   expect(blockerOf(moving, { ...done, resynchronising: true })).toBe("resynchronising");

@@ -34,7 +34,7 @@ function planOf(change: Partial<PlanChange>): ClusterConfig {
   return planned(FOUR_MEMBERS, { ...NO_PLAN, ...change });
 }
 
-test("a plan's preview matches partition ownership after the rebalance (one join, one decommission, N=1 to 2)", () => {
+test("a rebalance preview predicts how many partitions each member will own", () => {
   const plan = planOf({
     join: parsePeers("n5@a=h:5"),
     leave: [n4],
@@ -62,13 +62,13 @@ test("a plan's preview matches partition ownership after the rebalance (one join
   expect(joining).toMatchObject({ id: "n5", now: 0, toCopy: joining?.next });
 });
 
-test("when N is lowered, each remaining replica must copy all its partitions", () => {
+test("when N is lowered, the rebalance preview has each member copy every partition that it keeps", () => {
   const [, group] = ownershipOf(planOf({ sizes: new Map([[carts, { n: 2 }]]) }));
   expect([group?.n, group?.nextN, group?.buckets]).toEqual([3, 2, ["carts"]]);
   for (const { next, toCopy } of group?.members ?? []) expect(toCopy).toBe(next);
 });
 
-test("requestedBy reconstructs the plan, listing dead and leaving members separately", () => {
+test("requestedBy recovers the requested membership changes from a rebalance in progress", () => {
   expect(requestedBy(FOUR_MEMBERS)).toBeUndefined();
   const adjust = [{ id: n1, zone: null }];
   const [joining] = parsePeers("n5@a=h:5");

@@ -90,7 +90,7 @@ describe("no quorum is larger than it must be", () => {
     expect(larger).toEqual([]);
   });
 
-  test("a write-back with one replica fewer would fall below W or miss a read with R + R' > N", () => {
+  test("a read's write-back to one replica fewer would be below W, or invisible to some later read", () => {
     const larger = ALL_SIZES.filter(({ n, r }) => 2 * r > n).filter((it) => {
       const less = writeBackQuorumSize(it) - 1;
       const later = Array.from({ length: it.n }, (_, i) => i + 1).filter((r) => it.r + r > it.n);
@@ -99,7 +99,7 @@ describe("no quorum is larger than it must be", () => {
     expect(larger).toEqual([]);
   });
 
-  test("both a write-back and R matching responses intersect every later read with R + R' > N", () => {
+  test("the replicas that hold a read's result intersect every later read quorum R' with R + R' > N", () => {
     for (const it of ALL_SIZES) {
       for (let later = it.n - it.r + 1; later <= it.n; later++) {
         expect(alwaysIntersect(it.n, writeBackQuorumSize(it), later)).toBe(true);

@@ -37,6 +37,9 @@ const newestIs = (newest: number): ReplicaResponse<TimestampQueryResponse> => ({
   kind: "ok",
   value: { newest: newest as HlcTimestamp, known: undefined },
 });
+// A random round: 1 to 7 `replicas`, a quorum size (`needed`), and the responses (`answers`) of some
+// replicas. `naiveVerdict` recounts them: "met" with enough successes, "unreachable" if too few
+// replicas are left, otherwise "pending".
 const anyRound: fc.Arbitrary<QueryScript> = roundOf(responseOf(queryResult)).chain((round) =>
   fc.record({
     replicas: fc.constant(round.replicas),
@@ -68,8 +71,8 @@ function replay(
   }
 }
 
-describe("QueryQuorum", () => {
-  test("agrees with the reference verdict and newest timestamp after each response, whenever hurry() is called", () => {
+describe("the quorum of a write's timestamp query", () => {
+  test("matches a reference model's verdict and newest timestamp after each response", () => {
     forAll(
       [anyRound],
       (round) => {
@@ -81,6 +84,7 @@ describe("QueryQuorum", () => {
           expect(quorum.verdict()).toBe(naiveQueryVerdict(round, soFar));
           expect(quorum.newest).toBe(Math.max(0, ...timestamps));
           expect(quorum.acked).toBe(timestamps.length);
+          // Witnesses are the replicas that already know the write id.
           expect(quorum.witnesses).toEqual(
             results.flatMap(({ node, known: write }) =>
               write === undefined ? [] : [{ node, write }],
@@ -98,13 +102,14 @@ describe("QueryQuorum", () => {
       (round) => {
         const verdicts: Verdict[] = [];
         replay(round, (quorum) => verdicts.push(quorum.verdict()));
+        // Monotone: the verdict never changes after it leaves "pending".
         expect(isMonotone(verdicts)).toBe(true);
       },
       1_000,
     );
   });
 
-  test("without a minimum, needs the full quorum even after hurry()", () => {
+  test("does not shrink for slow replicas if no minimum size is set", () => {
     forAll([anyRound], ({ replicas, needed, answers }) => {
       const quorum = new QueryQuorum({ replicas, needed });
       quorum.hurry();
@@ -113,7 +118,7 @@ describe("QueryQuorum", () => {
     });
   });
 
-  test("with a quorum of 3 and a minimum of 1, one response suffices only after hurry()", () => {
+  test("shrinks from 3 to its minimum of 1 only after hurry() reports slow replicas", () => {
     const replicas = nodeIds(3);
     const quorum = new QueryQuorum({ replicas, needed: 3, least: 1 });
     for (const node of replicas.slice(0, 1)) quorum.add(node, newestIs(7));

@@ -51,6 +51,9 @@ interface Reply {
   readonly full: boolean;
   readonly clock: HlcTimestamp;
 }
+// A random round: 1 to 7 `replicas`, a quorum size (`needed`), and the responses (`answers`) of some
+// replicas. `naiveVerdict` recounts them: "met" with enough successes, "unreachable" if too few
+// replicas are left, otherwise "pending".
 const anyRound = roundOf(responseOf<Reply>(reply));
 
 function toResponse({ record, full, clock }: Reply): ReadResponse | DigestResponse {
@@ -85,7 +88,7 @@ function naiveMerge(records: readonly StoredRecord[]): StoredRecord {
 }
 
 describe("ReadQuorum", () => {
-  test("agrees with the reference verdict after each response, and never changes a final verdict", () => {
+  test("matches a reference model after each response, and stays met or unreachable once it is", () => {
     forAll(
       [anyRound],
       (round) => {
@@ -97,13 +100,14 @@ describe("ReadQuorum", () => {
           expect(quorum.acked).toBe(soFar.filter(([, response]) => response.kind === "ok").length);
           return quorum.verdict();
         });
+        // Monotone: the verdict never changes after it leaves "pending".
         expect(isMonotone(verdicts)).toBe(true);
       },
       1_000,
     );
   });
 
-  test("fetches records known only by digest, then returns if replicas agree or writes back their merge", () => {
+  test("chooses to fetch on an unknown digest, to respond if replicas agree, and otherwise to repair", () => {
     const seen = { respond: 0, fetch: 0, "write-back": 0 };
     forAll(
       [anyRound],
@@ -136,7 +140,7 @@ describe("ReadQuorum", () => {
     expect(Math.min(seen.respond, seen.fetch, seen["write-back"])).toBeGreaterThan(100);
   });
 
-  test("a later round reuses earlier responses, except digests that match no full record", () => {
+  test("a read's second round reuses the first round's responses, except digests of unknown records", () => {
     forAll([anyRound], (round) => {
       const earlier = new ReadQuorum(KEY, round);
       for (const response of round.answers) addResponse(earlier, response);
@@ -152,7 +156,7 @@ describe("ReadQuorum", () => {
     });
   });
 
-  test("a later round keeps the highest replica clock of the earlier round, for expiry checks", () => {
+  test("a read's second round keeps the highest replica clock of the first, for expiry checks", () => {
     const [record] = fc.sample(collidingVersion, { numRuns: 1, seed: 1 });
     const stored = record && newLwwRecord(KEY, record);
     const round = { replicas: ["a", "b"] as NodeId[], needed: 2 };

@@ -57,7 +57,8 @@ function verdicts(responses: readonly ReplicaResponse<ReadResponse | DigestRespo
 
 const [a, b, c] = [acceptedAt(1), acceptedAt(2), acceptedAt(3)];
 
-describe("a read of a strong key (N=3)", () => {
+describe("a linearizable read (N=3)", () => {
+  // Columns: the case, the responses in order, the verdict after each, and the record returned.
   test.each([
     ["two replicas accepted the same ballot", [full(a), digest(a)], ["pending", "met"], a],
     [
@@ -79,8 +80,13 @@ describe("a read of a strong key (N=3)", () => {
       a,
     ],
     ["no replica has the key", [full(undefined), digest(undefined)], ["pending", "met"], undefined],
-    ["one is down", [DOWN, full(a), full(a)], ["pending", "pending", "met"], a],
-  ] as const)("reaches a majority when %s", (_name, responses, after, record) => {
+    [
+      "one replica is down and the other two agree",
+      [DOWN, full(a), full(a)],
+      ["pending", "pending", "met"],
+      a,
+    ],
+  ] as const)("returns without a Paxos round when %s", (_name, responses, after, record) => {
     const { quorum, after: found } = verdicts(responses);
     expect(found).toEqual(after);
     expect(quorum.decided).toEqual({ record, acked: 2 });

@@ -8,9 +8,12 @@ import { nodeIds } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
 
+// A random round: 1 to 7 `replicas`, a quorum size (`needed`), and the responses (`answers`) of some
+// replicas. `naiveVerdict` recounts them: "met" with enough successes, "unreachable" if too few
+// replicas are left, otherwise "pending".
 const anyRound = roundOf(responseOf(fc.constant("applied")));
 
-describe("Tally", () => {
+describe("a quorum's response tally", () => {
   test("agrees with a recount of all responses after each new one", () => {
     forAll(
       [anyRound],
@@ -41,6 +44,7 @@ describe("Tally", () => {
           tally.add(node, response.kind);
           return tally.verdict();
         });
+        // Monotone: the verdict never changes after it leaves "pending".
         expect(isMonotone([new Tally(round).verdict(), ...verdicts])).toBe(true);
       },
       1_000,

@@ -8,10 +8,13 @@ import { WriteQuorum } from "../../../../src/core/quorum/write-quorum.ts";
 import { forAll } from "../support/for-all.ts";
 import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../support/rounds.ts";
 
+// A random round: 1 to 7 `replicas`, a quorum size (`needed`), and the responses (`answers`) of some
+// replicas. `naiveVerdict` recounts them: "met" with enough successes, "unreachable" if too few
+// replicas are left, otherwise "pending".
 const anyRound = roundOf(responseOf(fc.constant("applied" as const)));
 
 describe("WriteQuorum", () => {
-  test("agrees with the reference verdict after each response, and never changes a final verdict", () => {
+  test("matches a reference model after each response, and stays met or unreachable once it is", () => {
     forAll(
       [anyRound],
       (round) => {
@@ -23,6 +26,7 @@ describe("WriteQuorum", () => {
           expect(quorum.acked).toBe(soFar.filter(([, response]) => response.kind === "ok").length);
           return quorum.verdict();
         });
+        // Monotone: the verdict never changes after it leaves "pending".
         expect(isMonotone(verdicts)).toBe(true);
       },
       2_000,
@@ -56,7 +60,7 @@ describe("WriteQuorum", () => {
     expect(notAppliedCount).toBeGreaterThan(50);
   });
 
-  test("when W is unreachable, waits while outstanding responses could still prove not-applied", () => {
+  test("if too many replicas reject a write, waits for the rest to learn whether any applied it", () => {
     forAll(
       [mostlyRefused],
       (round) => {

@@ -17,8 +17,8 @@ const state = fc.record({
   position: fc.nat(3),
 });
 
-describe("the remembered state of a member's data directory", () => {
-  test("starts as the first announced state, even during a resync", () => {
+describe("what a node remembers of a peer's data directory", () => {
+  test("is initially the first state that the peer announces, even during a resync", () => {
     forAll([state, fc.boolean()], (directory, resynchronising) => {
       expect(remember(undefined, { directory, resynchronising })).toBe(directory);
     });
@@ -51,6 +51,7 @@ describe("the remembered state of a member's data directory", () => {
 });
 
 describe("detecting a lost or rolled-back data directory", () => {
+  // This node's earlier runs, each with the commit position at which it ended.
   const runs = [
     { epoch: 20, position: 90 },
     { epoch: 30, position: 100 },
@@ -73,7 +74,8 @@ describe("detecting a lost or rolled-back data directory", () => {
       true,
     ],
     ["this directory's predecessor", { ...own, directoryId: "cccccccccccccccc" }, false],
-  ])("gives the expected verdict when a peer remembers %s", (_name, remembered, expected) => {
+  ])("decides whether data was lost when a peer remembers %s", (_name, remembered, expected) => {
+    // The last argument lists the data directories that this one is known to have replaced.
     expect(contradicts(remembered, own, ["cccccccccccccccc"])).toBe(expected);
   });
 

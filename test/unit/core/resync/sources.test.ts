@@ -53,7 +53,7 @@ function referenceAreEnough(
   });
 }
 
-describe("resync sources", () => {
+describe("a resync after disk loss", () => {
   test.each([
     [3, [{ n: 3, w: 2 }]],
     [3, [{ n: 3, w: 1 }]],
@@ -75,7 +75,7 @@ describe("resync sources", () => {
       ],
     ],
   ] as const)(
-    "with %i members, suffice exactly when they cover every acknowledged write: %o",
+    "is complete exactly when the copied replicas hold every acknowledged write (%i members, %o)",
     (members, sizes) => {
       const clusterConfig = clusterConfigOf(members, ...sizes);
       for (const partition of partitionsOf(clusterConfig, N1)) {
@@ -116,7 +116,7 @@ const MOVES = [
   { n: 2, w: 2, next: 3 },
 ] as const;
 
-describe.each(MOVES)("the sources of an inbound transfer (%o)", ({ n, w, ...to }) => {
+describe.each(MOVES)("copying a partition in a rebalance (%o)", ({ n, w, ...to }) => {
   const next = "next" in to ? to.next : n;
   const fiveMembers = clusterConfigOf(5, { n, w });
   const [name = DEFAULT_BUCKET] = fiveMembers.buckets.keys();
@@ -167,7 +167,7 @@ describe.each(MOVES)("the sources of an inbound transfer (%o)", ({ n, w, ...to }
   });
 });
 
-test("a member removed as dead is not a source, and no transfer waits for it", () => {
+test("a rebalance neither copies from nor waits for a member that was removed as dead", () => {
   const fiveMembers = clusterConfigOf(5, { n: 3, w: 2 });
   const voters = new Map(fiveMembers.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
   const dead = parseNodeId("n5");

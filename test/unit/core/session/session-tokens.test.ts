@@ -37,6 +37,7 @@ describe("a session token", () => {
     forAll([states], (state) => {
       const token = tokens.tokenOf(new Session(state));
       expect(token.length).toBeLessThanOrEqual(1_000);
+      // This node is rotating from "secret" to "new", and accepts both.
       expect(new SessionTokens(["new", "secret"]).parse(token).state).toEqual(state);
     });
   });

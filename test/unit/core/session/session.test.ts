@@ -71,7 +71,7 @@ class Replicas {
   }
 }
 
-describe("a session", () => {
+describe("a read-your-writes session", () => {
   test("never reads an older version than it has seen, for any R and W and even after evicting keys", () => {
     forAll([fc.nat()], (seed) => {
       const rng = new SeededRng(seed);
@@ -81,6 +81,7 @@ describe("a session", () => {
       for (let step = 1; step <= 200; step++) {
         const key = rng.below(RECORD_KEYS.length);
         const size = 1 + rng.below(N);
+        // 0: another client writes. 1: this session writes. 2: this session reads.
         const kind = rng.below(3);
         if (kind === 0) {
           replicas.write(key, step, size);
@@ -136,7 +137,7 @@ describe("a session", () => {
     expect(session.timestampOf(hashOf(0))).toBe(7);
   });
 
-  test("does not evict its least replicated key, so other keys need only a quorum", () => {
+  test("when full, keeps tracking the key on the fewest replicas, so reads of other keys need only a quorum", () => {
     let session = FRESH_SESSION.afterRead(hashOf(0), recordOf(0, 1), 2);
     for (let key = 1; key <= SEEN_MAX; key++) {
       session = session.afterRead(hashOf(key), recordOf(key, 1), 1);
@@ -145,7 +146,7 @@ describe("a session", () => {
     expect([session.reachOf(hashOf(0)), session.reachOf(unseen)]).toEqual([3, 2]);
   });
 
-  test("evicts its oldest keys when that does not increase the number of replicas that reads must query", () => {
+  test("when full, evicts its oldest keys if reads then need no additional replicas", () => {
     let session = FRESH_SESSION;
     for (let key = 0; key <= SEEN_MAX; key++) {
       session = session.afterRead(hashOf(key), recordOf(key, 1), 2);
@@ -164,6 +165,8 @@ describe("a session", () => {
   });
 
   test("in siblings mode, reads enough replicas to see every one of its writes", () => {
+    // `afterWriteBeside` records a write that may have siblings. 2 replicas may lack this one, so a
+    // read must query all 3.
     const one = FRESH_SESSION.afterWriteBeside(hashOf(1), 2);
     const both = one.afterWriteBeside(hashOf(1), 1);
     expect([both.knowsVersionOf(hashOf(1)), both.reachOf(hashOf(1)), both.reach]).toEqual([

@@ -37,7 +37,7 @@ describe("the condition of a write", () => {
     expect(isMet(condition, undefined)).toBe(absent);
   });
 
-  test("is treated as a repair request if none of its ETags could match any version", () => {
+  test("requests a repair of the key if it is an If-Match with only impossible ETags", () => {
     const impossible = [REPAIR, { ifMatch: [`W/${ETAG}`, '"other"'] }];
     expect(impossible.every((condition) => isRepair(condition))).toBe(true);
     const others = [undefined, { ifMatch: [] }, { ifMatch: ["*"] }, { ifMatch: ['"none"', ETAG] }];

@@ -38,15 +38,15 @@ function recentAfter(count: number): RecentWrites {
   );
 }
 
-describe("a retried write whose condition fails and whose write id is not in the record", () => {
-  test("is known not to have been applied if the record still lists every write since its If-Match version", () => {
+describe("if a retried write fails its condition, its first attempt", () => {
+  test("is known to have failed if the record lists all writes since the If-Match version, and not this one", () => {
     const condition = { ifMatch: [write(0).etag] };
     expect(isRuledOut(condition, recentAfter(2))).toBe(true);
     expect(isRuledOut(condition, recentAfter(RECENT_MAX))).toBe(true);
     expect(isRuledOut(condition, recentAfter(RECENT_MAX + 1))).toBe(false);
   });
 
-  test("has an unknown outcome if its condition names no version or an unknown one", () => {
+  test("has an unknown outcome if the condition names no version or an unknown one", () => {
     const recent = recentAfter(3);
     expect(isRuledOut(undefined, recent)).toBe(false);
     expect(isRuledOut({ ifNoneMatch: ["*"] }, recent)).toBe(false);

@@ -74,8 +74,8 @@ describe("a counter", () => {
   });
 });
 
-describe("the write-id window", () => {
-  test("returns every timestamp and result as they were added", () => {
+describe("a counter's deduplication window", () => {
+  test("returns the timestamp and result of each increment after encoding and decoding", () => {
     const gap = fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 2 ** 46 }));
     forAll([fc.array(fc.tuple(gap, integer, fc.boolean()), { maxLength: 50 })], (steps) => {
       const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
@@ -127,10 +127,11 @@ describe("the write-id window", () => {
   });
 
   test.each([
+    // The last column is the minimum number of extra retries. Larger numbers take more bytes each.
     [2 ** 20, 1, 700],
     [2 ** 41, -MAX, 80],
   ])(
-    "still accepts retries with KV-After when it is full, within its size limit (timestamp gap %i, first value %i)",
+    "has reserve capacity for retries with a KV-After header (timestamp gap %i, first value %i)",
     (gap, from, reserveMin) => {
       const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
       let id = 0;
@@ -157,7 +158,7 @@ describe("the write-id window", () => {
     },
   );
 
-  test("stays within its size limit, which fits the length field of a register", () => {
+  test("stays within its size limit, which fits a 16-bit length field", () => {
     const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
     for (let id = 1; id <= 3 * INCREMENT_WINDOW_MAX; id++) {
       const timestamp = (id * 2 ** 41) as HlcTimestamp;
@@ -168,7 +169,7 @@ describe("the write-id window", () => {
   });
 });
 
-describe("a strong record with a write-id window", () => {
+describe("a counter's record with a deduplication window", () => {
   const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
   const timestamp = 0x1234567890abc as HlcTimestamp;
   const actor = parseActorId("00112233445566778899aabb");
@@ -188,6 +189,7 @@ describe("a strong record with a write-id window", () => {
 
   test("has a pinned on-disk encoding", () => {
     const ballot = "0001234567890abc00112233445566778899aabb";
+    // Rows: the header, the window's two entries, the value's record, and the checksum.
     const stored = [
       ["0204", ballot, ballot, "0028", "0000000000000000"],
       ["05", "60c5590f72eef292", "0772", "bb95a4bcd6e848", "ac02"],
@@ -198,7 +200,7 @@ describe("a strong record with a write-id window", () => {
     expect(hex(register.bytes)).toBe(stored.flat().join(""));
   });
 
-  test("keeps the window through a promise and a merge", () => {
+  test("keeps the window after a Paxos promise and after a merge", () => {
     const later = ballotAfter(accepted);
     const empty = encodeStrong(key, { promised: later, accepted, held: undefined });
     expect(promise(key, register, later)?.window).toEqual(window);

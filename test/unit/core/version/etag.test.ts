@@ -5,7 +5,7 @@ import { parseWriteId } from "../../../../src/core/ids.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import { forAll } from "../support/for-all.ts";
 
-test("the ETag of a version is pinned, because clients store it and all nodes must agree", () => {
+test("the ETag of a version is stable across releases, because clients store it", () => {
   const version = {
     timestamp: timestampOfMs(1_796_000_000_123),
     writeId: parseWriteId("order-7:1"),

@@ -12,6 +12,8 @@ import { forAll } from "../support/for-all.ts";
 
 const KEY = recordKey(parseBucketName("default"), parseKey(utf8("k")));
 
+// `collidingVersion` generates versions that often tie on timestamp, write id or actor (the id of the
+// writing node).
 const record: fc.Arbitrary<LwwRecord> = fc
   .oneof({ weight: 9, arbitrary: collidingVersion }, { weight: 1, arbitrary: version })
   .map((source) => newLwwRecord(KEY, source));
@@ -43,6 +45,8 @@ function naiveSortKey({ version: source }: LwwRecord): string {
 
 /** The entries of both, newest first, each once. */
 function naiveRecent(a: LwwRecord, b: LwwRecord): string {
+  // A record lists its last 16 writes. Each is 40 hex digits, of which the first 16 are the timestamp,
+  // in 1/2,048 ms.
   const entries = [a, b].flatMap(({ recent }) => hex(recent).match(/.{40}/g) ?? []);
   const sorted = [...new Set(entries)].toSorted().toReversed();
   const timestampOf = (entry: string): number => Number.parseInt(entry.slice(0, 16), 16);
@@ -63,7 +67,7 @@ function merged(records: readonly LwwRecord[]): LwwRecord | undefined {
   return records.reduce<LwwRecord | undefined>((all, next) => merge(all, next), undefined);
 }
 
-describe("merge", () => {
+describe("merging last-write-wins records", () => {
   test("is commutative", () => {
     forAll(
       [record, record],
@@ -102,7 +106,7 @@ describe("merge", () => {
     forAll([record], (it) => expect(mergeRecords(KEY, undefined, it)).toBe(it));
   });
 
-  test("keeps the greater version by (timestamp, tombstone, actor, write id) and the recent writes of both", () => {
+  test("keeps the winning version, and the recent write ids of both records", () => {
     forAll(
       [mergedRecord, mergedRecord],
       (a, b) => {
@@ -205,17 +209,17 @@ describe("last-write-wins ordering", () => {
       recordWith({ actor: "f", writeId: "z", value: 9 }),
     ],
     [
-      "the greater actor breaks a tie between two values",
+      "the greater writer id wins between two values with the same timestamp",
       recordWith({ actor: "6", writeId: "0", value: 0 }),
       recordWith({ writeId: "z", value: 9 }),
     ],
     [
-      "the greater actor breaks a tie between two tombstones",
+      "the greater writer id wins between two tombstones with the same timestamp",
       recordWith({ isTombstone: true, actor: "6" }),
       recordWith({ isTombstone: true, writeId: "z" }),
     ],
     [
-      "the greater write id wins if timestamp and actor are equal",
+      "the greater write id wins if the timestamp and the writing node are the same",
       recordWith({ writeId: "n", value: 0 }),
       recordWith({ value: 9 }),
     ],

@@ -67,6 +67,7 @@ describe.each(["lww", "siblings", "strong"] as const)(
     });
 
     test("is not decoded as a full record", () => {
+      // "newer" means an unknown format, which is attributed to a newer release.
       expect(decodeRecord(KEY, stored).kind).toBe("newer");
     });
 
@@ -81,7 +82,7 @@ describe.each(["lww", "siblings", "strong"] as const)(
   },
 );
 
-test("decodeMetadataRecord also reads inline and unconfirmed records", () => {
+test("decodeMetadataRecord also reads a record with an inline value, and one marked as awaiting repair", () => {
   const record = lww("small");
   const metadataRecord = decodeMetadataRecord(KEY, record.bytes);
   expect(metadataRecord).toMatchObject({ hasValues: true, recordBytes: record.bytes.length });

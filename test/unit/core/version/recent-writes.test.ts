@@ -46,13 +46,16 @@ function referenceMerge(...lists: readonly RecentWrites[]): string {
   const all = lists.flatMap((recent) => hex(recent).match(/.{40}/g) ?? []);
   const sorted = [...new Set(all)].toSorted().toReversed().slice(0, 16);
   const timestamps = sorted.map((it) => Number.parseInt(it.slice(0, 16), 16));
-  return sorted
-    .filter((_, i) => (timestamps[i] ?? 0) >= (timestamps[0] ?? 0) - 600_000 * 2_048)
-    .join("");
+  return (
+    sorted
+      // Ten minutes, at 2,048 timestamps per millisecond.
+      .filter((_, i) => (timestamps[i] ?? 0) >= (timestamps[0] ?? 0) - 600_000 * 2_048)
+      .join("")
+  );
 }
 
-describe("a record's recent writes", () => {
-  test("merge to the newest 16 of their union, within ten minutes of the newest", () => {
+describe("a record's list of recent writes", () => {
+  test("keeps at most the newest 16 in a merge, and none over ten minutes older than the newest", () => {
     forAll(
       [list, list],
       (a, b) => expect(hex(mergeRecent(a, b))).toBe(referenceMerge(a, b)),
@@ -60,7 +63,7 @@ describe("a record's recent writes", () => {
     );
   });
 
-  test("either contain each merged write or report that it may have been evicted", () => {
+  test("reports a possible eviction for every write that it has dropped", () => {
     const entries = fc.array(entry, { minLength: 1, maxLength: 30, size: "max" });
     forAll([entries], (merged) => {
       const recent = merged.map(encoded).reduce(mergeRecent);
@@ -72,7 +75,7 @@ describe("a record's recent writes", () => {
     });
   });
 
-  test("merge commutatively, associatively and idempotently", () => {
+  test("merges commutatively, associatively and idempotently", () => {
     forAll(
       [list, list, list],
       (a, b, c) => {
@@ -85,7 +88,7 @@ describe("a record's recent writes", () => {
     );
   });
 
-  test("are returned unchanged when merged with an earlier state of the same record", () => {
+  test("is unchanged by a merge with an earlier state of itself", () => {
     forAll([fc.array(entry, { maxLength: 40 }), entry], (entries, newest) => {
       const before = entries.map(encoded).reduce(mergeRecent, Uint8Array.of());
       const after = mergeRecent(
@@ -98,7 +101,7 @@ describe("a record's recent writes", () => {
     });
   });
 
-  test("are returned unchanged when merged with a copy or an empty list", () => {
+  test("is unchanged by a merge with a copy or an empty list", () => {
     forAll([list], (a) => {
       expect(mergeRecent(a, Uint8Array.from(a))).toBe(a);
       expect(mergeRecent(a, Uint8Array.of())).toBe(a);
@@ -106,7 +109,7 @@ describe("a record's recent writes", () => {
     });
   });
 
-  test("return the newest entry for a write id", () => {
+  test("returns the newest entry for a write id", () => {
     forAll([fc.array(entry, { minLength: 1, maxLength: 6 }), entry], (entries, sought) => {
       const recent = entries.map(encoded).reduce(mergeRecent);
       const kept = entries.filter((it) => hex(recent).includes(hex(encoded(it))));
@@ -121,7 +124,7 @@ describe("a record's recent writes", () => {
     });
   });
 
-  test("fill at most 16 entries of 20 bytes", () => {
+  test("has at most 16 entries of 20 bytes", () => {
     const many = Array.from({ length: 40 }, (_, i) =>
       encoded({ timestamp: timestampOfMs(i), id: `id-${i}`, ttlSeconds: undefined }),
     );
@@ -144,7 +147,7 @@ describe("writeIdentity", () => {
     ["no content type", { content: { ...content, contentType: undefined } }],
     ["a content encoding", { content: { ...content, contentEncoding: "gzip" } }],
     [
-      "the type as encoding",
+      "moving the content type into the content encoding",
       { content: { ...content, contentType: undefined, contentEncoding: "text/plain" } },
     ],
     ["a time to live", { ttlSeconds: 60 }],

@@ -93,7 +93,7 @@ function versionOf(fields: {
 }
 
 describe("record metadata", () => {
-  test("agrees with the merged lww records on whether the key is live, at any time", () => {
+  test("shows whether a key is live just as the full records do, after a last-write-wins merge", () => {
     forAll(
       [fc.array(lwwRecords, { minLength: 1, maxLength: 4 })],
       (records) => {
@@ -103,7 +103,7 @@ describe("record metadata", () => {
     );
   });
 
-  test("agrees with the merged siblings records on whether the key is live, at any time", () => {
+  test("shows whether a key is live just as the full records do, after a merge of siblings", () => {
     forAll(
       [fc.array(step, { minLength: 1, maxLength: 8 })],
       (steps) => {
@@ -122,6 +122,7 @@ describe("record metadata", () => {
         const together = [merged(replicas), merged(replicas.toReversed())];
         const all = [...replicas, ...together.filter((it) => it !== undefined)];
         for (const records of pairsOf(all)) {
+          // `true` includes the record's list of recent writes.
           const [a, b] = records.map((record) => digestOf(metadataOf(KEY, record, true)));
           const [one, other] = records.map((record) => hex(record.bytes));
           expect(a === b).toBe(one === other);

@@ -36,6 +36,7 @@ function naiveRecordBytes(key: RecordKey, sample: Version, recent: RecentWrites)
     (content?.contentType === undefined ? 0 : 2) +
     (content?.contentEncoding === undefined ? 0 : 4) +
     (expiresAt === undefined ? 0 : 8);
+  // Format 2, mode 1 (last-write-wins), then the fields. Each recent write takes 20 bytes.
   const body = [
     2,
     1,
@@ -151,7 +152,7 @@ describe("a record", () => {
     expect(decodeRecord(KEY, Buffer.from(stored, "hex"))).toMatchObject({ kind: "record" });
   });
 
-  test("in format 1 is still readable, and is upgraded when recent writes are added", () => {
+  test("in the old format 1 is readable, and is rewritten in format 2 when write ids are added", () => {
     const stored =
       "010102" +
       "0001234567890abc" +
@@ -198,6 +199,8 @@ describe("a record", () => {
       expiresAt: 1,
     };
     const { byteLength } = encodeRecord(KEY, longest, new Uint8Array(16 * 20)).bytes;
+    // Fixed fields and checksum + write id + content type + encoding + expiry + the count of recent
+    // writes + 16 of them + value.
     expect(byteLength).toBe(27 + 65 + 256 + 256 + 8 + 1 + 16 * 20 + 1_048_576);
     expect(byteLength - 1_048_576).toBeLessThanOrEqual(RECORD_OVERHEAD_BYTES_MAX);
   });
@@ -330,6 +333,8 @@ describe("corruption detection", () => {
   });
 
   test("with a valid checksum, accepts exactly the records that the format allows", () => {
+    // Format, mode, flags, the timestamp's second byte (0x20 makes it 2^53 or more), and the rest of
+    // the timestamp and the actor id.
     const head = fc.tuple(
       fc.constantFrom(1, 1, 1, 2, 2, 2, 3),
       fc.constantFrom(1, 1, 1, 1, 1, 1, 5),

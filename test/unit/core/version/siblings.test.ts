@@ -176,6 +176,7 @@ class Simulation {
     this.records[at] = record;
     this.#past.set(name, seen.past);
     this.events[at] = { names: new Set([...(this.events[at]?.names ?? []), name, ...seen.past]) };
+    // `seenBy` is the causal context that the client gets back for its write.
     const returnedContext = seenBy(versionOf({ actor, timestamp, name }), {
       context: seen.context,
       before,
@@ -293,14 +294,14 @@ describe("siblings, compared with a model of full causal histories", () => {
 });
 
 describe("siblings", () => {
-  test("two blind writes by one actor remain siblings in either merge order", () => {
+  test("two writes through one replica without a causal context remain siblings in either merge order", () => {
     const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
     const both = write(first, { replica: 1, timestamp: 2, name: "second" });
     expect(namesOf(merge(both, first))).toEqual(["first", "second"]);
     expect(namesOf(merge(first, both))).toEqual(["first", "second"]);
   });
 
-  test("a write cannot reuse a dot that is in the record or its context", () => {
+  test("a write cannot reuse a version id (dot) from the record or from its causal context", () => {
     const record = write(undefined, { replica: 1, timestamp: 5, name: "a" });
     expect(() => write(record, { replica: 1, timestamp: 5, name: "b" })).toThrow("a new dot");
     const context = new Map([[actorOf(1), 9 as HlcTimestamp]]);
@@ -327,7 +328,7 @@ describe("siblings", () => {
     expect(maxSiblings).toBeLessThanOrEqual(2);
   });
 
-  test("the context returned for a blind write does not cover versions that others superseded", () => {
+  test("a write without a causal context gets back no context for versions that others superseded", () => {
     const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
     const second = write(first, {
       replica: 2,
@@ -346,7 +347,7 @@ describe("siblings", () => {
     ).toEqual(["first", "next"]);
   });
 
-  test("the returned context covers a write only if the writer had seen its actor's earlier versions", () => {
+  test("the context returned for a write includes it only if the client had seen that replica's earlier writes", () => {
     const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
     const version = versionOf({ actor: actorOf(1), timestamp: 2, name: "next" });
     const fields = { replica: 1, timestamp: 2, name: "next", context: first.context };
@@ -371,15 +372,17 @@ describe("siblings", () => {
     expect(survivors(undefined, { context: both.context, clock })).toEqual([]);
   });
 
-  test("two different values with the same dot converge in either merge order", () => {
+  test("two different values with the same version id (dot) converge in either merge order", () => {
     const a = write(undefined, { replica: 1, timestamp: 1, name: "a" });
     const b = write(undefined, { replica: 1, timestamp: 1, name: "b" });
     expect(equalBytes(merge(a, b).bytes, merge(b, a).bytes)).toBe(true);
   });
 
-  test("a record is malformed if a sibling's timestamp is not above its actor's discarded timestamp", () => {
+  test("a record is malformed if it holds a sibling that its version vector marks as discarded", () => {
     const record = write(undefined, { replica: 1, timestamp: 1, name: "a" });
     const body = Uint8Array.from(record.bytes.subarray(0, record.bytes.byteLength - 4));
+    // Header + recent writes + actor count + actor id + the timestamp up to which that actor's versions
+    // are discarded. Setting it to 1 covers the sibling.
     const discardedEnd = 3 + record.recent.byteLength + 2 + 12 + 8;
     body[discardedEnd - 1] = 1;
     expect(decodeRecord(KEY, withChecksum(body))).toEqual({ kind: "damaged", reason: "format" });

@@ -43,8 +43,8 @@ const register = fc.tuple(collidingBallot, collidingBallot).map(([a, b]) => {
   return encodeStrong(KEY, { promised, accepted, held });
 });
 
-describe("ballots", () => {
-  test("are ordered by (timestamp, actor), and ballotAfter returns a higher one", () => {
+describe("Paxos ballots", () => {
+  test("are ordered by timestamp and then proposer id, and ballotAfter returns a higher one", () => {
     forAll([dot, dot], (a, b) => {
       const order =
         a.timestamp - b.timestamp || (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0);
@@ -56,7 +56,7 @@ describe("ballots", () => {
   });
 });
 
-describe("a strong register", () => {
+describe("a key's Paxos acceptor state", () => {
   test("round-trips through its encoding, and a flipped bit is detected", () => {
     forAll(
       [ballot, ballot, fc.option(version, { nil: undefined }), fc.nat()],
@@ -82,9 +82,10 @@ describe("a strong register", () => {
     expect(digestOf(encodeStrong(KEY, state))).toBe(NO_RECORD);
   });
 
-  test("promises only higher ballots, and accepts a proposal once unless it is below the promise", () => {
+  test("rejects ballots below its promise, and never promises or accepts the same ballot twice", () => {
     forAll([collidingBallot, collidingBallot], (a, b) => {
       const promised = promise(KEY, undefined, a);
+      // `promise` and `accept` return the new state, or undefined for a rejection.
       expect(promise(KEY, promised, b) === undefined).toBe(b <= a);
       const proposal = encodeStrong(KEY, {
         promised: ballotAfter(b),

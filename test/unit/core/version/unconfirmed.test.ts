@@ -9,7 +9,7 @@ import { addressOf, writeOf } from "../../node/support.ts";
 
 const { key, record } = writeOf("k", "some value");
 
-test("decodeStored distinguishes an unconfirmed record from a normal one", () => {
+test("decodeStored distinguishes a record that awaits repair ('unconfirmed') from a normal one", () => {
   const unconfirmed = decodeStored(key, unconfirmedBytes(record));
   expect(unconfirmed.kind === "unconfirmed" && hex(unconfirmed.record.bytes)).toBe(
     hex(record.bytes),
@@ -18,11 +18,11 @@ test("decodeStored distinguishes an unconfirmed record from a normal one", () =>
   expect(confirmed.kind === "record" && hex(confirmed.bytes)).toBe(hex(record.bytes));
 });
 
-test("decodeRecord reports an unconfirmed record as damaged", () => {
+test("decodeRecord reports a record that awaits repair as damaged", () => {
   expect(decodeRecord(key, unconfirmedBytes(record)).kind).toBe("damaged");
 });
 
-test("an unconfirmed record is damaged if a bit is flipped, the key is wrong or it is truncated", () => {
+test("decodeStored detects a flipped bit, a wrong key or truncation in a record that awaits repair", () => {
   const bytes = unconfirmedBytes(record);
   for (let bit = 0; bit < bytes.byteLength * 8; bit++) {
     const flipped = Uint8Array.from(bytes);
