@@ -87,20 +87,29 @@ function selected({ labelSelectors, expressionSelectors = [] }: Selector): reado
   ).map(([name]) => name);
 }
 
-test.for(NAMES)("%s affects only the first member, so a quorum remains", (name) => {
-  expect(selected(experiment(name).spec.selector)).toEqual(["member-0"]);
-});
+test.for(NAMES)(
+  "the Chaos Mesh experiment %s affects only the first member, so a quorum remains",
+  (name) => {
+    expect(selected(experiment(name).spec.selector)).toEqual(["member-0"]);
+  },
+);
 
-test.for(["partition", "delay"])("%s applies to the links to all other nodes", (name) => {
-  const { target } = experiment(name).spec;
-  expect(target && selected(target.selector)).toEqual(["member-1", "member-2", "coordinator"]);
-});
+test.for(["partition", "delay"])(
+  "the Chaos Mesh experiment %s affects the links to all other nodes",
+  (name) => {
+    const { target } = experiment(name).spec;
+    expect(target && selected(target.selector)).toEqual(["member-1", "member-2", "coordinator"]);
+  },
+);
 
-test.for(["clock-skew", "container-kill", "io-error"])("%s names the node's container", (name) => {
-  expect(experiment(name).spec.containerNames).toEqual([CONTAINER?.name]);
-});
+test.for(["clock-skew", "container-kill", "io-error"])(
+  "the Chaos Mesh experiment %s targets the node's container",
+  (name) => {
+    expect(experiment(name).spec.containerNames).toEqual([CONTAINER?.name]);
+  },
+);
 
-test("io-error covers the data directory, from the mount point of its volume", () => {
+test("the io-error experiment targets the whole volume that holds the data directory", () => {
   const { volumePath = "", path } = experiment("io-error").spec;
   const claim = MEMBERS.volumeClaimTemplates?.[0]?.metadata.name;
   expect(CONTAINER?.volumeMounts).toContainEqual({ name: claim, mountPath: volumePath });
@@ -109,12 +118,12 @@ test("io-error covers the data directory, from the mount point of its volume", (
   expect(path).toBe(`${volumePath}/**/*`);
 });
 
-test("clock-skew exceeds the offset that a node tolerates", () => {
+test("the clock-skew experiment shifts the clock by more than a node tolerates", () => {
   const seconds = Number(experiment("clock-skew").spec.timeOffset?.replace(/s$/, ""));
   expect(seconds * 1_000).toBeGreaterThan(Number(OPTIONS.clockOffsetMaxMs.default));
 });
 
-test("the workflow runs every experiment except io-error unchanged, with a recovery pause after each", () => {
+test("the Chaos Mesh workflow runs every experiment but io-error, with a recovery pause after each", () => {
   const { entry, templates } = experiment<{ entry: string; templates: Template[] }>(
     "workflow",
   ).spec;

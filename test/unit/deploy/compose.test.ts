@@ -247,7 +247,7 @@ test.each([
   ["nginx", NGINX_CONF],
   ["haproxy", HAPROXY_CFG],
 ])(
-  "the checked-in file is what `kv proxy-config %s` prints for these nodes",
+  "the checked-in proxy configuration matches `kv proxy-config %s` for the Compose nodes",
   async (proxy, text) => {
     const endpoints = NODES.map(([host, service]) => `${host}:${configOf(service).listen.port}`);
     const { stdout } = await runKv(["proxy-config", proxy, "-e", endpoints.join()]);
@@ -265,7 +265,7 @@ describe("nginx.conf", () => {
     expect(serviceNamed("nginx").depends_on).toEqual(NODES.map(([name]) => name));
   });
 
-  test("the published port and the health check are those that nginx listens on", () => {
+  test("Compose publishes and health-checks the port that nginx listens on", () => {
     const port = onlyMatch(/^ +listen (\d+);/, NGINX_CONF);
     const nginx = serviceNamed("nginx");
     expect(nginx.ports).toEqual([`127.0.0.1:${port}:${port}`]);
@@ -282,7 +282,7 @@ describe("nginx.conf", () => {
 });
 
 describe("haproxy.cfg", () => {
-  test("forwards each event of a stream without delay, on every hop", () => {
+  test("sets http-no-delay in both defaults sections, so that streamed events are not held back", () => {
     const sections = HAPROXY_CFG.split(/^(?=\w)/m).filter((text) => text.startsWith("defaults"));
     expect(sections.map((text) => /^ {4}option http-no-delay/m.test(text))).toEqual([true, true]);
   });
@@ -305,7 +305,7 @@ describe("haproxy.cfg", () => {
   });
 
   // A write passes through HAProxy twice: an outer hop that picks a node, and an inner hop to that node.
-  test("HAProxy's timeouts exceed the nodes', and a write's outer hop times out before its inner hop", () => {
+  test("HAProxy's server and shutdown timeouts are long enough for a node's request to time out first", () => {
     const defaultMs = milliseconds(onlyMatch(/^ {4}setenv KV_READ_TIMEOUT (\w+)/, HAPROXY_CFG));
     expect(defaultMs).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
     const long = allMatches(/set-timeout server (\w+)/g, HAPROXY_CFG).map(milliseconds);
@@ -317,7 +317,7 @@ describe("haproxy.cfg", () => {
     expect(stopping).toBeGreaterThan(Math.max(...long));
   });
 
-  test("the idle timeout exceeds the nodes', and the request body timeout equals theirs", () => {
+  test("HAProxy's idle timeout is longer than a node's, and its request body timeout is the same", () => {
     const idle = allMatches(/^ {4}timeout (?:client|http-keep-alive) (\w+)$/gm, HAPROXY_CFG);
     const nodeIdleMs = OPTIONS.clientIdleTimeoutMs.default ?? Infinity;
     expect(Math.min(...idle.slice(0, 2).map(milliseconds))).toBeGreaterThan(nodeIdleMs);
@@ -325,7 +325,7 @@ describe("haproxy.cfg", () => {
     expect(body).toBe(OPTIONS.clientRequestTimeoutMs.default);
   });
 
-  test("a buffer holds the largest value and the largest headers", () => {
+  test("tune.bufsize fits the largest value plus 64 KiB of headers", () => {
     const buffer = Number(onlyMatch(/tune\.bufsize (\d+)/, HAPROXY_CFG));
     const value = Number(onlyMatch(/acl large req\.body_size gt (\d+)/, HAPROXY_CFG));
     expect(value).toBe(VALUE_BYTES_MAX);

@@ -28,7 +28,7 @@ function provisioned<T>(...path: readonly string[]): T {
   return parse(read("deploy", "grafana", "provisioning", ...path)) as T;
 }
 
-test("every panel queries the provisioned data source, and only series that exist", () => {
+test("every Grafana panel uses the provisioned data source and queries only existing metrics", () => {
   const { datasources } = provisioned<{ datasources: readonly { uid: string }[] }>(
     "datasources",
     "prometheus.yml",
@@ -41,7 +41,7 @@ test("every panel queries the provisioned data source, and only series that exis
   }
 });
 
-test("queries use exactly the dashboard's variables and $__rate_interval", () => {
+test("Grafana queries use every dashboard variable, and no others except $__rate_interval", () => {
   const own = new Set(DASHBOARD.templating.list.map(({ name }) => `$${name}`));
   const used = queries.flatMap(({ targets = [] }) =>
     targets.flatMap(({ expr }) => expr.match(/\$\w+/g) ?? []),
@@ -49,9 +49,10 @@ test("queries use exactly the dashboard's variables and $__rate_interval", () =>
   expect(new Set(used)).toEqual(new Set([...own, "$__rate_interval"]));
 });
 
-test("panels have unique ids and do not overlap", () => {
+test("Grafana panels have unique ids and do not overlap", () => {
   expect(new Set(panels.map(({ id }) => id)).size).toBe(panels.length);
   const cells = panels.flatMap(({ gridPos: { x, y, w, h } }) => {
+    // Grafana's grid has 24 columns.
     expect(x + w).toBeLessThanOrEqual(24);
     return Array.from({ length: w * h }, (_, i) => `${x + (i % w)},${y + Math.floor(i / w)}`);
   });

@@ -36,7 +36,7 @@ const MANIFESTS = ["quorate.yaml", "coordinators.yaml"]
   .map((document) => document.toJS() as Manifest);
 const WORKLOADS = MANIFESTS.filter(({ kind }) => ["StatefulSet", "Deployment"].includes(kind));
 
-test("the chart and the manifests have the package's version", () => {
+test("the Helm chart and the Kubernetes manifests have the version of package.json", () => {
   const { version } = JSON.parse(read("package.json")) as { readonly version: string };
   expect(parse(read("deploy/helm/quorate/Chart.yaml"))).toMatchObject({
     version,
@@ -46,11 +46,14 @@ test("the chart and the manifests have the package's version", () => {
   expect(images).toEqual([`quorate:${version}`, `quorate:${version}`]);
 });
 
-test.each(readdirSync(RULES))("the chart's copy of %s is current: npm run manifests", (file) => {
-  expect(parse(read("deploy/helm/quorate/rules", file))).toEqual(
-    parse(read("deploy/prometheus/rules", file)),
-  );
-});
+test.each(readdirSync(RULES))(
+  "the Helm chart's copy of %s matches the Prometheus rules (fix with `npm run manifests`)",
+  (file) => {
+    expect(parse(read("deploy/helm/quorate/rules", file))).toEqual(
+      parse(read("deploy/prometheus/rules", file)),
+    );
+  },
+);
 
 test.each(WORKLOADS)(
   "the termination grace period of the $kind exceeds the drain time",

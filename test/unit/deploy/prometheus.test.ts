@@ -29,8 +29,8 @@ describe.skipIf(!needs("promtool"))("promtool", () => {
   });
 });
 
-describe("rules", () => {
-  test("use only series that nodes export or rules record", () => {
+describe("Prometheus rules", () => {
+  test("use only metrics that come from a node or a recording rule", () => {
     for (const { expr } of [...RECORDING, ...ALERTS]) expect(unknownSeries(expr)).toEqual([]);
   });
 
@@ -82,7 +82,7 @@ describe("runbooks", () => {
     },
   );
 
-  test("KvBoundExceeded has advice for every limit that nodes count", () => {
+  test("the KvBoundExceeded runbook has advice for every limit that can trigger the alert", () => {
     const bounds = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })
       .filter((file) => file.endsWith(".ts"))
       .flatMap((file) => [
@@ -105,7 +105,7 @@ describe("runbooks", () => {
   });
 });
 
-test("the quorate job scrapes exactly the nodes of docker-compose.yml", () => {
+test("Prometheus scrapes exactly the nodes of docker-compose.yml", () => {
   const { scrape_configs: jobs } = parse(read("deploy", "prometheus", "prometheus.yml")) as {
     readonly scrape_configs: readonly {
       readonly job_name: string;

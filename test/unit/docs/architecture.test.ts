@@ -7,6 +7,7 @@ test("docs/contribute/architecture.md lists every metadata key that a node store
     .flatMap((file) => [
       ...readFileSync(`src/node/${file}`, "utf8").matchAll(/_KEY = metaKey\("([^"]+)"\)/g),
     ])
+    // Metadata keys are stored with the prefix "m".
     .map(([, name = ""]) => `m${name}`);
   expect(entries.length).toBeGreaterThan(5);
   const page = readFileSync("docs/contribute/architecture.md", "utf8");

@@ -65,22 +65,26 @@ describe("docs/errors.md", () => {
   });
 });
 
-test("docs/kv.md lists --data of `kv dev`, although a node option has the same name", () => {
+// A node option has the same name, which must not hide this flag.
+test("docs/kv.md lists the --data flag under `kv dev`", () => {
   const [, dev = ""] = kvPage.split("\n## kv dev\n");
   expect(dev.split("\n## ")[0]).toContain("| `--data <DIR>` |");
 });
 
 describe("docs/options.md", () => {
   const names = OPTION_NAMES.filter((name) => OPTIONS[name].internal !== true);
-  test.each(names)("lists %s by flag, variable and file key with its doc", (name) => {
-    const start = `| \`${flagOf(name)}\` | \`${variableOf(name)}\` | \`${name}\` |`;
-    const row = optionsPage.split("\n").find((line) => line.startsWith(start));
-    const doc = OPTION_DOCS[name];
-    const isBelow = row?.includes("below the table") === true;
-    expect(isBelow ? optionsPage : row).toContain(
-      isBelow ? `\n- \`${flagOf(name)}\`: ${doc}\n` : doc.replaceAll("|", "\\|"),
-    );
-  });
+  test.each(names)(
+    "lists %s with its flag, environment variable, configuration key and description",
+    (name) => {
+      const start = `| \`${flagOf(name)}\` | \`${variableOf(name)}\` | \`${name}\` |`;
+      const row = optionsPage.split("\n").find((line) => line.startsWith(start));
+      const doc = OPTION_DOCS[name];
+      const isBelow = row?.includes("below the table") === true;
+      expect(isBelow ? optionsPage : row).toContain(
+        isBelow ? `\n- \`${flagOf(name)}\`: ${doc}\n` : doc.replaceAll("|", "\\|"),
+      );
+    },
+  );
 });
 
 test.each(Object.values(METRICS))("the metrics page lists $name with its help text", (metric) => {

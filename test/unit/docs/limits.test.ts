@@ -42,7 +42,7 @@ test.each(examples)("the example %s has under 80 lines, and a README of at most 
   expect(linesOf(join(folder, "README.md")).length).toBeLessThanOrEqual(10);
 });
 
-test(`no table cell shows more than ${CELL_CHARACTERS_MAX} characters`, () => {
+test(`no table cell in the docs shows more than ${CELL_CHARACTERS_MAX} characters`, () => {
   const long = pages.flatMap((page) =>
     linesOf(page)
       .filter((line) => line.startsWith("|"))

@@ -27,7 +27,7 @@ function anchors(page: string): readonly string[] {
   );
 }
 
-test("links lead to pages and headings that exist", () => {
+test("links in the docs lead to existing pages and headings", () => {
   const broken = pages.flatMap((page) =>
     [...prose(page).matchAll(/\]\((?!https?:)([^)#]*)#?([^)]*)\)/g)]
       .filter(([, file = "", anchor = ""]) => {
@@ -39,7 +39,7 @@ test("links lead to pages and headings that exist", () => {
   expect(broken).toEqual([]);
 });
 
-test("files and folders that a page names exist", () => {
+test("the docs mention only existing files and folders", () => {
   const tops = new Set([...FOLDERS, ...readdirSync("src")]);
   const isPath = (name: string) =>
     /\.(?:ts|mjs)$/.test(name) || (name.includes("/") && tops.has(name.split("/", 1)[0] ?? ""));

@@ -116,11 +116,11 @@ const ERROR_CODES: readonly string[] = [
   "write-unknown",
 ];
 
-test("every page that a released version names exists", () => {
+test("docs pages that earlier releases link to still exist", () => {
   expect(PAGES.filter((page) => !existsSync(page))).toEqual([]);
 });
 
-test("every released error code has a heading on the errors page", () => {
+test("every error code of an earlier release still has a heading in docs/errors.md", () => {
   const page = readFileSync("docs/errors.md", "utf8");
   expect(ERROR_CODES.filter((code) => !new RegExp(`^#+ ${code}$`, "m").test(page))).toEqual([]);
 });

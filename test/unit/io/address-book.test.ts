@@ -11,12 +11,13 @@ const configured = [OLD, NEW].flatMap((address) => address ?? []);
 function dialled(addressBook: AddressBook, count: number): readonly string[] {
   return Array.from({ length: count }, () => {
     const { next } = addressBook;
+    // `isUnreachable` is true only if the connection was refused or the host name did not resolve.
     addressBook.missed(next, { isUnreachable: false });
     return addressText(next);
   });
 }
 
-test("tries all addresses in turn, starting with the most recently learned", () => {
+test("a peer's addresses are dialled in turn, starting with the most recently learned", () => {
   const addressBook = new AddressBook(configured);
   expect(dialled(addressBook, 3)).toEqual(["10.0.0.1:7180", "10.0.0.2:7180", "10.0.0.1:7180"]);
   addressBook.advertise(NEWER);
@@ -34,7 +35,7 @@ test("an address learned during a dial is tried next if that dial fails", () => 
   expect(addressBook.next).toEqual(NEWER);
 });
 
-test("prefers the last working address if the peer advertises nothing new", () => {
+test("a peer's last working address is dialled first if the peer advertises no new one", () => {
   const addressBook = new AddressBook(configured);
   // The peer is reachable at a different address than it advertises.
   addressBook.advertise(NEWER);

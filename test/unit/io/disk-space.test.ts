@@ -4,12 +4,12 @@ import { spaceOf } from "../../../src/node/io/level/level-storage.ts";
 /** A host folder mounted in a container: 4 KiB blocks, and a preferred I/O size of 1 MiB. */
 const SHARED = { type: 0, bsize: 1_048_576, blocks: 1_000, bfree: 600, bavail: 500, files: 0 };
 
-test("computes space from the block size (frsize), not the preferred I/O size (bsize)", () => {
+test("disk space is computed from the block size (frsize), not the preferred I/O size (bsize)", () => {
   const space = spaceOf({ ...SHARED, frsize: 4_096, ffree: 0 });
   expect(space).toMatchObject({ freeBytes: 500 * 4_096, totalBytes: 1_000 * 4_096 });
 });
 
-test("treats a file system that allocates inodes dynamically as having unlimited inodes", () => {
+test("a file system that reports 0 total inodes counts as having unlimited inodes", () => {
   expect(spaceOf({ ...SHARED, ffree: 0 })).toMatchObject({
     freeFiles: Infinity,
     totalFiles: Infinity,

@@ -25,6 +25,7 @@ describe.each(["utf-8", "utf-16le", "utf-16be"])("%s with a byte order mark", (e
   });
 
   test("is decoded in a node's configuration file", async () => {
+    // The node rejects this option. Its name in the error shows that the file was decoded correctly.
     const { stderr } = await kv(["serve", "--config", saved('{"größe": []}')]);
     expect(stderr).toContain("'größe' in ");
   });

@@ -17,7 +17,7 @@ async function controlOf(fields: object) {
   return { control, commandLog };
 }
 
-test("passes node names to a command as environment variables, never as shell code", async () => {
+test("a fault command gets node names as environment variables, never as shell code", async () => {
   const partition = 'echo "$NODE / $OTHERS" >"$NEMESIS_DIR/log"';
   const { control, commandLog } = await controlOf({
     nodes: ["$(id)", "b", "c"],
@@ -28,7 +28,7 @@ test("passes node names to a command as environment variables, never as shell co
   expect(commandLog()).toEqual(["$(id) / b c"]);
 });
 
-test("reports the stderr of a failed fault command, and undoes the fault exactly once", async () => {
+test("if a fault command fails, its stderr is reported and the fault is undone exactly once", async () => {
   const { control, commandLog } = await controlOf({
     kill: "echo denied >&2; exit 3",
     start: logCommand("start"),
@@ -41,12 +41,12 @@ test("reports the stderr of a failed fault command, and undoes the fault exactly
   expect(commandLog()).toEqual(["start b"]);
 });
 
-test("a command that hangs is killed at the time limit", async () => {
+test("a fault command that hangs is killed after timeoutSeconds", async () => {
   const { control } = await controlOf({ timeoutSeconds: 0.2, pause: "sleep 600", resume: ":" });
   await expect(control.inject("pause", "a")).rejects.toThrow("did not finish within 0.2 s");
 });
 
-test("close waits for a running fault command, undoes it, and rejects further faults", async () => {
+test("closing the fault injector waits for a running command, undoes its fault, and rejects new faults", async () => {
   const { control, commandLog } = await controlOf({
     kill: `sleep 0.2; ${logCommand("kill")}`,
     start: logCommand("start"),
@@ -58,7 +58,7 @@ test("close waits for a running fault command, undoes it, and rejects further fa
   expect(commandLog()).toEqual(["kill a", "start a"]);
 });
 
-test("tries a failing undo command three times without delaying the other undo commands", async () => {
+test("a command that fails to undo a fault is tried three times, without delaying other undo commands", async () => {
   const resume = `${logCommand("resume")}; false`;
   const { control, commandLog } = await controlOf({
     kill: ":",
@@ -72,7 +72,7 @@ test("tries a failing undo command three times without delaying the other undo c
   expect(commandLog()).toEqual(["resume b", "start a", "resume b", "resume b"]);
 });
 
-test("reports all problems of an invalid nemesis file in one error", async () => {
+test("all problems of an invalid nemesis file are reported in one error", async () => {
   await expect(controlOf({ nodes: ["a b"], kil: "x", partition: "x", resume: 1 })).rejects.toThrow(
     /unknown field "kil".*"nodes" must.*"resume" must.*"partition" needs "heal".*without "pause"/,
   );

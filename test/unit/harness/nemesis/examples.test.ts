@@ -76,7 +76,7 @@ const EXPECTED = {
 };
 
 test.for(Object.entries(EXPECTED))(
-  "the %s example injects and undoes each fault",
+  "the example nemesis file for %s injects and undoes each fault",
   async ([name, expected]) => {
     const { control, commandLog } = await loadExample(name);
     const [node = ""] = control.nodes;
@@ -95,15 +95,18 @@ test.for([
   ["kill", "kill"],
   ["kill", "stop"],
   ["pause", "kill"],
-] as const)("the ssh example's %s fault fails if systemctl %s fails", async ([fault, verb]) => {
-  const systemctl = `${LOG}; if [ "$1" = ${verb} ]; then echo "Access denied" >&2; exit 1; fi`;
-  const { control, commandLog } = await loadExample("ssh", { systemctl });
-  await expect(control.inject(fault, "kv1.example.com")).rejects.toThrow("Access denied");
-  // If the kill fails, a graceful stop must not run and be mistaken for a crash.
-  expect(commandLog().includes("systemctl stop quorate")).toBe(verb === "stop");
-});
+] as const)(
+  "with the example nemesis file for ssh, injecting a %s fails if `systemctl %s` fails",
+  async ([fault, verb]) => {
+    const systemctl = `${LOG}; if [ "$1" = ${verb} ]; then echo "Access denied" >&2; exit 1; fi`;
+    const { control, commandLog } = await loadExample("ssh", { systemctl });
+    await expect(control.inject(fault, "kv1.example.com")).rejects.toThrow("Access denied");
+    // If the kill fails, a graceful stop must not run and be mistaken for a crash.
+    expect(commandLog().includes("systemctl stop quorate")).toBe(verb === "stop");
+  },
+);
 
-test("every node of the Compose example is a service in docker-compose.yml", async () => {
+test("every node in the example nemesis file for Compose is a service in docker-compose.yml", async () => {
   const compose = readFileSync(join(PROJECT, "docker-compose.yml"), "utf8");
   const { control } = await loadExample("docker-compose");
   for (const node of control.nodes) expect(compose).toContain(`\n  ${node}:\n    <<: *node\n`);

@@ -13,6 +13,7 @@ import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { get, put } from "../../checker/support/operations.ts";
 
 const SECOND_NS = 1e9;
+// A run without an `ending` was killed. The last 4 s of its history may be incomplete.
 const KILLED_RUN = { name: "run", command: "kv test run", asIfStrict: false };
 const COMPLETED_RUN = { ...KILLED_RUN, ending: { errors: {} } };
 
@@ -26,7 +27,7 @@ function folderWith(
   return folder;
 }
 
-test("a final read of an unrecorded write is undecided in a killed run, and a violation in a completed run", () => {
+test("reading a value with no recorded write is a violation, but inconclusive at the end of a killed test run", () => {
   const folder = folderWith(
     [put("a", 1, 2), get("unrecorded", 9 * SECOND_NS, 10 * SECOND_NS)],
     '{"process": 3, "k',
@@ -35,7 +36,7 @@ test("a final read of an unrecorded write is undecided in a killed run, and a vi
   expect(verdictOf(checkRun(folder, COMPLETED_RUN))).toBe("false");
 });
 
-test("reading a write that ended in the last seconds of a killed run is not a violation", () => {
+test("if a test run is killed just after a write ends, an earlier read of that write is not a violation", () => {
   const folder = folderWith([
     get("a", 4 * SECOND_NS, 5 * SECOND_NS, { client: 1 }),
     put("a", 3 * SECOND_NS, 10 * SECOND_NS),
@@ -43,7 +44,7 @@ test("reading a write that ended in the last seconds of a killed run is not a vi
   expect(verdictOf(checkRun(folder, KILLED_RUN))).toBe("unknown");
 });
 
-test("a violation before the last seconds of a killed run still fails the run", () => {
+test("a killed test run still fails for a violation that happened well before the kill", () => {
   const folder = folderWith([
     put("a", 1, 2),
     get(undefined, 3, 4),
@@ -52,15 +53,16 @@ test("a violation before the last seconds of a killed run still fails the run", 
   expect(verdictOf(checkRun(folder, KILLED_RUN))).toBe("false");
 });
 
-test("reports missing evidence if no write was acknowledged and the nemesis injected no fault", () => {
+test("a test run's report says so if no write was acknowledged and no fault was injected", () => {
   const report = checkRun(folderWith([get(undefined, 1, 2)]), {
     ...COMPLETED_RUN,
+    // A heal command shows that the run was meant to inject faults.
     heal: "kv test heal",
   });
   expect(report.neverSeen).toEqual(["a write was acknowledged", "a fault was injected"]);
 });
 
-test("a run that died before its first operation is undecided", () => {
+test("a test run that died before its first operation is inconclusive", () => {
   expect(verdictOf(checkRun(temporaryFolder(), KILLED_RUN))).toBe("unknown");
 });
 

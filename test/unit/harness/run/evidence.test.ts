@@ -30,10 +30,11 @@ const KILL = {
 const rejected = (error: string, node = "n1"): Operation =>
   put("b", 3 * SECOND_NS, 3 * SECOND_NS + 1, { node, error, outcome: "not-applied" });
 
-test("coverage requires 10 successes per operation, and a success per operation and endpoint after the heal", () => {
+test("a fault test needs 10 successes per operation type, and after healing one per type and endpoint", () => {
   const coverage = new Coverage(["put"], ["n1", "n2"]);
   for (let i = 0; i < 9; i++) coverage.add(put("a", i, 200, VIA_N1));
   coverage.add(get("a", 101, 102, VIA_N1));
+  // The faults were healed at time 100. "later" is how the messages refer to the time after that.
   expect(coverage.missing(100, "later")).toEqual([
     "10 successes of put (only 9)",
     "a successful put later",
@@ -78,13 +79,16 @@ test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
     { active: { from: 2 * SECOND_NS, to: 2.1 * SECOND_NS } },
   ],
   ["the faulty node is not an endpoint", "warning", WRITES_DURING_FAULT, { witness: undefined }],
-])("if %s, a fault's effect is classified as '%s'", (_, expected, operations, fault = {}) => {
-  const { neverSeen, warnings } = faultEffects({ operations, replicas: [] }, [
-    { ...KILL, ...fault },
-  ]);
-  const findings = [...neverSeen.map(() => "undecided"), ...warnings.map(() => "warning")];
-  expect(findings.join() || "noticed").toBe(expected);
-});
+])(
+  "if %s, the check that clients noticed a fault gives '%s'",
+  (_, expected, operations, fault = {}) => {
+    const { neverSeen, warnings } = faultEffects({ operations, replicas: [] }, [
+      { ...KILL, ...fault },
+    ]);
+    const findings = [...neverSeen.map(() => "undecided"), ...warnings.map(() => "warning")];
+    expect(findings.join() || "noticed").toBe(expected);
+  },
+);
 
 test("witnessOf returns an endpoint only if the fault is certain to affect its requests", () => {
   const nodes = ["n1", "n2", "n3"];
@@ -92,8 +96,11 @@ test("witnessOf returns an endpoint only if the fault is certain to affect its r
   const bucket = { mode: "lww", n: 3, r: 2, w: 2 } as const;
   const all = { nodes, connections, bucket, endpoints: ["a:1", "https://b:1", "a:2"] };
   expect(witnessOf("partition", "n1", all)).toBe("n1");
+  // "a" and "b" are hosts. Only n2 is on b, but two endpoints are on a.
   expect(witnessOf("kill", "b", all)).toBe("n2");
   expect(witnessOf("kill", "a", all)).toBeUndefined();
+  // Not certain: another kind of store, a single endpoint that may be a proxy, writes that need no
+  // peer, and a peer that the partition does not cover.
   expect(witnessOf("kill", "b", { ...all, bucket: undefined })).toBeUndefined();
   expect(witnessOf("kill", "n1", { ...all, connections: connections.slice(0, 1) })).toBeUndefined();
   expect(witnessOf("partition", "n1", { ...all, bucket: { ...bucket, w: 1 } })).toBeUndefined();
@@ -108,7 +115,7 @@ test.each<[Operation[], string[]]>([
     ["a successful get"],
   ],
 ])(
-  "derives missing evidence from the history of a 0.6.0 run, which did not record it (%#)",
+  "for a test run saved by 0.6.0, coverage gaps are computed from its history (case %#)",
   (later, neverSeen) => {
     const folder = temporaryFolder();
     const lines = [put("a", 0, 1), ...later].map((it) => `${operationLine(it)}\n`);

@@ -68,6 +68,7 @@ async function run(name: string, bug?: Bug): Promise<readonly Finding[]> {
   await load.stop();
   memory.isReliable = true;
   expect(await readBack(workload, { store, recorder })).toEqual([]);
+  // All three outcomes occur: ok, not-applied and unknown.
   expect(new Set(recorder.operations.map(({ outcome }) => outcome)).size).toBe(3);
   const parsed = parseHistory(recorder.operations.map(operationLine));
   if (parsed.kind !== "history") throw new Error(JSON.stringify(parsed.lines));
@@ -110,7 +111,7 @@ test("a workload is refused if the driver lacks a method that it needs", () => {
   expect(() => requireSupport(workloadNamed("set"), { connections: [] })).toThrow("no connections");
 });
 
-test("a call that hangs has an unknown outcome, and its client continues as a new process", async () => {
+test("a driver call that hangs is recorded with an unknown outcome, and later calls get a new client id", async () => {
   vi.useFakeTimers();
   const modules = modulesOf({ ...EMPTY, put: () => new Promise(() => undefined) });
   const session = new Session({ timeoutMs: 2_000 }, modules);
@@ -143,7 +144,7 @@ test("a driver result of the wrong shape is recorded as an unknown outcome", asy
   expect(errors[2]).toMatch(/increment must return an integer, not .*7/);
 });
 
-test("an interrupted final read reports the unread elements, and does not record them as lost", async () => {
+test("if the set workload's final read is interrupted, the elements are reported as unread, not lost", async () => {
   const modules = modulesOf(EMPTY);
   modules.recorder.written.add("element-1");
   const unread = await readBack(workloadNamed("set"), { ...modules, signal: AbortSignal.abort() });

@@ -42,7 +42,7 @@ test("a hot-key measurement excludes requests made before it began", async () =>
   expect(await hotKeys.measure(async () => {})).toEqual({ keys: [], partitionKeys: [] });
 });
 
-test("a node rejects an invalid measurement duration with 400, and too many concurrent measurements with 429", async () => {
+test("/v1/debug/activity returns 400 for an invalid duration, and 429 if too many measurements are running", async () => {
   const diagnostics = new Diagnostics({});
   const api = await openApi({ diagnostics });
   const statusOf = async (seconds: string): Promise<number> =>
@@ -55,7 +55,7 @@ test("a node rejects an invalid measurement duration with 400, and too many conc
   await api.drain();
 });
 
-test("a flood of one message evicts only its own older lines", () => {
+test("in the buffer of recent log events, a flood of one message does not evict other messages", () => {
   const events = new RecentEvents();
   events.add(line("rare"));
   for (let i = 1; i <= 5_000; i += 1) events.add(line("slow", { i }));
@@ -63,7 +63,7 @@ test("a flood of one message evicts only its own older lines", () => {
   expect([events.all[0], events.all.at(-1)]).toEqual([{ msg: "rare" }, { i: 5_000, msg: "slow" }]);
 });
 
-test("the event buffer drops the oldest event when it is full, and truncates a huge one", () => {
+test("the buffer of recent log events drops the oldest when full, and truncates a huge event", () => {
   const events = new RecentEvents();
   for (let i = 0; i < EVENTS_MAX; i += 1) events.add(line(`message ${i}`));
   events.add(line("huge", { level: "error", detail: "x".repeat(100_000) }));

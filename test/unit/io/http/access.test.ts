@@ -59,6 +59,7 @@ beforeEach(async () => {
   file = join(await mkdtemp(join(tmpdir(), "quorate-access-")), "users.json");
   await writeFile(file, JSON.stringify({ users: { ada: ADA } }));
   telemetry = new RecordingTelemetry();
+  // Polls the users file every 10 ms.
   const clock: Clock = { ...systemClock, after: (_ms, poll) => systemClock.after(10, poll) };
   users = await KnownUsers.open(file, { clock, telemetry, secret: new ClusterSecret("s3cret") });
   users.watch();
@@ -105,14 +106,14 @@ describe.each([
     "GET /v1/changes/app?wait",
     "PUT /v1/kv/app/k?wait",
     "GET /v1/plan",
-  ])("while %s waits, it is denied and logged", async (line) => {
+  ])("while %s is in flight, the request is denied and logged", async (line) => {
     duringWait = () => setUsers(changed);
     expect((await send(line)).status).toBe(status);
     expect(audited("denied")).toMatchObject([{ user: "ada" }]);
   });
 
   test.each(["/v1/kv/app/k", "/v1/buckets/app"])(
-    "before the body of PUT %s arrives, it is denied",
+    "before the body of PUT %s arrives, the request is denied",
     async (path) => {
       const headers = { ...AUTHORIZED, expect: "100-continue" };
       const upload = request({ ...api.address, method: "PUT", path, headers, agent: false });
@@ -123,7 +124,7 @@ describe.each([
     },
   );
 
-  test("while a batch runs, its reads are denied and its writes keep their results", async () => {
+  test("while a batch runs, the batch's reads are denied but its writes report their results", async () => {
     duringWait = () => setUsers(changed);
     const body = JSON.stringify({ operations: ["get", "delete"].map((op) => ({ op, key: op })) });
     expect(await (await send("POST /v1/batch", { body })).json()).toMatchObject({
@@ -135,17 +136,20 @@ describe.each([
 test.each([
   ["PUT /v1/kv/app/k?wait", 403],
   ["GET /v1/changes/app?wait", 200],
-])("if the user becomes a reader while %s waits, the status is %i", async (line, status) => {
-  duringWait = () => setUsers({ ada: { ...ADA, role: "reader" } });
-  expect((await send(line)).status).toBe(status);
-});
+])(
+  "if a user is demoted to reader while %s is in flight, the status is %i",
+  async (line, status) => {
+    duringWait = () => setUsers({ ada: { ...ADA, role: "reader" } });
+    expect((await send(line)).status).toBe(status);
+  },
+);
 
 test.each([
   ["reader", [], SIZE_METRICS],
   ["reader", ["other"], ""],
   ["writer", [], ""],
 ])(
-  "a %s with access to the buckets %j sees the metrics %j, and cannot read bucket 'app'",
+  "a %s limited to the buckets %j gets %j from /metrics, and 403 for a key of another bucket",
   async (role, buckets, sizes) => {
     await setUsers({ ada: { ...ADA, role, buckets } });
     expect(await (await send("GET /metrics")).text()).toBe(sizes);
@@ -153,7 +157,7 @@ test.each([
   },
 );
 
-test("GET /v1/nodes returns only the caller's name and role", async () => {
+test("the user field of GET /v1/nodes has only the caller's name and role", async () => {
   expect(await (await send("GET /v1/nodes")).json()).toHaveProperty("user", {
     name: "ada",
     role: "operator",
@@ -187,9 +191,10 @@ describe("the audit log", () => {
     expect(JSON.stringify(telemetry.lines)).not.toContain(ADA.tokenSha256);
   });
 
-  test("accounts for every suppressed line by the time the node has drained", async () => {
+  test("reports the number of all rate-limited lines before the node shuts down", async () => {
     for (let count = 0; count < 30; count += 1) await send("DELETE /v1/kv/app/k");
     await api.drain();
+    // Each line stands for one request, plus those that it reports as suppressed.
     expect(audited("allowed").reduce((sum, line) => sum + 1 + Number(line["suppressed"]), 0)).toBe(
       30,
     );
@@ -208,7 +213,7 @@ describe("the audit log", () => {
   });
 });
 
-test("a write from another origin's page is audited as denied", async () => {
+test("a cross-origin write gets a 403 and is recorded in the audit log", async () => {
   const headers = { ...AUTHORIZED, origin: "http://other.example" };
   expect((await send("PUT /v1/kv/app/k", { headers })).status).toBe(403);
   expect(audited("denied")).toHaveLength(1);

@@ -100,7 +100,7 @@ describe("input that is not HTTP", () => {
     expect(responses).toMatch(/^KV-Request-Id: n1-\w+\r$/m);
   });
 
-  test("does not preempt the response to a write in flight", async () => {
+  test("after a write in flight does not prevent the write's response", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -115,7 +115,7 @@ describe("input that is not HTTP", () => {
     expect(responses).toContain("Connection: close");
   });
 
-  test("does not preempt the responses to a write in flight and a request pipelined after it", async () => {
+  test("after two pipelined requests does not prevent their responses", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -152,7 +152,7 @@ describe("a slow client", () => {
     ["with Content-Length", "Content-Length: 4\r\n", "ab", "cd"],
     ["in chunks", "Transfer-Encoding: chunked\r\n", "2\r\nab\r\n", "2\r\ncd\r\n0\r\n\r\n"],
   ])(
-    "a body %s that is completed after the 408 is not written",
+    "that finishes a body (sent %s) after the 408 writes nothing",
     async (_, length, firstPart, rest) => {
       const socket = dial(await open(SHORT_TIMEOUTS));
       socket.write(`${PUT}${length}\r\n${firstPart}`);
@@ -171,7 +171,7 @@ describe("a slow client", () => {
     ],
     ["nothing", "", `${PUT}Content-Length: 1\r\n\r\nv`],
   ])(
-    "a write completed after the 408 is not applied (sent before it: %s)",
+    "that sends %s before the 408 and the rest of a PUT afterwards writes nothing",
     async (_, firstPart, rest) => {
       const socket = dial(await open(SHORT_TIMEOUTS));
       socket.write(firstPart);
@@ -274,7 +274,7 @@ test("the connection stays open if a write is rejected after its body was read",
   expect(codes(responses)).toEqual(["overloaded", "overloaded"]);
 });
 
-test("the connection stays open if a write is rejected early but its body has already arrived", async () => {
+test("the connection stays open if a write is rejected before its fully received body is read", async () => {
   const rawRequest = (extra = ""): string =>
     `PUT /v1/kv/none/k HTTP/1.1\r\n${HOST}${extra}Content-Length: 1\r\n\r\nv`;
   const responses = await exchange(
@@ -303,7 +303,7 @@ describe("Expect: 100-continue", () => {
     expect(statuses(await text(socket))).toEqual(["100", "204"]);
   });
 
-  test("gets the error instead of a 100 if the headers already rule out the write", async () => {
+  test("gets an error instead of a 100 if the write can be rejected from its headers alone", async () => {
     const server = await open();
     const requests = [
       rawRequest("nothing"),
@@ -397,7 +397,7 @@ describe("large values that clients upload or download slowly", () => {
     });
   }
 
-  test("are rejected beyond clientBytesMax while small ones pass; a disconnect frees the budget", async () => {
+  test("get a 429, unlike small values, until the client that fills clientBytesMax disconnects", async () => {
     const { to: server, refused } = await openWithBudget();
     const slow = dial(server);
     slow.write(LARGE_PUT_HEAD + "x".repeat(BUDGET + 16 * 1024));
@@ -412,7 +412,7 @@ describe("large values that clients upload or download slowly", () => {
     await untilBudgetFree(server);
   });
 
-  test("hold their byte budget until the write completes, even if the client disconnects", async () => {
+  test("count against clientBytesMax until the write completes, even if the client disconnects", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -441,7 +441,7 @@ describe("large values that clients upload or download slowly", () => {
     slow.resetAndDestroy();
   });
 
-  test("release their byte budget after a 408", async () => {
+  test("stop counting against clientBytesMax after a 408", async () => {
     const { to: server } = await openWithBudget({
       clientHeadersTimeoutMs: 50,
       clientRequestTimeoutMs: 100,
@@ -453,7 +453,7 @@ describe("large values that clients upload or download slowly", () => {
     await untilBudgetFree(server);
   });
 
-  test("share the byte budget with small pipelined responses queued behind a slow request", async () => {
+  test("get a 429 while small responses, pipelined behind a slow request, fill clientBytesMax", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -469,7 +469,7 @@ describe("large values that clients upload or download slowly", () => {
     slow.resetAndDestroy();
   });
 
-  test("count against the byte budget while the responses are unread, including pipelined ones", async () => {
+  test("count against clientBytesMax while the client does not read its responses", async () => {
     const { to: server } = await openWithBudget();
     const slow = dial(server);
     slow.pause();
@@ -482,7 +482,7 @@ describe("large values that clients upload or download slowly", () => {
   });
 });
 
-test("a large upload waits for byte budget until its timeout, while small ones pass", async () => {
+test("when upload memory is used up, a large upload waits until its timeout but a small one proceeds", async () => {
   let release = (): void => {};
   const gate = new Promise<void>((resolve) => {
     release = resolve;
@@ -490,6 +490,7 @@ test("a large upload waits for byte budget until its timeout, while small ones p
   const bytes = 100_000;
   const written: (number | undefined)[] = [];
   const server = await openApi({
+    // With this limit, only one upload of this size is admitted at a time.
     options: { clientBytesMax: 8 * bytes },
     operations: {
       write: async ({ content, timeoutMs }) => {
@@ -518,6 +519,7 @@ test("a large upload waits for byte budget until its timeout, while small ones p
   second.write("x".repeat(bytes));
   await eventually(() => expect(statuses(received)).toEqual(["100", "204"]));
   expect(written).toHaveLength(3);
+  // The time spent waiting was deducted from the second large upload's timeout.
   expect(written[2]).toBeLessThan(20_000);
 });
 

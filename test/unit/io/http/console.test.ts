@@ -36,7 +36,7 @@ async function assetsOf(page: string): Promise<readonly string[]> {
   return named.map((path) => new URL(path, `http://node${page}`).pathname);
 }
 
-describe.each(PAGES)("the page at %s", (page) => {
+describe.each(PAGES)("the web console page at %s", (page) => {
   test("needs no authentication, and its CSP allows only the node's own scripts", async () => {
     const response = await fetchFullBody(`${page}?from=a-link`);
     expect([response.status, response.headers.get("content-type")]).toEqual([
@@ -82,17 +82,20 @@ test.each([
   ["GZIP;q=0.5, br;q=0", "gzip"],
   ["identity", null],
   ["br;q=0.000, gzip; q=0", null],
-])("Accept-Encoding %j gets Content-Encoding %j", async (accepted, coding) => {
-  const [script = ""] = (await assetsOf("/")).filter((file) => file.endsWith(".js"));
-  const plain = await fetchFullBody(script, { headers: { "accept-encoding": "identity" } });
-  const sent = await fetchFullBody(script, { headers: { "accept-encoding": accepted } });
-  expect(sent.headers.get("content-encoding")).toBe(coding);
-  const length = ({ headers }: Response): number => Number(headers.get("content-length"));
-  expect(length(sent) < length(plain) / 2).toBe(coding !== null);
-  expect(await sent.text()).toBe(await plain.text());
-});
+])(
+  "a console script requested with Accept-Encoding %j has Content-Encoding %j",
+  async (accepted, coding) => {
+    const [script = ""] = (await assetsOf("/")).filter((file) => file.endsWith(".js"));
+    const plain = await fetchFullBody(script, { headers: { "accept-encoding": "identity" } });
+    const sent = await fetchFullBody(script, { headers: { "accept-encoding": accepted } });
+    expect(sent.headers.get("content-encoding")).toBe(coding);
+    const length = ({ headers }: Response): number => Number(headers.get("content-length"));
+    expect(length(sent) < length(plain) / 2).toBe(coding !== null);
+    expect(await sent.text()).toBe(await plain.text());
+  },
+);
 
-test("redirects common aliases to the pages, and rejects other paths and methods", async () => {
+test("the web console redirects aliases such as /console, and rejects unknown paths and POST", async () => {
   for (const [typed, page] of [
     ["/console", "/"],
     ["/console/", "/"],

@@ -159,7 +159,7 @@ describe("docs/openapi.yaml", () => {
     }
   });
 
-  test("has the properties of a bucket", () => {
+  test("lists every bucket property", () => {
     const described = api.schema("BucketProperties")["properties"];
     expect(Object.keys(described as object)).toEqual(Object.keys(PROPERTIES));
   });
@@ -255,7 +255,7 @@ describe("a real node", () => {
         await expectResponse(operation, 200, { headers: { "if-none-match": '"other"' } });
       });
 
-      test("returns all siblings, a single one by version, and 304 for a matching ETag", async () => {
+      test("returns all siblings of a key, or the one that ?version selects", async () => {
         const key = `siblings of ${operation.id}`;
         await expectResponse(put(operation), 204, { bucket: "siblings", key });
         await expectResponse(put(operation), 204, { bucket: "siblings", key });
@@ -350,7 +350,7 @@ describe("a real node", () => {
         await expectResponse(operation, 400, { headers: { "content-range": "bytes 5-9/10" } });
       });
 
-      test("applies in a strong bucket if its condition holds, and otherwise returns 412 with the current ETag", async () => {
+      test("in a strong bucket, succeeds if its precondition holds and otherwise returns 412 with the current ETag", async () => {
         const overrides = { bucket: "strong", key: `written by ${operation.id}` };
         const absent = { ...overrides, headers: { "if-none-match": "*" } };
         const { etag = "" } = (await expectResponse(put(operation), 204, absent)).headers;
@@ -411,6 +411,7 @@ describe("a real node", () => {
     test("is rejected in a non-strong bucket, in a missing bucket and on a full disk", async () => {
       await expectResponse(operation, 409, { bucket: "default" });
       await expectResponse(operation, 404, { bucket: "none" });
+      // `failingNode` is an HTTP API whose operations all fail with this error.
       await using on = await failingNode(new KvError("no-space", "it fails"));
       await expectResponse(operation, 507, { on });
     });
@@ -545,7 +546,7 @@ describe("a real node", () => {
     await expectResponse(add, 413, { body: OVERSIZED_BODY });
   });
 
-  test("creates, shows and cancels a plan", async () => {
+  test("creates, shows and cancels a rebalance plan", async () => {
     await using on = await planningNode();
     const [make, cancel] = [operationById("makePlan"), operationById("cancelPlan")];
     const wanted = {
@@ -650,7 +651,7 @@ describe("a real node", () => {
   });
 
   test.each(operations.filter(({ path }) => /^\/(livez|readyz|metrics|v1\/cluster)$/.test(path)))(
-    "$id responds as documented on a healthy, an isolated and a full node",
+    "$id responds as documented when healthy, without peers, and with a full disk",
     async (operation) => {
       for (const on of [node, isolated, full]) {
         // A new node is not ready until it has reached its peers.
@@ -720,12 +721,13 @@ describe("a real node", () => {
   test.each(["getReadiness", "headReadiness"])(
     "%s is 503 on a node whose clock is wrong",
     async (id) => {
+      // The second argument is the clock problem that the node reports.
       await using testNode = await failingNode(new Error("never asked"), "n2 is 2000 ms behind");
       await expectResponse(operationById(id), 503, { on: testNode });
     },
   );
 
-  test("accepts a parameter or KV header exactly where it is documented", async () => {
+  test("accepts each query parameter and KV-* header only on the operations that document it", async () => {
     const all = operations.flatMap(({ parameters }) => parameters);
     const known = new Map(all.map((it) => [`${it.in} ${it.name}`, it]));
     const anywhere = api.root["x-headers-anywhere"] as readonly string[];

@@ -14,7 +14,7 @@ const parse = (bytes: string) => {
   return request === "begun" ? undefined : request;
 };
 
-test("parses complete, simple key requests", () => {
+test("the HTTP fast path parses a simple GET, PUT or DELETE of a key", () => {
   expect(parse(`${GET}${HOST}Kv-Session: s\r\n\r\n`)).toMatchObject({
     method: "GET",
     url: "/v1/kv/default/k",
@@ -27,7 +27,7 @@ test("parses complete, simple key requests", () => {
   expect(parse(`DELETE /v1/kv64/b/YQ?w=1 HTTP/1.1\r\n${HOST}\r\n`)?.url).toBe("/v1/kv64/b/YQ?w=1");
 });
 
-test("parses a small POST /v1/batch, but not similar methods and paths", () => {
+test("the HTTP fast path parses a small POST /v1/batch, but not similar methods and paths", () => {
   const rest = ` HTTP/1.1\r\n${HOST}Content-Length: 2\r\n\r\n{}`;
   expect(parse(`POST /v1/batch?timeout=9${rest}`)?.takeBody()).toHaveLength(2);
   for (const line of ["POST /v1/batches", "GET /v1/batch", "POST /v1/kv/b/k"]) {
@@ -35,14 +35,14 @@ test("parses a small POST /v1/batch, but not similar methods and paths", () => {
   }
 });
 
-test("parses a request from Java's HttpClient, and ignores its HTTP/2 upgrade offer", () => {
+test("the HTTP fast path parses a request from Java's HttpClient, ignoring its HTTP/2 upgrade offer", () => {
   const offer =
     "Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AAEAAEAA\r\nUpgrade: h2c\r\n";
   expect(parse(`${GET}${HOST}Content-Length: 0\r\n${offer}\r\n`)?.method).toBe("GET");
   expect(parse(`${PUT}${HOST}Content-Length: 1\r\n${offer}\r\nv`)?.method).toBe("PUT");
 });
 
-test("reuses the parsed headers only if they are identical to the previous request's", () => {
+test("the HTTP fast path reuses the previous request's parsed headers only if they are identical", () => {
   const reader = new RequestReader(new Socket());
   const headersOf = (more: string) => {
     const request = reader.read(latin1(`${GET}${HOST}${more}\r\n`));
@@ -79,6 +79,6 @@ test.each([
   ["a space in the target", `GET /v1/kv/default/a b HTTP/1.1\r\n${HOST}\r\n`],
   ["a long header section", `${GET}${HOST}X: ${"x".repeat(4_096)}\r\n\r\n`],
   ["a long body", `${PUT}${HOST}Content-Length: 16385\r\n\r\n${"x".repeat(16_385)}`],
-])("%s is left to node:http", (_, bytes) => {
+])("the HTTP fast path falls back to node:http for input with %s", (_, bytes) => {
   expect(parse(bytes)).toBeUndefined();
 });

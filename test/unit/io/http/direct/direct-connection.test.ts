@@ -44,7 +44,7 @@ async function open(options: Partial<HttpApiOptions> = {}) {
       await new Promise(setImmediate);
     }
   };
-  return { node, socket, begun: startedWrites, writeOf: waitForWrite };
+  return { node, socket, startedWrites, waitForWrite };
 }
 
 const nextStatusLine = async (socket: Socket): Promise<string> => {
@@ -53,7 +53,7 @@ const nextStatusLine = async (socket: Socket): Promise<string> => {
 };
 
 test("a pipelined write starts only after the previous one has completed", async () => {
-  const { socket, begun: startedWrites, writeOf: waitForWrite } = await open();
+  const { socket, startedWrites, waitForWrite } = await open();
   socket.write(put("a"));
   const completeFirst = await waitForWrite("a");
   socket.write(put("b"));
@@ -72,20 +72,23 @@ test("a pipelined write starts only after the previous one has completed", async
 test.each([
   ["another write", put("b"), "204"],
   ["non-HTTP input", "\x16\x03\x01\r\n\r\n", "400"],
-])("%s followed by a half-close is handled after the write in flight", async (_, rest, next) => {
-  const { socket, begun: startedWrites, writeOf: waitForWrite } = await open();
-  socket.write(put("a"));
-  const complete = await waitForWrite("a");
-  socket.end(rest, "latin1");
-  for (let turn = 0; turn < 20; turn += 1) await new Promise(setImmediate);
-  expect([...startedWrites.keys()]).toEqual(["a"]);
-  complete();
-  if (next === "204") (await waitForWrite("b"))();
-  expect((await text(socket)).match(/(?<=^HTTP\/1.1 )\d+/gm)).toEqual(["204", next]);
-});
+])(
+  "if a client sends %s and half-closes during a write, it gets both responses in order",
+  async (_, rest, next) => {
+    const { socket, startedWrites, waitForWrite } = await open();
+    socket.write(put("a"));
+    const complete = await waitForWrite("a");
+    socket.end(rest, "latin1");
+    for (let turn = 0; turn < 20; turn += 1) await new Promise(setImmediate);
+    expect([...startedWrites.keys()]).toEqual(["a"]);
+    complete();
+    if (next === "204") (await waitForWrite("b"))();
+    expect((await text(socket)).match(/(?<=^HTTP\/1.1 )\d+/gm)).toEqual(["204", next]);
+  },
+);
 
-test("accepts a body that arrives in a separate packet from its headers", async () => {
-  const { socket, writeOf: waitForWrite } = await open();
+test("the HTTP fast path accepts a body that arrives in a separate packet from its headers", async () => {
+  const { socket, waitForWrite } = await open();
   for (const key of ["a", "b"]) {
     const bytes = put(key);
     socket.write(bytes.slice(0, -1));
@@ -163,22 +166,22 @@ test("a client that reads late receives every response in order", async () => {
   expect(types.map(([, key]) => key)).toEqual(keys);
 });
 
-test("rejects a write with an invalid key even if its body never arrives", async () => {
+test("a write with an invalid key gets a 400 before its body arrives", async () => {
   const { socket } = await open();
   socket.write(put("%").slice(0, -1));
   expect(await nextStatusLine(socket)).toBe("HTTP/1.1 400 Bad Request");
   socket.destroy();
 });
 
-test("responds with 400 and writes nothing if the client half-closes before the body is complete", async () => {
-  const { socket, begun: startedWrites } = await open();
+test("a client that half-closes before its body is complete gets a 400, and nothing is written", async () => {
+  const { socket, startedWrites } = await open();
   socket.end(put("a").slice(0, -1));
   expect(await text(socket)).toMatch(/^HTTP\/1.1 400 /);
   expect([...startedWrites.keys()]).toEqual([]);
 });
 
 test("the idle timeout does not interrupt an operation in flight", async () => {
-  const { socket, writeOf: waitForWrite } = await open({ clientIdleTimeoutMs: 10 });
+  const { socket, waitForWrite } = await open({ clientIdleTimeoutMs: 10 });
   socket.write(put("a"));
   const complete = await waitForWrite("a");
   // The actual idle timeout is one second longer than the advertised one.
@@ -186,8 +189,8 @@ test("the idle timeout does not interrupt an operation in flight", async () => {
   expect(await text(socket)).toMatch(/^HTTP\/1.1 204 /);
 });
 
-test("drain completes the write in flight, then closes the connection", async () => {
-  const { node, socket, writeOf: waitForWrite } = await open();
+test("draining a node completes the write in flight, then closes the connection", async () => {
+  const { node, socket, waitForWrite } = await open();
   socket.write(put("a"));
   const complete = await waitForWrite("a");
   const drained = node.drain();
@@ -196,8 +199,8 @@ test("drain completes the write in flight, then closes the connection", async ()
   await drained;
 });
 
-test("abort closes the connection without waiting for the write in flight", async () => {
-  const { node, socket, writeOf: waitForWrite } = await open();
+test("aborting a drain closes the connection without waiting for the write in flight", async () => {
+  const { node, socket, waitForWrite } = await open();
   socket.write(put("a"));
   await waitForWrite("a");
   const drained = node.drain();
@@ -206,7 +209,7 @@ test("abort closes the connection without waiting for the write in flight", asyn
   await drained;
 });
 
-test("the node survives a reset from a silent client that has received a 408", async () => {
+test("a node survives a connection reset that follows a 408", async () => {
   const { socket } = await open({ clientHeadersTimeoutMs: 20 });
   expect(await nextStatusLine(socket)).toMatch(/^HTTP\/1.1 408 /);
   socket.resetAndDestroy();

@@ -231,7 +231,7 @@ const AFTER_UPGRADE: Sent[] = [
   `get /livez HTTP/1.1\r\n${HOST}\r\n`,
 ].map((bytes) => ({ bytes, splitAt: undefined }));
 
-test("the direct path responds to random requests with the same bytes as node:http", async () => {
+test("the HTTP fast path responds to random requests with the same bytes as node:http", async () => {
   await fc.assert(
     fc.asyncProperty(sequence, async (sent) => {
       const responses: string[] = [];

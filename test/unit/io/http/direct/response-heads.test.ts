@@ -18,7 +18,7 @@ test("a response's status line and headers do not depend on earlier responses", 
   });
 });
 
-test("rejects a header value containing CRLF, also on a second attempt", () => {
+test("a response header value that contains CRLF is rejected every time", () => {
   const heads = new ResponseHeads();
   const split = () => heads.text(200, ["Content-Type", "a\r\nSet-Cookie: b"]);
   expect(split).toThrow("'Content-Type' contains a character that is invalid in a header");
