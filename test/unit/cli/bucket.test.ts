@@ -84,6 +84,7 @@ describe("kv bucket restore", () => {
     const file = join(folder, "buckets.jsonl");
     await writeFile(file, '{"name":"carts","n":3}\n');
     await using node = await FakeNode.open(() => problem("bucket-property-invalid"));
+    // The fake node's error detail is "about CODE". Exit code 2 is a usage error.
     const result = await kv(["bucket", "restore", file], { env: { KV_ENDPOINTS: node.url } });
     expect(result.exitCode).toBe(2);
     expect(result.stderr).toContain("'carts': about bucket-property-invalid");

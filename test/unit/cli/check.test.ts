@@ -28,6 +28,7 @@ async function runCheck(input: History, ...flags: readonly string[]) {
   return { ...result, stdout: result.stdout.toString() };
 }
 
+// The get returns "a" after "b" overwrote it. The replica dump has "b" with timestamp 2.
 const STALE_READ = history(
   [put("a", 0, 1), put("b", 2, 3), get("a", 4, 5)],
   replicasHolding(["b", 2]),
@@ -67,6 +68,7 @@ describe("the exit code of kv check", () => {
       failed,
       writeLines("ok.jsonl", historyLines(history([put("a", 0, 1)], []))),
     );
+    // The columns count the operations that succeeded, failed, or have an unknown outcome.
     expect(one.stdout).toMatch(/^put +0 +1 +0 +1 busy$/m);
     for (const { exitCode, stdout } of [one, many]) {
       expect(stdout).toMatch(/undecided.*never seen: a successful operation/);
@@ -137,7 +139,7 @@ describe("the exit code of kv check", () => {
     ]);
   });
 
-  test("is 2 for a missing file; empty or undecodable input is reported by name", async () => {
+  test("is 2 for a missing file, and errors name the input that is empty or cannot be parsed", async () => {
     const missing = await kv(["check", join(folder, "nowhere")]);
     expect(missing).toMatchObject({ exitCode: 2 });
     expect(missing.stderr).toContain("there is no such file or directory");
@@ -152,7 +154,7 @@ describe("the exit code of kv check", () => {
   });
 });
 
-test("escapes newlines and terminal control characters in node names", async () => {
+test("kv check escapes newlines and terminal control characters in node names", async () => {
   const node = "n1\npassed\u001b[2J\u009b";
   const records = (digest: string) =>
     new Map([["k", { version: "a", timestamp: 1, tombstone: false, digest }]]);
@@ -167,7 +169,7 @@ test("escapes newlines and terminal control characters in node names", async () 
   );
 });
 
-describe("checker selection", () => {
+describe("kv check chooses its checkers: it", () => {
   const checkersRunOn = async (input: History): Promise<readonly string[]> => {
     const { stdout } = await runCheck(input, "-o", "jsonl");
     const lines = stdout.trimEnd().split("\n");
@@ -219,7 +221,7 @@ describe("checker selection", () => {
   });
 });
 
-describe("flags", () => {
+describe("kv check flags", () => {
   test("--replicas reads the dumps from a separate file while the history comes from stdin", async () => {
     const operations = [put("a", 0, 1, { timestamp: 1 })];
     const replicas = replicasHolding(["a", 1], ["a", 1], ["a", 1]);
@@ -233,7 +235,7 @@ describe("flags", () => {
     expect(exitCode, stdout.toString()).toBe(0);
   });
 
-  test("replica dumps reveal a lost acknowledged write; without them the check passes with a warning", async () => {
+  test("a lost write that was never read is detected only with replica dumps; otherwise kv check warns", async () => {
     const operations = [put("a", 0, 1, { timestamp: 1 })];
     const { exitCode, stdout } = await runCheck(
       history(operations, replicasHolding(undefined, undefined)),
@@ -310,8 +312,8 @@ describe("flags", () => {
   });
 });
 
-describe("histories of other tools", () => {
-  test("all missing fields are named once, however many lines lack them", async () => {
+describe("kv check with the formats of other tools", () => {
+  test("reports missing fields once, however many lines lack them", async () => {
     const line = '{"client":1,"key":"k","op":"put","value":"a","call":1,"return":2,"type":"ok"}';
     const file = writeLines("foreign.jsonl", Array<string>(500).fill(line));
     const { exitCode, stderr } = await kv(["check", file]);
@@ -322,7 +324,7 @@ describe("histories of other tools", () => {
     ]);
   });
 
-  test("a key exported as EDN still shows its violation, also in the HTML and JUnit reports", async () => {
+  test("finds the violation again in a history exported with --edn, and writes HTML and JUnit reports", async () => {
     const [edn, html, xml] = [join(folder, "k.edn"), join(folder, "k.html"), join(folder, "k.xml")];
     const operations = [...STALE_READ.operations, put("x", 0, 1, { key: "other" })];
     await runCheck(history(operations), "--only-key", "k", "--edn", edn);
@@ -347,7 +349,7 @@ describe("histories of other tools", () => {
   });
 });
 
-describe("several files", () => {
+describe("kv check with several files", () => {
   const good = writeLines(
     "good.jsonl",
     historyLines(history([put("a", 0, 1), get("a", 2, 3)], [])),
@@ -355,7 +357,7 @@ describe("several files", () => {
   const bad = writeLines("bad.txt", ["0 :invoke :read nil", "0 :ok :read 1"]);
   const broken = writeLines("broken.txt", ["0 :ok :read 1"]);
 
-  test("each gets its own verdict, even after a malformed one", async () => {
+  test("prints a verdict for each file, and continues after a malformed one", async () => {
     const xml = join(folder, "many.xml");
     const { exitCode, stdout } = await kv(["check", broken, bad, good, "--junit", xml]);
     expect(stdout.toString().trimEnd().split("\n")).toEqual([
@@ -375,7 +377,7 @@ describe("several files", () => {
     ["unknown", 9, writeLines("undecided.jsonl", historyLines(siblingsHistory()))],
     ["unknown", 2, writeLines("dump.jsonl", ['{"type":"replica","node":"n1"}'])],
   ] as const)(
-    "the overall verdict is the worst of the files: %s, exit code %i",
+    "reports the worst verdict of any file (verdict '%s', exit code %i)",
     async ([verdict, code, file]) => {
       const { exitCode, stdout } = await kv(["check", file, good, "-o", "json"]);
       const files = [{ file, verdict }, { passed: true }];
@@ -385,7 +387,7 @@ describe("several files", () => {
   );
 
   test.each(["--report", "--edn", "--replicas", "--junit"])(
-    "%s followed by several histories is rejected, and leaves the first unchanged",
+    "rejects %s without its own file name, instead of using the first history as that file",
     async (flag) => {
       expect((await kv(["check", flag, broken, bad, good])).stderr).toContain(`kv: ${flag} `);
       expect(readFileSync(broken, "utf8")).toBe("0 :ok :read 1\n");
@@ -393,7 +395,7 @@ describe("several files", () => {
   );
 });
 
-describe("Jepsen history formats", () => {
+describe("kv check on a Jepsen history", () => {
   const events = [
     { process: 0, type: "invoke", f: "write", value: "a ]" },
     { process: 0, type: "ok", f: "write", value: "a ]" },
@@ -457,7 +459,7 @@ describe("Jepsen history formats", () => {
   });
 });
 
-test("rejects nested integers beyond 2^53, which would be rounded to the same value", async () => {
+test("kv check rejects nested integers beyond 2^53, which would be rounded to the same value", async () => {
   const lines = [
     ["write", "9007199254740993"],
     ["read", "9007199254740992"],
@@ -479,7 +481,7 @@ test.each([
   ":ok :read 2",
   "1 OK",
   "1",
-])("exits with 2 for the malformed log line %j", async (line) => {
+])("kv check exits with 2 for the malformed log line %j", async (line) => {
   for (const prefix of ["", "INFO jepsen.util - "]) {
     const stdin = `${prefix}1 :invoke :read nil\n${prefix}${line}\n`;
     const { exitCode, stderr } = await kv(["check", "-"], { stdin });
@@ -487,7 +489,7 @@ test.each([
   }
 });
 
-describe.each(["--junit", "--report", "--edn"])("the output flag %s", (flag) => {
+describe.each(["--junit", "--report", "--edn"])("kv check %s FILE", (flag) => {
   const edn = (value: string): string =>
     `{:index 0, :time 0, :type :invoke, :process 0, :f :write, :value ${value}}`;
 

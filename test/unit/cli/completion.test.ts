@@ -32,7 +32,7 @@ test("kv completion exits with 2 for an unknown shell and lists the supported on
   expect(stderr).toContain("bash, zsh, fish");
 });
 
-test("an option that takes a value in some commands but not in others takes it only in leaf commands", () => {
+test("if an option is boolean in one command, it takes a value only in commands without subcommands", () => {
   const valued = new Set(valuedOptions(spec));
   const withAmbiguousOption = allCommands(spec).filter(({ options }) =>
     options.some(({ names, value }) => value !== undefined && !names.every((it) => valued.has(it))),

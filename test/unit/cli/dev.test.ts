@@ -52,7 +52,7 @@ describe("the kv dev data directory", () => {
     expect((await stat(directory.path)).mode & 0o777).toBe(0o700);
   });
 
-  test("kv dev exits with 2 if --nodes differs from the existing cluster's size", async () => {
+  test("makes kv dev exit with 2 if it was created with a different --nodes", async () => {
     const directory = new DevDirectory(folder);
     await directory.identity(await directory.nodeCount(undefined));
     const result = await kv(["dev", "--data", folder, "--nodes", "5"]);
@@ -61,7 +61,7 @@ describe("the kv dev data directory", () => {
     expect(result.stderr).toContain("The number of nodes is fixed when the cluster is created");
   });
 
-  test("kv dev exits with 2 if it did not write the existing cluster.json", async () => {
+  test("makes kv dev exit with 2 if its cluster.json is invalid", async () => {
     await writeFile(join(folder, "cluster.json"), "{}");
     const result = await kv(["dev", "--data", folder]);
     expect(result.exitCode).toBe(2);
@@ -98,7 +98,7 @@ describe("the kv dev data directory", () => {
 });
 
 describe("the kv dev lock", () => {
-  test("rejects a second holder and names the first, until it is released", async () => {
+  test("cannot be acquired while it is held, and the error names the holder's pid", async () => {
     const file = join(folder, "dev.lock");
     const lock = await DevLock.acquire(file, "http://h:1");
     await expect(DevLock.acquire(file, "")).rejects.toMatchObject({
@@ -136,7 +136,7 @@ describe("the kv dev lock", () => {
 });
 
 describe("processes left over from an earlier run", () => {
-  test("a pid file is trusted only if that process runs that node", async () => {
+  test("a node's pid file is ignored unless that pid is running with the node's configuration file", async () => {
     const [member] = planNodes(new DevDirectory(folder), {
       coordinators: 0,
       nodes: 1,

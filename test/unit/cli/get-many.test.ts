@@ -1,3 +1,4 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 import { describe, expect, test } from "vitest";
 import { FakeNode, found, type Reply } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";

@@ -94,11 +94,11 @@ describe("help examples", () => {
     expect(invoked.filter((one) => `${one} `.startsWith(`${path} `))).not.toEqual([]);
   });
 
-  test("never pipe kv ls, because a truncated listing would look complete", () => {
+  test("never pipe the output of kv ls, because the next command could not detect a partial listing", () => {
     expect(examples.filter(([, line]) => /kv ls\b.*(?<!\|)\|(?!\|)/.test(line))).toEqual([]);
   });
 
-  test("this file's parser rejects an invalid example", async () => {
+  test("are checked by a test helper that rejects invalid command lines", async () => {
     await expect(commandOf(["put"])).rejects.toThrow("missing required argument");
     await expect(commandOf(["get", "k", "-o", "xml"])).rejects.toThrow("Allowed choices");
     await expect(commandOf(["get", "k", "--fast"])).rejects.toThrow("unknown option");

@@ -9,20 +9,21 @@ test.for([
   [["profile", "use", "none", "--profile", "none"], "--profile has no effect on `kv profile use`"],
   [["get", "k", "--ca", "/dev/null"], "no endpoint begins with https://"],
   [["ls", "--key-encoding", "base64url"], "--key-encoding has no effect"],
-] as const)("%j warns about the flag that has no effect", async ([argv, message]) => {
+] as const)("kv %j warns about the flag that has no effect", async ([argv, message]) => {
   await using node = await FakeNode.open(storesValues());
   const env = { KV_ENDPOINTS: node.url, XDG_CONFIG_HOME: "/nowhere" };
   expect((await kv(argv, { env })).stderr).toContain(message);
 });
 
-test("prints no warning for environment variables or for flags that apply", async () => {
+test("kv prints no warning for environment variables or for flags that apply", async () => {
   const env = { KV_ENDPOINTS: "https://n1", KV_CA: "ca.pem", XDG_CONFIG_HOME: "/nowhere" };
   expect((await kv(["version", "-o", "json", "-q"], { env })).stderr).toBe("");
 });
 
-test("kv serve only warns about --endpoints and --profile", async () => {
+test("kv serve warns about the client flags --endpoints and --profile instead of rejecting them", async () => {
   const result = await kv(["serve", "-e", "http://n1:7080", "--profile", "none"]);
   expect(result.stderr).toContain("--endpoints, --profile has no effect on `kv serve`");
+  // The command continued, as far as validating its own options.
   expect(result.stderr).toContain("--id (or KV_ID) is required");
 });
 

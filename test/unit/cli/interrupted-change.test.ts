@@ -55,7 +55,7 @@ test.each([
   "bucket rm carts --yes",
   "upgrade finalise --yes",
 ])(
-  "Ctrl-C before the response to `kv -q %s` says that the change may continue",
+  "`kv -q %s`, interrupted before the node responds, warns that the change may still be applied",
   async (command) => {
     const isChange = ({ body, method }: SeenRequest) =>
       method !== "GET" && !body.includes("dryRun");
@@ -66,7 +66,7 @@ test.each([
 );
 
 test.each(REBALANCE_COMMANDS)(
-  "Ctrl-C during `kv -q %s --wait` says how to cancel",
+  "`kv -q %s --wait`, interrupted while it waits, prints how to cancel the rebalance",
   async (command) => {
     expect(await interrupted(`-q ${command} --wait`, ({ path }) => path === "/v1/cluster")).toMatch(
       /interrupted \(SIGINT\)\n {2}The change continues .*`kv plan cancel`/,
@@ -74,7 +74,7 @@ test.each(REBALANCE_COMMANDS)(
   },
 );
 
-test("--wait says why a node is not reachable", async () => {
+test("kv member add --wait says why a node is not reachable", async () => {
   await using node = await FakeNode.open(reply);
   const result = await kv([
     "member",

@@ -190,6 +190,7 @@ describe("kv key inspect", () => {
       keyEncoding: "utf8",
       ...explained,
     });
+    // "aw" is the key "k" in base64url.
     expect(node.requests.map(({ path }) => path)).toEqual(["/v1/kv64/b.1/aw"]);
   });
 
@@ -216,6 +217,7 @@ describe("kv key inspect", () => {
   });
 
   test.each([
+    // For n1 and n2: the clocks by which that replica's copy has expired. n1 is the coordinator.
     [[[], []], "expires 2026-11-25T04:00:05.000Z"],
     [
       [
@@ -230,7 +232,7 @@ describe("kv key inspect", () => {
       "expires 2026-11-25T04:00:05.000Z but has expired by the clock of n1",
     ],
   ])(
-    "a value that has expired by the clocks %j is shown as '%s'",
+    "shows whether a value has expired, and by whose clock (expiredBy of each replica: %j, output: '%s')",
     async (expiredByReplica, text) => {
       const replicas = expiredByReplica.map((expiredBy, i) =>
         replicaWith(
@@ -313,7 +315,7 @@ describe("kv key repair", () => {
       { status: 300, headers: { "kv-quorum": "needed=3, acked=3, epoch=1" }, body: "[]" },
     ],
     ["a delete", problem("key-not-found")],
-  ])("succeeds even if the repairing read finds %s", async (_name, reply) => {
+  ])("exits with 0 if the read that triggers the repair returns %s", async (_name, reply) => {
     const explanations = respondsWith(explanation(N2_BEHIND), explanation(IN_SYNC));
     await using node = await FakeNode.open((request) =>
       request.query.has("explain") ? explanations(request) : reply,
@@ -321,7 +323,7 @@ describe("kv key repair", () => {
     expect((await kv(["key", "repair", "k", "-e", node.url])).exitCode).toBe(0);
   });
 
-  test("fails if the repairing read fails", async () => {
+  test("exits with 5 if the read that triggers the repair fails", async () => {
     const explanations = respondsWith(explanation(N2_BEHIND));
     await using node = await FakeNode.open((request) =>
       request.query.has("explain")

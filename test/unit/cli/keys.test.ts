@@ -1,5 +1,7 @@
 // The single-key commands against a fake node.
 // Exit codes: 2 usage error, 3 not found, 4 conflict, 5 unavailable, 6 outcome unknown, 8 unreachable.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
@@ -12,6 +14,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 describe("kv watch", () => {
   const unchanged = () => ({ status: 304 });
+  // The final error ends the watch, which would otherwise run for ever.
   const openChangingNode = () =>
     FakeNode.open(
       () => found("a"),
@@ -28,7 +31,7 @@ describe("kv watch", () => {
     expect(result.stderr).toMatch(/^kv: 'k' has no value\n.*\[internal\]/);
   });
 
-  test("-o json prints a line for each state", async () => {
+  test("-o json prints one line per change, with a null value while the key is absent", async () => {
     await using node = await openChangingNode();
     const result = await kv(["watch", "k", "-e", node.url, "--timeout", "30000", "-o", "json"]);
     const lines = result.stdout.toString().trimEnd().split("\n");
@@ -128,7 +131,8 @@ describe("kv get", () => {
     );
   });
 
-  test("-o json prints a missing key's causal context, which a first put needs with blindWrites=refuse", async () => {
+  test("-o json prints a causal context for a missing key, and kv put accepts that context", async () => {
+    // This bucket rejects any write without a causal context.
     await using node = await FakeNode.open(storesSiblings({ blindWrites: "refuse" }));
     const env = { KV_ENDPOINTS: node.url };
     const result = await kv(["get", "k", "-o", "json"], { env });
@@ -221,6 +225,7 @@ describe("kv put and kv del", () => {
     const put = await kv(["put", "k", "v", "-e", node.url, "--ttl", "60", "-o", "json", ...flags]);
     const del = await kv(["-e", node.url, "del", "k", "-w", "1", "--write-id", "again-1"]);
     const [first, second] = node.requests;
+    // "aw" is the key "k" in base64url.
     expect(first?.path).toBe("/v1/kv64/b1/aw");
     expect(first?.query.get("w")).toBe("all");
     expect(first?.query.get("durability")).toBe("async");
@@ -278,7 +283,7 @@ describe("kv put and kv del", () => {
     }
   });
 
-  test("-q silences notes", async () => {
+  test("-q suppresses the success message on stderr", async () => {
     await using node = await FakeNode.open(storesValues());
     const result = await kv(["put", "k", "v", "-e", node.url, "-q"]);
     expect(result).toMatchObject({ exitCode: 0, stderr: "" });

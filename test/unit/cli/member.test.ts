@@ -70,7 +70,7 @@ test("kv member ls lists the members and their states", async () => {
 });
 
 describe("kv member add", () => {
-  test("returns when the change is stored, and says where its progress is shown", async () => {
+  test("returns once the cluster accepts the change, and refers to kv status for the progress", async () => {
     await using node = await FakeNode.open(respondWith(changeResponse(FOUR, "joining")));
     const result = await kv(["member", "add", "n4@b=10.0.0.4:7180", "-e", node.url]);
     expect(result.exitCode).toBe(0);
@@ -93,6 +93,8 @@ describe("kv member add", () => {
 
   test("--wait prints each step, then the members once the rebalance has finished", async () => {
     const transfer = { stage: "moving", from: THREE, to: FOUR };
+    // `transfer` is the rebalance, `arriving` counts the partitions left to copy, and
+    // `documentVersion` is the version of the cluster configuration.
     const moving = { documentVersion: 3, epoch: 3, transfer, arriving: 57 };
     await using node = await FakeNode.open(
       respondWith(
@@ -115,7 +117,7 @@ describe("kv member add", () => {
     expect(result.stdout.toString()).toContain("n4      -     10.0.0.4:7180  member");
   });
 
-  test("--wait says why a node is unreachable while the change is still unconfirmed", async () => {
+  test("--wait reports why the new node is unreachable, even before the add request has returned", async () => {
     const down = { state: "unreachable", reason: "connect ECONNREFUSED" };
     const members = membersOf(FOUR).map((one) => (one.id === "n4" ? { ...one, ...down } : one));
     const respond = respondWith(
@@ -144,6 +146,7 @@ describe("kv member add", () => {
   });
 
   test("--wait exits with 4 if the change is cancelled", async () => {
+    // A later configuration than the change (version 2), and n4 is not in it.
     const steady = clusterOf(THREE, { documentVersion: 3 });
     await using node = await FakeNode.open(respondWith(changeResponse(FOUR, "joining"), steady));
     const result = await kv(["member", "add", "n4=h:1", "--wait", "-e", node.url]);
@@ -171,7 +174,7 @@ describe("kv member rm", () => {
   });
 });
 
-describe("--dry-run", () => {
+describe("kv member add and rm with --dry-run", () => {
   test("reports how many partitions each member would copy for each N, and changes nothing", async () => {
     await using node = await FakeNode.open(respondWith({}, clusterOf(FOUR)));
     const argv = ["member", "rm", "n1", "--dry-run", "-o", "jsonl", "-e", node.url];
@@ -217,7 +220,7 @@ describe("--dry-run", () => {
     ]);
   });
 
-  test("fails if the node computes a different layout or is unreachable", async () => {
+  test("fails if the node is unreachable, or if its partition map differs from the one that kv computes", async () => {
     const otherLayout = clusterOf(THREE, { epochHash: "00000000" });
     await using node = await FakeNode.open(respondWith({}, otherLayout));
     const argv = ["member", "add", "n4=h:1", "--dry-run", "-e"];

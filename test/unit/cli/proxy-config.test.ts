@@ -21,7 +21,7 @@ function attemptsOf(text: string): readonly (readonly string[])[] {
 
 describe("nginx's upstream groups", () => {
   test.each([3, 4, 7, 64])(
-    "use each of %i nodes once as first choice, backup and retry, with three distinct nodes per request",
+    "spread first attempts, backups and retries evenly over %i nodes, and never send a request to one node twice",
     (length) => {
       const nodes = Array.from({ length }, (_, port) => ({ address: { host: "h", port } }));
       const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
@@ -34,6 +34,7 @@ describe("nginx's upstream groups", () => {
   test.each(["aaabbcc", "aab", "aaabbb"])(
     "retry in another zone if the nodes' zones are %s",
     (zones) => {
+      // One letter per node. It is also the host name, so an address begins with its zone.
       const nodes = zones.split("").map((zone, port) => ({ address: { host: zone, port }, zone }));
       const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
       expect(attempts.filter(([own, , retry]) => own?.[0] !== retry?.[0])).toHaveLength(
@@ -43,7 +44,7 @@ describe("nginx's upstream groups", () => {
   );
 });
 
-test("the generated file reflects the flags, and the command in its header reproduces it", async () => {
+test("kv proxy-config applies its flags, and prints a header with a command that reproduces the file", async () => {
   const { stdout } = await proxyConfig(
     "nginx -e https://a,https://b:1 --cert /operator.pem --listen h:443 --tls-cert /site.pem --upstream-ca /ca.pem " +
       "--upstream-cert /p.pem --upstream-key /p.key --request-timeout-ms 4000 --request-timeout-max-ms 60000",
@@ -86,7 +87,7 @@ test.each([
   expect([exitCode, stdout.toString()]).toEqual([2, ""]);
 });
 
-describe("--discover", () => {
+describe("kv proxy-config --discover", () => {
   /** A node whose cluster listens on these addresses. null: that node is down. Ids with c are coordinator-only nodes. */
   function nodeOf(
     listens: Record<string, string | null>,
@@ -106,7 +107,7 @@ describe("--discover", () => {
     return FakeNode.open(() => ({ status: 200, body }));
   }
 
-  test("takes the peer host of a member that listens on all interfaces, and names the nodes that it omits", async () => {
+  test("replaces a wildcard listen address with the member's peer host, and warns if a node's host is unknown", async () => {
     await using node = await nodeOf({
       n1: "0.0.0.0:1",
       n2: "[::]:2",
@@ -135,7 +136,7 @@ describe("--discover", () => {
     expect(attemptsOf(stdout.toString())).toEqual([["a:1", "a:1", "a:1"]]);
   });
 
-  test("skips an endpoint that is a proxy, and fails without another", async () => {
+  test("skips an endpoint that is a proxy, and exits with 8 if it is the only endpoint", async () => {
     await using proxy = await FakeNode.open(() => problem("route-not-found"));
     await using node = await nodeOf({ n1: "a:1" });
     expect((await proxyConfig(`nginx --discover -e ${proxy.url},${node.url}`)).exitCode).toBe(0);

@@ -46,7 +46,7 @@ test.for(OPTION_NAMES.filter((name) => !INTERNAL.includes(name)))(
 );
 
 test.for(INTERNAL)(
-  "%s is hidden from the help, but works as a flag, a variable and a file key",
+  "the kv serve option %s is hidden from the help, but works as a flag, a variable and a file key",
   (name) => {
     const command = new Command();
     addOptionTable(command);
@@ -64,7 +64,7 @@ test.for(INTERNAL)(
   },
 );
 
-test("the help shows defaults as they would be typed", async () => {
+test("kv serve --help shows defaults as they would be typed", async () => {
   const { stdout } = await kv(["serve", "--help"]);
   const help = stdout.toString().replace(/\s+/g, " ");
   expect(help).toContain("(default 127.0.0.1:7080; KV_LISTEN)");
@@ -72,7 +72,7 @@ test("the help shows defaults as they would be typed", async () => {
   expect(help).toContain("only supplies their addresses (KV_PEERS)");
 });
 
-test("every flag takes a value, whatever its placeholder looks like", () => {
+test("every flag of kv serve requires a value", () => {
   const command = new Command().exitOverride().configureOutput({ writeErr: () => undefined });
   addOptionTable(command);
   for (const name of OPTION_NAMES) {
@@ -85,7 +85,7 @@ test("every flag takes a value, whatever its placeholder looks like", () => {
 describe("option precedence", () => {
   const file = new Map(Object.entries({ ...REQUIRED, logLevel: "debug", operationsMax: "1" }));
 
-  test("a flag wins over a variable, a variable over the file, the file over the default", () => {
+  test("flags override environment variables, which override the config file, which overrides defaults", () => {
     const config = parseServeOptions({
       flags: new Map([["logLevel", "error"]]),
       env: { KV_LOG_LEVEL: "warn", KV_OPERATIONS_MAX: "2" },
@@ -101,7 +101,7 @@ describe("option precedence", () => {
   });
 });
 
-describe("--config", () => {
+describe("kv serve --config", () => {
   test("accepts strings, numbers and booleans, and explains why anything else is invalid", () => {
     expect(parseConfigFile('\uFEFF{"id":"n1","operationsMax":5,"salvage":true}', "f")).toEqual(
       new Map([
@@ -114,6 +114,7 @@ describe("--config", () => {
     expect(() => parseConfigFile("[]", "f")).toThrow("f is not a single JSON object");
     expect(() => parseConfigFile("{", "f")).toThrow("f is not JSON");
     for (const rest of ["", `, "id": "n1", "data": "/var/lib/quorate"`]) {
+      // The error must not quote the secret beyond its first character.
       const unquoted = `{"secret": hunter2${rest}}`;
       expect(() => parseConfigFile(unquoted, "f")).toThrow(/f is not JSON: \w+: [^,]*'h'$/);
     }

@@ -71,7 +71,7 @@ describe("effective settings", () => {
     expect(used["endpoints"]).toMatchObject({ from: "KV_ENDPOINTS" });
   });
 
-  test("kv config show --origin names flag, variable and profile", async () => {
+  test("kv config show --origin names the flag, variable or profile that each setting comes from", async () => {
     await kv(["profile", "save", "p", "--timeout", "70", "-b", "carts"], { env });
     const argv = ["config", "show", "--origin", "-o", "table"];
     const shown = await kv(argv, { env: { ...env, KV_PROFILE: "p", KV_BUCKET: "b" } });
@@ -108,7 +108,7 @@ describe("effective settings", () => {
     ["KV_OUTPUT", "xml", "one of table, json, jsonl"],
     ["KV_ENDPOINTS", " , ", "a list of URLs, separated by commas"],
   ] as const)(
-    "%s=%s exits with 2 and states the valid form, unless a flag overrides it",
+    "the invalid variable %s=%s is a usage error, unless a flag overrides it",
     async (row) => {
       const [variable, text, form] = row;
       const wrong = { ...env, [variable]: text };
@@ -129,6 +129,7 @@ describe("a command", () => {
     await kv(["profile", "save", "p", ...flags], { env });
     const put = await kv(["put", "k", "v", "--profile", "p"], { env });
     expect(JSON.parse(put.stdout.toString())).toMatchObject({ bucket: "carts", key: "k" });
+    // "aw" is the key "k" in base64url.
     expect(node.requests[0]?.path).toBe("/v1/kv64/carts/aw");
     // The node gets less than the 1,000 ms, so that its response arrives in time.
     expect(node.requests[0]?.query.get("timeout")).toMatch(/^(8[5-9]\d|900)$/);
@@ -166,7 +167,7 @@ describe("kv profile", () => {
     expect(result.stderr).toContain("cannot write '/proc/none/kv/profiles.json'");
   });
 
-  test("ls shows the settings and marks the current profile; removing that one leaves none current", async () => {
+  test("ls lists the profiles and marks the current one; after it is removed, none is marked", async () => {
     await kv(["profile", "save", "b", "-b", "carts"], { env });
     await kv(["profile", "save", "a", "-e", "n1:1,n2:1", "--timeout", "7"], { env });
     await kv(["profile", "use", "a"], { env });
@@ -229,7 +230,7 @@ describe("kv profile", () => {
   });
 });
 
-describe("a corrupt profiles file", () => {
+describe("the profiles file", () => {
   test.for([
     ["", "JSON"],
     ['{"version":1,"profiles":{"a":{"bucket":"b"}}', "JSON"],
@@ -242,7 +243,7 @@ describe("a corrupt profiles file", () => {
     ['{"version":1,"profiles":{"a":{"timeout":"x"}}}', "'timeout' of 'a' is not a whole number"],
     ['{"version":1,"profiles":{"a":{"timeout":5}}}', "'timeout' of 'a' is not a whole number"],
   ] as const)(
-    "%s: commands exit with 2, name the file and the problem, and leave it unchanged",
+    "is left unchanged if corrupt, and commands exit with 2 and name the problem (content: %s)",
     async ([text, why]) => {
       await mkdir(join(home, "kv"));
       await writeFile(file, text);
@@ -266,7 +267,7 @@ describe("a corrupt profiles file", () => {
     },
   );
 
-  test("a valid file round-trips", () => {
+  test("round-trips through serialising and parsing", () => {
     const profiles = {
       current: "b",
       profiles: new Map([
@@ -302,7 +303,7 @@ describe("kv profile save under conflicts", () => {
     expect(saved.length).toBeGreaterThan(0);
   });
 
-  test("exits with 2 if a file is in place of the folder", async () => {
+  test("exits with 2 if the path of the profiles folder is a regular file", async () => {
     await writeFile(join(home, "kv"), "");
     const result = await kv(["profile", "save", "a", "-b", "x"], { env });
     expect(result.exitCode).toBe(2);

@@ -1,5 +1,6 @@
 // Rolling upgrades. A rollback is possible until the upgrade is finalised.
 // Exit codes: 2 usage error, 4 conflict.
+// `statusOf(id)` is the status that a node reports in a healthy cluster of n1, n2 and n3.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus, UpgradeStatus } from "../../../src/client/client.ts";
 import { assessHealth } from "../../../src/health/assess.ts";
@@ -76,7 +77,7 @@ describe("the upgrade notes of kv status", () => {
     ]);
   });
 
-  test("state until when a rollback is possible, and how to finalise", () => {
+  test("give the deadline for a rollback, and the command that finalises the upgrade", () => {
     const running = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.0" };
     const scheduled = { ...NOT_FINAL, finalAt: "2999-01-02T03:04:05.678Z" };
     expect(notesOf(statusFrom("n1", running, scheduled))).toEqual([
@@ -120,7 +121,7 @@ describe("the upgrade notes of kv status", () => {
     ).toEqual([]);
   });
 
-  test("are absent if a finalised cluster rejects an old member, which is reported as a problem", () => {
+  test("are replaced by a problem report if a member still runs the old release after finalisation", () => {
     const withoutN3 = statusFrom("n1", { n1: "0.2.0", n2: "0.2.0", n3: null }, FINAL);
     const unreachableView = statusOf("n3").members.map((it) => ({ ...it, state: "unreachable" }));
     const oldNode = statusOf("n3", {

@@ -12,7 +12,7 @@ beforeEach(() => {
 const WARNING =
   /KV_USERS also makes each `kv serve` in this shell require authentication; KV_USERS_FILE does not/;
 
-test("kv user add prefers KV_USERS_FILE, and warns about the side effect of using KV_USERS", async () => {
+test("kv user add prefers KV_USERS_FILE to KV_USERS, and warns that KV_USERS also enables authentication in kv serve", async () => {
   const add = (env: Readonly<Record<string, string>>) =>
     kv(["user", "add", "ada", "--role", "reader"], { env });
   const nodes = { KV_USERS: join(folder, "nodes.json") };

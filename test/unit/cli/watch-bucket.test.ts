@@ -1,5 +1,7 @@
 // `kv watch` on a bucket's change feed.
 // Exit codes: 2 usage error, 7 forbidden, 8 unreachable.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response. "reset" drops the connection after the request arrives.
 import { describe, expect, test } from "vitest";
 import { Interrupted } from "../../../src/cli/exit-code.ts";
 import { FakeNode, problem, type Reply } from "../../support/fakes/fake-node.ts";
@@ -98,14 +100,14 @@ describe("kv watch without KEY", () => {
     expect(exitCode).toBe(8);
   });
 
-  test("gives up its first request after 4 attempts, like any other command", async () => {
+  test("exits with 8 if its first request fails 4 times", async () => {
     const reset = () => "reset" as const;
     await using node = await FakeNode.open(reset, reset, reset, reset, fatalError);
     const { exitCode } = await kv(["watch", "-e", node.url]);
     expect([exitCode, node.requests.length]).toEqual([8, 4]);
   });
 
-  test("long-polls from its second request on", async () => {
+  test("uses long polling for every request except the first", async () => {
     await using node = await FakeNode.open(() => page("c1"), fatalError);
     await kv(["watch", "-e", node.url]);
     expect(node.requests.map(({ query }) => query.has("wait"))).toEqual([false, true]);

@@ -42,15 +42,16 @@ const frame = (functionName: string, url = "file:///kv/chunk.js") => ({
   columnNumber: 0,
 });
 
-test("kv top adds the rates of nodes with different intervals, counts each node once, and ranks replicas", () => {
+test("kv top sums the request rates of distinct nodes, and lists the slowest replica first", () => {
   const n1 = activity("n1", 1_000);
   const { total, replicas, hotKeys } = overviewOf([n1, n1, activity("n2", 2_000)], []);
+  // Each node reports 100 reads and 20 writes: n1 in 1 s, and n2 in 2 s.
   expect(total).toMatchObject({ readsPerSecond: 150, writesPerSecond: 30 });
   expect(replicas.map(({ node }) => node)).toEqual(["n2", "n1"]);
   expect(hotKeys).toMatchObject([{ readsPerSecond: 75 }, { key: "_w", keyEncoding: "base64url" }]);
 });
 
-test("kv top fits 40 columns, keeps the tail latency, and escapes keys", () => {
+test("in a 40-column terminal, kv top still shows p99 latencies and escapes control characters in keys", () => {
   const missing = [{ endpoint: "kv3:7080", problem: "a long explanation ".repeat(5) }];
   const lines = screenOf(overviewOf([activity("n1", 1_000)], missing), 40);
   expect(lines.filter((line) => line.replaceAll("漢", "xx").length > 40)).toEqual([]);
@@ -79,7 +80,7 @@ test("kv top redraws a terminal but not a pipe, and Ctrl-C ends it with exit cod
   await api.drain();
 });
 
-test("a CPU summary omits idle time and adds up a function's call paths", () => {
+test("a CPU profile summary omits idle time, and sums a function's time over all its callers", () => {
   const nodes = [
     { id: 1, callFrame: frame("(root)", ""), children: [2, 3, 4] },
     { id: 2, callFrame: frame("(idle)", "") },
@@ -87,6 +88,7 @@ test("a CPU summary omits idle time and adds up a function's call paths", () => 
     { id: 4, callFrame: frame("caller"), children: [5] },
     { id: 5, callFrame: frame("work") },
   ];
+  // Microseconds since the previous sample: 9 ms idle, then 1 ms and 2 ms in `work`.
   const timeDeltas = [0, 9_000, 1_000, 2_000];
   const summary = summariseCpu({
     nodes,
@@ -102,7 +104,7 @@ test("a CPU summary omits idle time and adds up a function's call paths", () => 
   });
 });
 
-test("a heap summary charges a built-in's allocations to its caller", () => {
+test("a heap profile summary attributes a built-in function's allocations to its caller", () => {
   const set = { callFrame: frame("set", ""), selfSize: 90, children: [] };
   const leak = { callFrame: frame("leak"), selfSize: 10, children: [set] };
   const head = { callFrame: frame("(root)", ""), selfSize: 0, children: [leak] };

@@ -21,7 +21,7 @@ test.each([
   ["before", ["nodes", "serving"]],
   ["after", ["serving", "nodes"]],
 ])(
-  "a node reports 'serving' to kv dev only once it has the node list (list arrives %s startup)",
+  "a node reports 'serving' to kv dev only after receiving the node list, which arrives %s startup",
   (_when, order) => {
     const channel = new FakeChannel();
     const parent = new DevParent(channel as unknown as NodeJS.Process);

@@ -1,5 +1,7 @@
 // `kv mirror`, which replicates a bucket from a source cluster to a target cluster.
 // Exit codes: 2 usage error, 4 conflict, 5 unavailable, 6 outcome unknown, 9 check failed.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
@@ -60,6 +62,7 @@ interface Result {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
+  // The bodies of all requests other than GET.
   readonly actions: readonly unknown[];
 }
 
@@ -99,7 +102,7 @@ test.for([
   expect(await mirror(line, [status()])).toMatchObject({ exitCode: 2, actions: [] });
 });
 
-test("add --to sends its settings and prints the command for the other site", async () => {
+test("kv mirror add --to sends its settings, and prints the command to run on the target cluster", async () => {
   const result = await mirror("add b --to x,y --two-way --retained-bytes-max 2KiB", [
     status({ state: "waiting" }),
   ]);
@@ -113,15 +116,18 @@ test.for([
   ["active", 0],
   ["diverged", 4],
   ["copying", 6],
-] as const)("add --wait on a mirror that ends up %s exits with %d", async ([state, exitCode]) => {
-  const result = await mirror("add b --from x --wait --timeout 1", [
-    status({ state: "joining" }),
-    status({ state }),
-  ]);
-  expect(result.exitCode).toBe(exitCode);
-});
+] as const)(
+  "if the mirror's last state is '%s', kv mirror add --wait exits with %d",
+  async ([state, exitCode]) => {
+    const result = await mirror("add b --from x --wait --timeout 1", [
+      status({ state: "joining" }),
+      status({ state }),
+    ]);
+    expect(result.exitCode).toBe(exitCode);
+  },
+);
 
-test("add --wait exits with 4 if the existing mirror is stuck", async () => {
+test("kv mirror add --wait exits with 4 if the mirror already exists and reports a problem", async () => {
   expect((await mirror("add b --from x --wait", [status({ problem: "no peer" })])).exitCode).toBe(
     4,
   );
@@ -137,7 +143,7 @@ test("an import into a read-only mirror stops instead of trying every row", asyn
   ]);
 });
 
-describe("promote", () => {
+describe("kv mirror promote", () => {
   const promoting = status({ state: "promoting" });
   const actions = [{ action: "promote" }, { action: "cancel-promotion" }];
 
@@ -145,12 +151,15 @@ describe("promote", () => {
     [5, "succeeds", status()],
     [0, "finds the promotion complete", status(SOURCE)],
     [6, "fails", () => problem("forbidden")],
-  ])("exits with %d after a timeout if the cancellation %s", async ([exitCode, , cancel]) => {
-    expect(await mirror("promote b --timeout 1", [promoting, promoting, cancel])).toMatchObject({
-      exitCode,
-      actions,
-    });
-  });
+  ])(
+    "tries to cancel the promotion at --timeout, and exits with %d if that request %s",
+    async ([exitCode, , cancel]) => {
+      expect(await mirror("promote b --timeout 1", [promoting, promoting, cancel])).toMatchObject({
+        exitCode,
+        actions,
+      });
+    },
+  );
 
   test("suggests --force if the source is unreachable", async () => {
     expect((await mirror("promote b", [() => problem("mirror-peer-failed")])).stderr).toContain(
@@ -158,7 +167,7 @@ describe("promote", () => {
     );
   });
 
-  test("is cancelled after an interrupt", async () => {
+  test("cancels the promotion on SIGINT", async () => {
     const stop = new AbortController();
     const interrupt: Behaviour = (request) => {
       stop.abort(new Interrupted("SIGINT"));
@@ -170,7 +179,7 @@ describe("promote", () => {
     });
   });
 
-  test("--force reports the recovery point and the risk of a partition, even with -q", async () => {
+  test("--force prints the recovery point and warns that the source may only be partitioned, even with -q", async () => {
     const result = await mirror("promote b --force --yes -q", [
       status({ ...SOURCE, state: "waiting" }),
     ]);
@@ -178,10 +187,10 @@ describe("promote", () => {
   });
 });
 
-describe("verify", () => {
+describe("kv mirror verify", () => {
   const stable = difference("c", [1], []);
 
-  test("reports only the differences that persist after the mirror has caught up, even if page boundaries move", async () => {
+  test("compares again after the mirror has caught up, and reports only the differences that remain", async () => {
     const now = vi.spyOn(performance, "now").mockReturnValue(0);
     onTestFinished(() => now.mockRestore());
     const later: Behaviour = (request) => {
@@ -189,6 +198,8 @@ describe("verify", () => {
       return status()(request);
     };
     const result = await mirror("verify b -o json", [
+      // Two pages of the first comparison, two status polls, and two pages of the second
+      // comparison. Only key c differs in the same way both times.
       page("c", difference("a", [], [1]), difference("b", [1], [2]), stable),
       page(null),
       later,
@@ -218,10 +229,12 @@ describe("verify", () => {
   });
 });
 
-describe("reseed", () => {
+describe("kv mirror reseed", () => {
   const frozen = status({ role: "source", state: "diverged" });
 
   test.for([
+    // Times are in seconds, and negative for deletes. The mirror is complete up to second 100, but
+    // a write from the last 5 s before that may have been missed. undefined: nothing to save.
     ["source", [110], [], "unreplicated"],
     ["source", [99], [], "unreplicated"],
     ["source", [-110], [50], "unreplicated"],
@@ -236,7 +249,7 @@ describe("reseed", () => {
     ["two-way", [50], [], "unreplicated"],
     ["two-way", [20], [120], "superseded"],
   ] as const)(
-    "a %s that is in sync up to second 100 classifies local writes at %j and peer writes at %j as %s",
+    "classifies a key that differs between the clusters (role %s, local write times %j, peer write times %j: %s)",
     ([role, local, peer, kind]) => {
       expect(
         savedKindOf(difference("k", local, peer), { ...TARGET, role, peerLagSeconds: 60 }),
@@ -244,7 +257,7 @@ describe("reseed", () => {
     },
   );
 
-  test("saves the values and deletes of all pages before it starts the copy", async () => {
+  test("writes all differing values and deletes to the --save file before it starts copying", async () => {
     const file = join(temporaryFolder(), "saved");
     let lines: readonly string[] = [];
     const start: Behaviour = (request) => {
@@ -278,7 +291,7 @@ describe("reseed", () => {
     ["diverged", 2],
     ["copying", 0],
   ] as const)(
-    "keeps an existing file while the mirror is %s, and exits with %d",
+    "does not overwrite an existing --save file (mirror state '%s', exit code %d)",
     async ([state, exitCode]) => {
       const file = join(temporaryFolder(), "saved");
       writeFileSync(file, "earlier");

@@ -93,22 +93,25 @@ const EXPECTED: Readonly<Record<ErrorCode, number>> = {
   "address-in-use": 1,
 };
 
-test.for(Object.keys(ERRORS) as ErrorCode[])("%s maps to the expected exit code", (code) => {
-  expect(exitCodeOf(new KvError(code, ""))).toBe(EXPECTED[code]);
-});
+test.for(Object.keys(ERRORS) as ErrorCode[])(
+  "the error %s maps to the expected exit code",
+  (code) => {
+    expect(exitCodeOf(new KvError(code, ""))).toBe(EXPECTED[code]);
+  },
+);
 
 test("a rejected write exits as 'unknown', not 'unavailable', if it may have been applied", () => {
   expect(exitCodeOf(new KvError("overloaded", "", { outcome: "unknown" }))).toBe(EXIT.unknown);
   expect(exitCodeOf(new KvError("write-unavailable", "", { atDeadline: true }))).toBe(EXIT.unknown);
 });
 
-test("maps an unexpected error to 'internal', SIGINT to 130 and a CliError to its own code", () => {
+test("exitCodeOf maps an unexpected error to 'internal', SIGINT to 130 and a CliError to its own code", () => {
   expect(exitCodeOf(new Error("oops"))).toBe(EXIT.internal);
   expect(exitCodeOf(new Interrupted("SIGINT"))).toBe(130);
   expect(exitCodeOf(new CliError(EXIT.checkFailed, ""))).toBe(9);
 });
 
-test("several failures keep their exit code if they share one, and exit with 1 otherwise", () => {
+test("after several failures, kv exits with their common exit code, or with 1 if the codes differ", () => {
   expect(exitCodeOfAll(new Set())).toBe(0);
   expect(exitCodeOfAll(new Set([5]))).toBe(5);
   expect(exitCodeOfAll(new Set([5, 2]))).toBe(1);

@@ -72,6 +72,7 @@ const CASES: Readonly<
   checkFailed: { argv: ["status"], node: readOnly },
   leaseLost: {
     argv: ["lock", "k", "--ttl", "1"],
+    // Grants the lock (If-None-Match), but rejects its renewal (If-Match).
     node: ({ headers }) =>
       headers["if-none-match"] === undefined
         ? problem(headers["if-match"] === undefined ? "key-not-found" : "condition-unmet")

@@ -20,7 +20,7 @@ const statusWithControlSequences: Behaviour = ({ path }) => ({
       : JSON.stringify(statusOf("n1", { node: CONTROL_SEQUENCES, state: CONTROL_SEQUENCES })),
 });
 
-describe("a terminal gets no control characters, a pipe gets the exact bytes", () => {
+describe("kv escapes control characters for a terminal, but not for a pipe:", () => {
   test.for([
     ["a value", ["get", "k"], () => found(CONTROL_SEQUENCES)],
     ["a value as JSON", ["get", "k", "-o", "json"], () => found(CONTROL_SEQUENCES)],

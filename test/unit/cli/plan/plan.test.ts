@@ -1,5 +1,7 @@
 // Commands that start a rebalance, which a "plan" describes.
 // Exit codes: 2 usage error, 4 conflict.
+// `openApiWithVoters` serves the real HTTP API, applies configuration changes without moving data,
+// and records them in `submitted`.
 import { describe, expect, test } from "vitest";
 import { problem, FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
@@ -153,7 +155,7 @@ describe("kv member rm --dead", () => {
   });
 });
 
-test("the plan warns about uneven zones if the only member of a zone would store every key", async () => {
+test("kv plan make warns about uneven zones if a zone's only member would store every key", async () => {
   await using cluster = await openApiWithVoters(FIVE_MEMBERS);
   const argv = ["plan", "make", "--weight", "n1=1", "--add", "n6@a=h6:6", "--dry-run"];
   const { stdout } = await kv([...argv, "-e", cluster.url]);
@@ -177,7 +179,7 @@ describe("kv bucket set --n", () => {
     "bucket set default --n 1",
     "bucket set default --n 1 --dry-run",
     "plan make --n default=1 -q",
-  ])("kv %s warns of the guarantees that a lower N loses", async (command) => {
+  ])("kv %s warns that lowering N risks data loss", async (command) => {
     await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const result = await kv([...command.split(" "), "-e", cluster.url]);
     expect(result.exitCode).toBe(0);

@@ -1,4 +1,5 @@
 // The rate limit and the progress of partition transfers. The `arriving` fields describe a node's inbound transfers.
+// `statusOf(id)` is the status that a node reports in a healthy cluster of n1, n2 and n3.
 import { expect, test } from "vitest";
 import { FakeNode } from "../../../support/fakes/fake-node.ts";
 import { statusOf } from "../../../support/processes/cluster-status.ts";
@@ -54,7 +55,7 @@ test("kv status shows the progress of a joining node that is not among the endpo
   );
 });
 
-test("kv status says when a resync runs at its limit", async () => {
+test("kv status shows the rate limit if a resync is running at that limit", async () => {
   const progress = { ...PROGRESS, limitBytesPerSecond: 10 * MiB };
   const resync = { cause: "lost", partitions: 9, awaited: [], progress };
   await using node = await nodeWith({ "/v1/cluster": statusOf("n1", { resync }) });

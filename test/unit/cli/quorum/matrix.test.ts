@@ -17,7 +17,7 @@ import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 // "12" stands for R=1 W=2.
-test("theory predicts the trade-offs of docs/reference/consistency.md (N=3)", () => {
+test("the predicted availability and anomalies of each (R, W) pair in a network partition match the docs (N=3)", () => {
   const pairsWhere = (holds: (pair: Pair) => boolean): string =>
     PAIRS.filter(holds)
       .map(({ r, w }) => `${r}${w}`)
@@ -32,7 +32,7 @@ test("theory predicts the trade-offs of docs/reference/consistency.md (N=3)", ()
   expect(pairsWhere(readsNeedAgreement)).toBe("23");
 });
 
-test("only unexpected availability contradicts the prediction, not the absence of an allowed anomaly", () => {
+test("a prediction is contradicted if reads fail unexpectedly, but not if a possible stale read does not occur", () => {
   const predicted = predict({ r: 1, w: 1 });
   const observed = { ...predicted, staleReads: false, minorityReads: false };
   expect(contradictionsOf(observed, predicted)).toEqual(["minorityReads"]);
@@ -58,6 +58,7 @@ async function observe({ heal, minorityError }: Store) {
     };
     return {
       locate: async (key: string) => ({
+        // The isolated node, n3, is a replica only of keys that end in -2.
         preferenceList: key.endsWith("-2") ? [{ node: "n3" }] : [],
       }),
       put: async (key: string, value: string) => (isolatedWrites() ?? shared).set(key, value),
@@ -78,7 +79,7 @@ async function observe({ heal, minorityError }: Store) {
   return { ...(await probe.verify()), keys: [...shared.keys()] };
 }
 
-describe("the network partition scenario", () => {
+describe("the network partition scenario of kv test matrix", () => {
   test("uses only keys of which the isolated node is a replica", async () => {
     const { keys } = await observe({ heal: "merges" });
     expect(keys).toEqual(["untouched-2", "majority-2", "minority-2", "both-2"]);
@@ -94,7 +95,7 @@ describe("the network partition scenario", () => {
     expect(evidence.lostWrites).toMatch(/minority side wrote 'minority'.* return 'initial'/);
   });
 
-  test("catches a store that ignores R=2 W=2", async () => {
+  test("detects a store that serves the minority side despite R=2 W=2", async () => {
     const { behaviour } = await observe({ heal: "merges" });
     expect(contradictionsOf(behaviour, predict({ r: 2, w: 2 }))).toEqual([
       "minorityReads",
@@ -104,14 +105,14 @@ describe("the network partition scenario", () => {
     ]);
   });
 
-  test("counts a lack of replicas as unavailable, and fails on any other error", async () => {
+  test("records a write-unavailable error as unavailability, but throws an unrelated error", async () => {
     const { behaviour } = await observe({ heal: "merges", minorityError: "write-unavailable" });
     expect(behaviour).toEqual(predict({ r: 2, w: 2 }));
     await expect(observe({ heal: "merges", minorityError: "forbidden" })).rejects.toThrow(KvError);
   });
 });
 
-describe("kv test matrix refuses, before it sends a request,", () => {
+describe("kv test matrix exits with 2 and sends no request if given", () => {
   test.for<[string, object | undefined, string]>([
     ["--endpoints without --nemesis", undefined, "--endpoints needs --nemesis FILE"],
     ["a nemesis without partitions", { nodes: ["a"], kill: ":", start: ":" }, "cannot partition"],

@@ -127,7 +127,7 @@ describe.for([{ args: [] }, { args: ["k"] }])("kv test quorum $args (N=3)", ({ a
     // One replica would do, but the configuration lease needs a majority.
     ["up down down", { r: 1, w: 3 }, "", false, false, 5],
   ])(
-    "with nodes '%s', bucket %j and flags '%s', reports readable: %s, writable: %s, and exits with %i",
+    "reports whether quorums can be met (nodes '%s', bucket %j, flags '%s': read %s, write %s, exit code %i)",
     async (row) => {
       const [states, bucket = {}, flags, read, write, exitCode] = row;
       const cluster = { states: states.split(" ") as State[], bucket };
@@ -147,7 +147,7 @@ describe.for([{ args: [] }, { args: ["k"] }])("kv test quorum $args (N=3)", ({ a
   );
 });
 
-test("a member that sends no report counts as unreachable before the failure detector says so", async () => {
+test("kv test quorum counts a hung member as unreachable, even before its peers detect the failure", async () => {
   const { stdout, exitCode } = await runQuorum({ states: ["up", "up", "hung"] });
   expect(stdout).toMatch(/^n3 +unreachable +no +no +256$/m);
   expect(exitCode).toBe(9);
@@ -232,12 +232,19 @@ test.for<[string, string, number, string]>([
   ["--r 4", "lww", 2, "--r 4 is above N=3"],
   ["--w 1", "strong", 2, "takes no --r or --w"],
   ["-b other", "lww", 3, "bucket 'other'"],
-])("`%s` on a bucket of mode %s exits with %i", async ([args, mode, exitCode, message]) => {
-  const result = await runQuorum({ bucket: { mode } }, ...args.split(" "));
-  expect(result).toMatchObject({ exitCode, stdout: "", stderr: expect.stringContaining(message) });
-});
+])(
+  "`kv test quorum %s` is rejected for a bucket in %s mode, with exit code %i",
+  async ([args, mode, exitCode, message]) => {
+    const result = await runQuorum({ bucket: { mode } }, ...args.split(" "));
+    expect(result).toMatchObject({
+      exitCode,
+      stdout: "",
+      stderr: expect.stringContaining(message),
+    });
+  },
+);
 
-test("exits with 8 if no endpoint responds", async () => {
+test("kv test quorum exits with 8 if no endpoint responds", async () => {
   await using node = await FakeNode.open(() => "reset");
   expect((await kv(["test", "quorum", "-e", node.url])).exitCode).toBe(8);
 });

@@ -1,5 +1,6 @@
 // `rows(n)` is n JSON lines with the keys k0, k1, … Keys in request paths are base64url: YQ is "a", YmFk is "bad".
 // Exit codes: 2 usage error, 5 unavailable, 8 unreachable.
+// `withReadiness` adds /readyz and batch support to a fake node.
 import { readFile, readdir, readlink, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
@@ -89,7 +90,7 @@ describe("kv export", () => {
     [0, "there are no rows"],
     [2, "the rows that were read are in 'FILE.part'"],
   ] as const)(
-    "stops if the last endpoint fails after %i rows, keeps the existing file and reports any partial one",
+    "keeps the existing output file if the only node fails after %i rows, and says where any exported rows are",
     async ([count, partialFileNote]) => {
       const stores = storesValues();
       let remaining = Infinity;
@@ -139,7 +140,7 @@ describe("kv export", () => {
     expect(stripVTControlCharacters(kept.stderr)).toMatch(/^export \d+%/);
   });
 
-  test("exporting onto the list of keys itself loses nothing", async () => {
+  test("exports every row if the output file is also the --keys file", async () => {
     await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
     await writeFile(file, rows(50));

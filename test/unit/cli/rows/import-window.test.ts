@@ -37,21 +37,22 @@ async function peakOf({ rows, value, writeMs }: { rows: number; value: string; w
   return peak;
 }
 
-test("1,024 small rows are in flight if the cluster is fast, and 64 if it is slow", async () => {
+test("kv import keeps 1,024 small rows in flight if writes are fast, and 64 if they are slow", async () => {
   expect(await peakOf({ rows: 2_100, value: "v", writeMs: 10 })).toBe(1_024);
   expect(await peakOf({ rows: 300, value: "v", writeMs: 2_000 })).toBe(64);
 });
 
-test("at most 32 MiB of values are in flight", async () => {
+test("kv import keeps at most 32 MiB of values in flight", async () => {
   expect(await peakOf({ rows: 50, value: "x".repeat(1024 * 1024), writeMs: 10 })).toBe(32);
 });
 
-test("a batch is sent at its item or byte limit, and a partial one waits for more items while others are in flight", async () => {
+test("a full batch of rows is sent at once, but a partial batch waits for more rows while others are in flight", async () => {
   const started: (readonly number[])[] = [];
   const groups = new Groups({ itemsMax: 3, bytesMax: 10 }, (items: readonly number[]) => {
     started.push(items);
     return new Promise<never>(() => {});
   });
+  // add(item, bytes): each item is a number that equals its own size.
   for (const bytes of [1, 1, 1, 6, 5]) void groups.add(bytes, bytes);
   await setImmediate();
   void groups.add(2, 2);
@@ -59,7 +60,7 @@ test("a batch is sent at its item or byte limit, and a partial one waits for mor
   expect(started).toEqual([[1, 1, 1], [6], [5, 2]]);
 });
 
-test("batches beyond runningMax are queued in order, and the last one keeps accepting items", async () => {
+test("at the concurrency limit, batches of rows queue in order, and new rows join the last queued batch", async () => {
   const started: (readonly number[])[] = [];
   const limits = { itemsMax: 3, bytesMax: 10, runningMax: 1 };
   const groups = new Groups(limits, (items: readonly number[]) => {

@@ -1,5 +1,6 @@
 // `rows(n)` is n JSON lines with the keys k0, k1, … Keys in request paths are base64url: YQ is "a", YmFk is "bad".
 // Exit codes: 2 usage error, 5 unavailable, 8 unreachable.
+// `importTarget(handler)` is an empty node that passes each write, batched or not, to the handler.
 import { symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
@@ -51,7 +52,7 @@ describe("kv import", () => {
   test.for([
     '{"bucket":"one","key":"a","value":"1"}\n{"bucket":"two","key":"a","value":"2"}\n',
     '{"bucket":"one","key":"a","value":"1"}\n{"key":"a","value":"2"}\n',
-  ])("with -b, stops at the first row from a second bucket (%j)", async (mixed) => {
+  ])("with -b, stops if the input has rows from more than one bucket (%j)", async (mixed) => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const stdin = mixed + rows(100);
     const result = await kv(["import", "-", "-b", "all", "-e", node.url], { stdin });
@@ -85,12 +86,13 @@ describe("kv import", () => {
     const stdin = `${rows(1)}${'{"key":"a"}\n'.repeat(500)}`;
     const result = await kv(["import", "-", "-e", node.url], { stdin });
     expect(result.exitCode).toBe(2);
+    // Ten rows, the count of the rest, and the empty string after the last newline.
     expect(result.stderr.split("\n")).toHaveLength(12);
     expect(result.stderr).toContain("kv: and 490 more like these\n");
     expect(result.stdout.toString()).toMatch(/^imported 1, retried 0, refused 500, /);
   });
 
-  test("a table without the right columns is refused once, before anything is stored", async () => {
+  test("rejects a CSV file without a key column with a single error, and writes nothing", async () => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     const result = await kv(["import", "-", "-e", node.url], { stdin: "a,1\n".repeat(500) });
     expect(result).toMatchObject({ exitCode: 2, stdout: Buffer.alloc(0) });
@@ -135,6 +137,7 @@ describe("kv import", () => {
     const stdin = `{"key":"a","value":"v","expiresAt":"${ends}"}\n{"key":"b","value":"v","ttl":60.25}`;
     const result = await kv(["import", "-", "-e", node.url, "--concurrency", "1"], { stdin });
     expect(result.stdout.toString()).toMatch(/^imported 2, retried 0, refused 0, \d/);
+    // By the node's clock, which is an hour behind, the first row has 1,800 s left.
     const [remainingTtl, ttl] = writes(node).map(({ query }) => Number(query.get("ttl")));
     expect(remainingTtl).toBeGreaterThan(1_700);
     expect(remainingTtl).toBeLessThan(1_802);

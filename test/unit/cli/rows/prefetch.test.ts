@@ -1,4 +1,5 @@
 // `kv export` reads values ahead in batches of 256.
+// `withReadiness` adds /readyz and batch support to a fake node.
 import { afterEach, expect, test, vi } from "vitest";
 import { ADAPTIVE } from "../../../../src/cli/rows/concurrency.ts";
 import { RowClient } from "../../../../src/cli/rows/row-client.ts";
@@ -8,7 +9,7 @@ import { withReadiness } from "../../../support/fakes/fake-rows.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
-test("read batches pause while 32 MiB of prefetched values are unused", async () => {
+test("kv export stops prefetching while 32 MiB of values are waiting to be consumed", async () => {
   await using node = await FakeNode.open(withReadiness(storesValues()));
   // 8 MiB for a full batch.
   const result = { kind: "value", value: new Uint8Array(32 * 1024) } as BatchResult;

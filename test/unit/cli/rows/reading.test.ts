@@ -49,7 +49,7 @@ const LINES = ROWS.map((row) => `${JSON.stringify(row)}\n`).join("");
 const EXPECTED_ROWS = ["a=1", "ü=two\nlines"];
 
 test.each(["# rows", "# rows, exported today", "\n> app@1.0.0 rows\n> node rows.js\n", '"'])(
-  "rejects the leading text %j but reads the JSON lines after it",
+  "kv import rejects the leading text %j but reads the JSON lines after it",
   async (before) => {
     const { rows, notes } = await read(`${before}\n${LINES}`);
     expect(rows.slice(-2)).toEqual(EXPECTED_ROWS);
@@ -58,7 +58,7 @@ test.each(["# rows", "# rows, exported today", "\n> app@1.0.0 rows\n> node rows.
   },
 );
 
-describe("the same rows are read from", () => {
+describe("kv import reads the same rows from", () => {
   test.for([
     ["JSON lines", LINES, undefined],
     ["JSON lines with a byte order mark", `\uFEFF${LINES}`, undefined],
@@ -115,16 +115,16 @@ describe("the same rows are read from", () => {
   });
 });
 
-describe("character encodings", () => {
+describe("character encodings in kv import:", () => {
   const table = iconv.encode("key;value\r\nä;1,5\r\nb;größe\r\n", "windows-1252");
 
-  test("falls back to windows-1252 for letters that all Windows code pages share", async () => {
+  test("non-UTF-8 input is read as windows-1252 if its letters are unambiguous, such as ä and ß", async () => {
     const { rows, notes } = await read(table);
     expect(rows).toEqual(["ä=1,5", "b=größe"]);
     expect(notes[1]).toContain("line 2 is not UTF-8, and was read as windows-1252");
   });
 
-  test("stops at the first ambiguous character unless --encoding is given", async () => {
+  test("a byte whose meaning depends on the code page stops the import, unless --encoding is given", async () => {
     const other = iconv.encode("key;value\na;1\nb;très\n", "windows-1252");
     const refused = await read(other);
     expect(refused.rows).toEqual(["a=1"]);
@@ -148,7 +148,7 @@ describe("character encodings", () => {
   });
 });
 
-describe("columns", () => {
+describe("columns in kv import:", () => {
   const people = 'id,name,age\n7,"Ann, B.",41\n';
 
   test("reports missing or extra columns and suggests --key-column", async () => {
@@ -172,7 +172,7 @@ describe("columns", () => {
     expect(rows).toEqual(["7=Ann, B."]);
   });
 
-  test("the fields of JSON objects are chosen the same way, and large numbers stay exact", async () => {
+  test("--key-column and --value-column also select JSON fields, and large numbers stay exact", async () => {
     const list = '[{"id": 7, "n": 12345678901234567890, "name": "Ann"}]';
     expect((await read(list, { keyColumn: "id" })).rows).toEqual([
       '7={"id": 7, "n": 12345678901234567890, "name": "Ann"}',
@@ -181,7 +181,7 @@ describe("columns", () => {
     expect((await read(list, { keyColumn: "n" })).rows[0]).toContain("'key' is not text");
   });
 
-  test("can be named explicitly for a table without a header", async () => {
+  test("the user can name the columns of a table that has no header", async () => {
     const { rows } = await read("a,1\nb,2\n", { columns: ["key", "value"] });
     expect(rows).toEqual(["a=1", "b=2"]);
   });
@@ -289,7 +289,7 @@ describe("a Consul export", () => {
     },
   );
 
-  test("is read in the format of Consul's HTTP API, even with a large first value, but a second namespace is rejected", async () => {
+  test("is also accepted in the format of Consul's HTTP API, except for rows from a second namespace", async () => {
     const row = { LockIndex: 0, Key: "a", Flags: 0, Value: "eHh4".repeat(30_000) };
     const list = [row, { ...row, Value: null }, { ...row, Namespace: "other" }];
     const { rows } = await read(JSON.stringify(list), {}, 10_000);
@@ -307,7 +307,7 @@ test.for([
   ['key | value\r\nà   | 1 2 \r\nb   | "2"\r\n', ["à=1 2", "b=2"], "trimmed"],
   ["key,value\na, 1\nb, 2\n", ["a= 1", "b= 2"], "kept"],
 ] as const)(
-  "trims spaces around fields only if the header is padded too: %j",
+  "kv import trims spaces around fields only if the header is padded too: %j",
   async ([table, expected, note]) => {
     const { rows, notes, fatalError } = await read(table);
     expect([rows, fatalError, notes.slice(1)]).toEqual([
@@ -318,21 +318,24 @@ test.for([
   },
 );
 
-test("raw bytes in JSON get the advice to use base64", async () => {
+test("kv import suggests the value64 field if a JSON value is not valid UTF-8", async () => {
   const { rows } = await read(Buffer.from('{"key":"a","value":"\xff"}', "latin1"));
   expect(rows[0]).toContain("value64");
 });
 
-test.each([0, 2])("Consul's rows are read without a list (indented by %i)", async (indent) => {
-  const rows = ["a", "b"].map((key) =>
-    JSON.stringify({ key, flags: 0, value: "eA==" }, null, indent),
-  );
-  expect((await read(rows.join("\n"))).rows).toEqual(["a=x", "b=x"]);
-  expect((await read(rows.join("\n"), { valueColumn: "value" })).rows).toEqual([
-    "a=eA==",
-    "b=eA==",
-  ]);
-});
+test.each([0, 2])(
+  "kv import reads Consul entries that are not wrapped in a JSON array (indented by %i)",
+  async (indent) => {
+    const rows = ["a", "b"].map((key) =>
+      JSON.stringify({ key, flags: 0, value: "eA==" }, null, indent),
+    );
+    expect((await read(rows.join("\n"))).rows).toEqual(["a=x", "b=x"]);
+    expect((await read(rows.join("\n"), { valueColumn: "value" })).rows).toEqual([
+      "a=eA==",
+      "b=eA==",
+    ]);
+  },
+);
 
 test("in TSV, a quote inside an unquoted field is data", async () => {
   const { rows } = await read('key\tvalue\na\t{"a":""}\nb\t5"\n');
@@ -349,16 +352,19 @@ test("in TSV, a quoted field may contain quotes, tabs and line breaks", async ()
   );
 });
 
-test.each([",", "\t"])("an unclosed quote is reported at its own row (%j)", async (delimiter) => {
-  for (const end of ["\n", "\r\n"]) {
-    for (const last of ["z", '"z"', '{"z":1}']) {
-      const table = `key,value\n\na,"1\n\n2"\n${"b,1\n".repeat(100)}\nc,"x\n\nd,${last}\n`;
-      const { fatalError } = await read(
-        table.replaceAll(",", delimiter).replaceAll("\n", end),
-        {},
-        1e5,
-      );
-      expect(fatalError).toContain("line 107, a quote is not closed");
+test.each([",", "\t"])(
+  "kv import reports an unclosed quote at the line where it opens (delimiter %j)",
+  async (delimiter) => {
+    for (const end of ["\n", "\r\n"]) {
+      for (const last of ["z", '"z"', '{"z":1}']) {
+        const table = `key,value\n\na,"1\n\n2"\n${"b,1\n".repeat(100)}\nc,"x\n\nd,${last}\n`;
+        const { fatalError } = await read(
+          table.replaceAll(",", delimiter).replaceAll("\n", end),
+          {},
+          1e5,
+        );
+        expect(fatalError).toContain("line 107, a quote is not closed");
+      }
     }
-  }
-});
+  },
+);

@@ -1,3 +1,5 @@
+// `importTarget(handler)` is an empty node that passes each write, batched or not, to the handler.
+// `withReadiness` adds /readyz and batch support to a fake node.
 import { writeFile } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
 import { splitBatch } from "../../../support/fakes/fake-batch.ts";
@@ -23,6 +25,7 @@ describe("concurrent rows of kv import and kv export", () => {
     await writeFile(file, rows(640));
     await kv(["import", file, ...argv(node)]);
     expect(writes(node)).toHaveLength(640);
+    // Fewer than 160 requests means more than 4 rows per request.
     expect(node.requests.length, "requests of the import").toBeLessThan(160);
     node.requests.length = 0;
     const result = await kv(["export", "-", "--keys", file, ...argv(node)]);

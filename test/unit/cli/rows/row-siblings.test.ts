@@ -1,3 +1,6 @@
+// Siblings are concurrent versions of a key. `blindWrites` is what a bucket does with a write that
+// has no causal context. Exit code 4 is a conflict.
+// `withReadiness` adds /readyz and batch support to a fake node.
 import { describe, expect, test } from "vitest";
 import { FakeNode, storesValues } from "../../../support/fakes/fake-node.ts";
 import { withReadiness } from "../../../support/fakes/fake-rows.ts";
@@ -55,7 +58,7 @@ describe("exported siblings", () => {
     expect((await kv(["get", "k", ...bucketFlag], { env })).stdout.toString()).toBe("old");
   });
 
-  test("beyond siblingsMax=2 are rejected, and the error says how many were stored", async () => {
+  test("are imported only up to the bucket's siblingsMax, and the error says how many were stored", async () => {
     const limits = { blindWrites: "overwrite", siblingsMax: 2 } as const;
     await using node = await FakeNode.open(withReadiness(storesSiblings(limits)));
     const result = await kv(["import", "-", "-e", node.url], { stdin: await exportSiblings() });

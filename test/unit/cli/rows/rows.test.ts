@@ -23,7 +23,7 @@ async function linesIn(text: string | Uint8Array, size = 1_000, max?: number) {
   return lines;
 }
 
-describe("lines", () => {
+describe("the lines of an import file", () => {
   test("are numbered from 1, blank lines are skipped, and the final newline is optional", async () => {
     expect(await linesIn("a\n\n  \r\nb\r\nc")).toEqual([
       { number: 1, text: "a" },
@@ -54,7 +54,7 @@ describe("lines", () => {
   });
 });
 
-describe("rows", () => {
+describe("import and export rows", () => {
   const untyped = { contentType: undefined, contentEncoding: undefined };
 
   test("round-trip with any key, value or siblings", () => {
@@ -141,11 +141,11 @@ describe("rows", () => {
     ['{"key":"a","siblings":[{"value":"v"}],"value":"w"}', "no field 'value' beside 'siblings'"],
     ['{"key":"\\ud800","value":"v"}', "'key' is not valid Unicode"],
     ['{"key":"a","value":"\\ud800"}', "'value' is not valid Unicode"],
-  ] as const)("reject %s with: %s", ([text, message]) => {
+  ] as const)("are rejected if invalid: %s gives the error %s", ([text, message]) => {
     expect(() => parseRow(fields(text))).toThrow(message);
   });
 
-  test("an import row is also valid in a key list", () => {
+  test("are also valid input for kv export --keys", () => {
     const row = parseKeyRow(fields('{"bucket":"b","key":"a","value":"v","contentType":"x"}'));
     expect(Buffer.from(row.key).toString()).toBe("a");
     expect(row.bucket).toBe("b");

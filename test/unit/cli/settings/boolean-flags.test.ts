@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { KvCommand } from "../../../../src/cli/kv-command.ts";
 
 test.for([
+  // The command line, the expected options, and the expected positional arguments.
   ["del --prefix --quiet=false x", { prefix: "--quiet=false" }, ["x"]],
   ["del -p --quiet=maybe", { prefix: "--quiet=maybe" }, []],
   ["del -ap --yes=true", { all: true, prefix: "--yes=true" }, []],
@@ -9,7 +10,7 @@ test.for([
   ["del -ay --yes=false", { all: true }, []],
   ["-q del -ya --yes=false --quiet=false", { all: true }, []],
 ] as const)(
-  "parses '%s' without mistaking an option's value for a boolean flag",
+  "kv parses '%s' without mistaking an option's value for a boolean flag",
   ([line, options, args]) => {
     const program = new KvCommand("kv", () => async () => undefined)
       .exitOverride()

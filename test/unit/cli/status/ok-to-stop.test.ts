@@ -1,5 +1,8 @@
 // `kv member ok-to-stop` exits with 0 if stopping the nodes is safe, with 9 if it is not safe now, and with 4 if a
 // bucket would lose its quorum even in a healthy cluster.
+// Other exit codes: 1 internal error, 3 not found, 7 forbidden, 8 unreachable.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response. "reset" drops the connection after the request arrives.
 import { describe, expect, test } from "vitest";
 import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-detector.ts";
 import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
@@ -76,7 +79,7 @@ describe("kv member ok-to-stop", () => {
     expect(await check("n3", response)).toEqual([9, expect.stringContaining(cause)]);
   });
 
-  test("does not allow n3 to stop if only a minority reports it as down", async () => {
+  test("does not allow n3 to stop if n1 reaches neither n2 nor n3, since n1 may be the isolated node", async () => {
     expect((await check("n3", reports({ down: ["n2", "n3"] })))[0]).toBe(9);
   });
 
@@ -85,7 +88,7 @@ describe("kv member ok-to-stop", () => {
     expect((await check("n2,n3", reports({}, {}, 5)))[0]).toBe(4);
   });
 
-  test("--wait fails immediately if the node has a bucket's only replica", async () => {
+  test("--wait fails immediately if the node stores the only replica of a bucket's keys (N=1)", async () => {
     const [exitCode, output] = await check("n3 --wait", reports(ONE_REPLICA));
     expect([exitCode, output]).toEqual([4, expect.stringMatching(/'cache'.*--accept-downtime/s)]);
   });

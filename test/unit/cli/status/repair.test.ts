@@ -48,14 +48,14 @@ async function repair(reports: Reports, ...flags: string[]): ReturnType<typeof k
   return kv(["repair", "-e", await endpoint(reports), ...flags]);
 }
 
-test("--wait prints the progress, tolerates a briefly unreachable member, and exits with 0", async () => {
+test("kv repair --wait prints the progress, tolerates a briefly unreachable member, and exits with 0", async () => {
   const { exitCode, stderr } = await repair([[RUNNING], [DOWN], [DONE]], "--wait");
   expect(stderr).toContain("repairing: n1 25% (3 keys repaired)");
   expect(stderr).toContain("all members are verified");
   expect(exitCode).toBe(0);
 });
 
-test("--wait repeats an incomplete repair, and adds up the repaired keys", async () => {
+test("kv repair --wait repeats an incomplete repair, and adds up the repaired keys", async () => {
   const { exitCode, stderr } = await repair([[BEHIND], [DONE]], "--wait");
   expect(stderr).toContain("starting attempt 2 of 3");
   expect(stderr).toContain("all members are verified; 6 keys repaired");
@@ -73,26 +73,26 @@ test.each<[string, Reports]>([
       [DONE, { ...DONE, node: "n2" }],
     ],
   ],
-])("--wait exits with 9 if a member %s", async (_, reports) => {
+])("kv repair --wait exits with 9 if a member %s", async (_, reports) => {
   const { exitCode, stderr } = await repair(reports, "--wait");
   expect(stderr).toContain("incomplete: n1 could not be verified");
   expect(exitCode).toBe(9);
 });
 
-test("--timeout ends the wait with exit code 6", async () => {
+test("kv repair --wait exits with 6 at --timeout, and says that the repair continues", async () => {
   const { exitCode, stderr } = await repair([[RUNNING]], "--wait", "--timeout", "1");
   expect(stderr).toContain("The repair continues");
   expect(exitCode).toBe(6);
 });
 
-test("without --wait, the exit code says whether all members have started", async () => {
+test("kv repair without --wait exits with 0 if the repair started on all members, and with 9 otherwise", async () => {
   expect((await repair([[RUNNING]])).exitCode).toBe(0);
   const { exitCode, stderr } = await repair([[DOWN]]);
   expect(stderr).toContain("did not start on n1 (it is unreachable)");
   expect(exitCode).toBe(9);
 });
 
-test("endpoints of release 0.6.0 are skipped, and named as the cause if there is no other", async () => {
+test("kv repair skips nodes of release 0.6.0, and asks for 0.7.0 if there is no other endpoint", async () => {
   const oldNode = await endpoint([], "0.6.0");
   expect((await kv(["repair", "-e", oldNode])).stderr).toContain("needs release 0.7.0");
   expect((await kv(["repair", "-e", `${oldNode},${await endpoint([[RUNNING]])}`])).exitCode).toBe(

@@ -27,7 +27,7 @@ test("the cluster is healthy if access settings match, ignoring older nodes that
   expect(problemsOf(WITH_AUTH, WITH_AUTH, undefined)).toEqual([]);
 });
 
-test("reports the one node that does not authenticate users", () => {
+test("kv status reports the one node that does not authenticate users", () => {
   expect(problemsOf(WITH_AUTH, WITH_AUTH, NO_AUTH)).toEqual([
     {
       node: "n3",
@@ -37,7 +37,7 @@ test("reports the one node that does not authenticate users", () => {
   ]);
 });
 
-test("reports the one node that accepts clients without a certificate", () => {
+test("kv status reports the one node that accepts clients without a certificate", () => {
   const verified = { ...WITH_AUTH, clients: "verified" };
   expect(problemsOf(verified, WITH_AUTH, verified)).toEqual([
     {
@@ -48,7 +48,7 @@ test("reports the one node that accepts clients without a certificate", () => {
   ]);
 });
 
-test("reports a node whose users file differs", () => {
+test("kv status reports a node whose users file differs", () => {
   const [problem, ...others] = problemsOf(WITH_AUTH, { ...WITH_AUTH, users: "ffff" }, WITH_AUTH);
   expect(others).toEqual([]);
   expect(problem?.what).toBe("the nodes have different users: 0a1b on n1, n3; ffff on n2");

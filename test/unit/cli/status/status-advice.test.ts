@@ -87,22 +87,26 @@ const SITUATIONS: readonly Situation[] = [
   },
 ];
 
-test.each(SITUATIONS)("every command that status advises works when $name", async (situation) => {
-  const [first, ...others] = situation.advised;
-  await using served = await arrange(situation);
-  const status = await served.kv("status");
-  const commands = [...status.stdout.toString().matchAll(/`kv ([^`]+)`/g)].map(([, it]) => it);
-  expect(commands).toEqual(situation.advised);
-  if (first !== undefined) await served.expectToWork(first);
-  for (const command of others) {
-    await using fresh = await arrange(situation);
-    await fresh.expectToWork(command);
-  }
-});
+test.each(SITUATIONS)(
+  "every command that kv status suggests succeeds (nodes: $name)",
+  async (situation) => {
+    const [first, ...others] = situation.advised;
+    await using served = await arrange(situation);
+    const status = await served.kv("status");
+    const commands = [...status.stdout.toString().matchAll(/`kv ([^`]+)`/g)].map(([, it]) => it);
+    expect(commands).toEqual(situation.advised);
+    if (first !== undefined) await served.expectToWork(first);
+    for (const command of others) {
+      await using fresh = await arrange(situation);
+      await fresh.expectToWork(command);
+    }
+  },
+);
 
 /** Puts a virtual cluster into the situation, with the real HTTP API in front of each running node. */
 async function arrange({ dead = [], prepare, ...options }: Situation) {
   const cluster = await VirtualCluster.open(options);
+  // A key whose replicas are the first N nodes, so n1 always has a copy.
   const key = cluster.keyOf(...cluster.nodes.slice(0, options.bucket?.n ?? 3));
   await cluster.run(cluster.node(1).put(key, "value"));
   await prepare?.(cluster);

@@ -1,4 +1,5 @@
 // The health assessment when one node relays the status of all others, as it does for the console.
+// `statusOf(id)` is the status that a node reports in a healthy cluster of n1, n2 and n3.
 import { expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";
@@ -17,7 +18,7 @@ const SILENT: EndpointReport = {
   reason: "timeout",
 };
 
-test("reports a node that ignores a status request, even before its peers mark it unreachable", () => {
+test("the health assessment reports a node whose status request times out, even if its peers are still connected", () => {
   const { verdict, problems } = assessHealth([relayedReport("n1"), relayedReport("n2"), SILENT]);
   expect(verdict).toBe("unhealthy");
   expect(problems.map(({ what }) => what)).toEqual([
@@ -26,7 +27,7 @@ test("reports a node that ignores a status request, even before its peers mark i
   expect(problems[0]?.advice).not.toContain("-e");
 });
 
-test("reports a single problem for a node that is both unresponsive and unreachable", () => {
+test("the health assessment reports a single problem for a node that is both unresponsive and unreachable", () => {
   const members = statusOf("n1").members.map((member) =>
     member.id === "n3" ? { ...member, state: "unreachable", reason: "refused" } : member,
   );
@@ -40,14 +41,14 @@ test("reports a single problem for a node that is both unresponsive and unreacha
   ]);
 });
 
-test("does not repeat the node id if it is also the endpoint's name", () => {
+test("a problem message names a node only once if its endpoint name is its id", () => {
   const draining = { ...relayedReport("n2", { state: "draining" }), state: "not-ready" } as const;
   expect(assessHealth([relayedReport("n1"), draining]).problems[0]?.what).toBe(
     "n2 is draining: it finishes the requests in flight and accepts no new ones",
   );
 });
 
-test("abbreviates the list when 29 nodes cannot reach a member", () => {
+test("if 29 nodes cannot reach a member, the problem message names 8 and counts the rest", () => {
   const ids = Array.from({ length: 30 }, (_, at) => `n${at + 1}`);
   const reports = ids.slice(0, -1).map((node) => {
     const [member] = statusOf(node).members;

@@ -1,5 +1,7 @@
 // How `kv status` derives each bucket's availability from node failures. An "effect" counts the partitions that are
 // unreadable, unwritable or without any live replica (`lost`).
+// `clusterOf(n)` is the status that n1 reports in a cluster of n members. Buckets default to N=3
+// R=2 W=2. A problem makes the cluster unhealthy, and a note does not.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { absentOf, effectsOf } from "../../../../src/health/effects.ts";
@@ -37,7 +39,7 @@ function report(status: ClusterStatus) {
   return { endpoint: `http://${status.node}`, state: "ready", status, reason: null } as const;
 }
 
-describe("the impact of failures on clients", () => {
+describe("bucket availability in kv status:", () => {
   test("with exactly N members, either all partitions are available or none (any N, R, W and failures)", () => {
     const cases = fc.integer({ min: 1, max: 5 }).chain((n) =>
       fc.record({
@@ -58,6 +60,7 @@ describe("the impact of failures on clients", () => {
         // All three sets are suffixes of the member list, so the larger contains the smaller.
         const readers = n - Math.max(down, unread);
         const writers = n - Math.max(down, full);
+        // A write first reads the key's newest timestamp from this many replicas.
         const timestampQuorum =
           r + w > n ? Math.max(r, n + 1 - r) : Math.min(w, n + 1 - Math.min(r, w));
         expect(effect?.unreadable).toBe(readers >= r ? 0 : PARTITIONS);
@@ -185,7 +188,7 @@ describe("the impact of failures on clients", () => {
     [["n3"], true],
     [["n2", "n3"], false],
   ] as const)(
-    "with %j of three members suspect, status says that all buckets are available: %s",
+    "if the members %j of three are suspected to be down, all buckets are reported as available: %s",
     async (one) => {
       const [suspects, isAvailable] = one;
       const status = clusterOf(3);
@@ -209,7 +212,7 @@ describe("the impact of failures on clients", () => {
     ["briefly unresponsive", SILENT_PEER, 900, true],
     ["slow for two minutes", LATE_PEER, 120_000, false],
   ] as const)(
-    "a member that is %s (%j) is a note under a minute, and a problem after that",
+    "a suspect member makes the cluster unhealthy only after a minute (%s, reason %j)",
     (one) => {
       const [, reason, suspectMs, isNote] = one;
       const { verdict, problems, notes } = assessHealth([
@@ -273,13 +276,13 @@ describe("the impact of failures on clients", () => {
     });
   });
 
-  test("ignores an older node's report of a slow peer, which has no duration, if that peer responds to kv", () => {
+  test("a member that an older release reports as slow counts as healthy if it responds to kv itself", () => {
     const old = report(suspecting(["n3"], { reason: LATE_PEER }));
     expect(assessHealth([old]).verdict).toBe("unhealthy");
     expect(assessHealth([old, report(clusterOf(3, { node: "n3" }))]).verdict).toBe("healthy");
   });
 
-  test("reports no impact if kv cannot reproduce the nodes' layout", () => {
+  test("nothing is reported if kv cannot compute the same partition map as the nodes", () => {
     expect(effectsOf(clusterOf(3, { epochHash: "00000000" }), NO_FAILURES)).toEqual([]);
     const invalidAddresses = clusterOf(3).members.map((member) => ({
       ...member,
@@ -288,7 +291,7 @@ describe("the impact of failures on clients", () => {
     expect(effectsOf(clusterOf(3, { members: invalidAddresses }), NO_FAILURES)).toEqual([]);
   });
 
-  test("caches the placement until the layout changes", () => {
+  test("the replica placement is cached until the membership changes", () => {
     const first = placementOf(clusterOf(3));
     expect(placementOf(clusterOf(3, { node: "n2", documentVersion: 9 }))).toBe(first);
     expect(placementOf(clusterOf(5))?.members).toHaveLength(5);

@@ -1,5 +1,6 @@
 // The advice of `kv status` for nodes that are new or have lost their data. `awaited` lists the peers that a resync
 // waits for.
+// `statusOf(id)` is the status that a node reports in a healthy cluster of n1, n2 and n3.
 import { describe, expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
@@ -56,7 +57,7 @@ describe("the advice to use --accept-data-loss", () => {
     },
   );
 
-  test("is given only if the awaited peer is unreachable or has also lost data", () => {
+  test("is given only if the peer to resync from is unreachable or has also lost data", () => {
     const restoring = awaiting("lost", "n3", "a copy of its partitions: unreachable");
     const advisesDataLoss = (fields?: Partial<ClusterStatus>) =>
       adviceOn(report("n1", restoring), report("n3", fields)).includes("--accept-data-loss");
@@ -66,7 +67,7 @@ describe("the advice to use --accept-data-loss", () => {
   });
 });
 
-describe("a new node that has not been added yet", () => {
+describe("in kv status, a new node that has not been added to the cluster", () => {
   const refusal = "refused: epoch 1-f8674ec4 is not 1-16d9f090: the peer lists differ";
   const self = { id: "n4", zone: "b", peerAddress: "h4:1", state: "self" } as never;
   const unadded = (reason: string) =>

@@ -1,5 +1,7 @@
 // What `kv status` reports about mirrors (replication to another cluster). A problem makes the cluster unhealthy, and a
 // note does not.
+// `mirrorStatusOf` is a healthy mirror of the bucket 'shop' that lags by 0.5 s and may retain 100
+// bytes.
 import { expect, onTestFinished, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
@@ -23,7 +25,7 @@ test.each<Case>([
   [{ state: "demoting", problem: "n3 is down" }, "cannot finish its promotion: n3 is down"],
   [{ state: "paused", retainedBytes: 81 }, "retains 81"],
   [{ role: "two-way", clockOffsetMs: -501 }, "differ by 501 ms"],
-])("a mirror with %j is a problem", (fields, text) => {
+])("kv status reports a problem for a cross-cluster mirror with the status %j", (fields, text) => {
   expect(mirrorFindings([mirrorStatusOf(fields)]).problems).toMatchObject([
     { what: expect.stringContaining(text) },
   ]);
@@ -35,14 +37,17 @@ test.each<Case>([
   [{ state: "waiting", lagSeconds: null, problem: "no peer" }, "is waiting: no peer"],
   [{ state: "copying", lagSeconds: null }, "is copying"],
   [{ role: "source", lagSeconds: null }, "has no complete copy yet"],
-])("a mirror with %j is only a note", (fields, text) => {
-  expect(mirrorFindings([mirrorStatusOf(fields)])).toEqual({
-    problems: [],
-    notes: [`the mirror of 'shop' ${text}`],
-  });
-});
+])(
+  "kv status reports a note, not a problem, for a cross-cluster mirror with the status %j",
+  (fields, text) => {
+    expect(mirrorFindings([mirrorStatusOf(fields)])).toEqual({
+      problems: [],
+      notes: [`the mirror of 'shop' ${text}`],
+    });
+  },
+);
 
-test("if members differ, the least lag and the most retained bytes are shown", () => {
+test("if members report different figures for a mirror, kv status shows the lowest lag and the most retained bytes", () => {
   const statuses = [
     member("n1", { lagSeconds: 900, retainedBytes: 9 }),
     member("n2", {}),
@@ -52,7 +57,7 @@ test("if members differ, the least lag and the most retained bytes are shown", (
     expect(mirrorsOf(order)).toEqual([mirrorStatusOf({ retainedBytes: 9 })]);
 });
 
-test("a mirror that only an outdated configuration lists is not shown", () => {
+test("kv status omits a mirror that is not in the newest cluster configuration", () => {
   expect(mirrorsOf([member("n1", {}), statusOf("n2", { documentVersion: 99 })])).toEqual([]);
 });
 

@@ -1,5 +1,7 @@
 // What `kv status` reports when peers reject a node's handshake. Nodes give the cause as a code in `refusal`; those of
 // 0.5.0 give only the text in `reason`.
+// `cutOff` is set on a node that considers itself isolated.
+// `statusOf(id)` is the status that a node reports in a healthy cluster of n1, n2 and n3.
 import { expect, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import { assessHealth } from "../../../../src/health/assess.ts";
@@ -43,7 +45,7 @@ test.each([
   ],
   ["wrong ids in --peers", "starting", { refusal: "other-node" }, "wrong ids or addresses"],
 ])(
-  "reports one problem, with its cause, for a coordinator-only node with %s",
+  "kv status reports one problem, with its cause, for a coordinator-only node with %s",
   (_name, state, peerState, cause) => {
     const members = unreachable("c1", peerState);
     const c1 = report("c1", {
@@ -63,7 +65,7 @@ test.each([
   },
 );
 
-test("the advice for a coordinator-only node with stale addresses contains the current --peers", () => {
+test("kv status prints the current --peers list for a coordinator-only node that has stale addresses", () => {
   const members = unreachable("c1", { peerAddress: "gone:1", reason: "ECONNREFUSED" });
   const c1 = report("c1", { role: "coordinator", state: "starting", members });
   expect(assessHealth([report("n1"), c1]).problems.map(({ advice }) => advice)).toEqual([
@@ -71,7 +73,7 @@ test("the advice for a coordinator-only node with stale addresses contains the c
   ]);
 });
 
-test("the advice for a member with the old secret is to update it, not to replace the node", () => {
+test("if a member has an old cluster secret, kv status advises updating the secret, not replacing the node", () => {
   const peerState = { reason: WRONG_SECRET, refusal: "secret" };
   const members = statusOf("n1").members.map((member) =>
     member.id === "n3" ? { ...member, state: "unreachable", ...peerState } : member,
@@ -84,7 +86,7 @@ test("the advice for a member with the old secret is to update it, not to replac
   expect(advice.join()).not.toMatch(/network|empty data directory/);
 });
 
-test("reports a new node as a non-member based on the refusal code, not on the reason text", () => {
+test("kv status recognises a non-member by the error code of its rejected handshake, not by the error text", () => {
   const verdictOn = (peerState: Partial<Member>) =>
     assessHealth([report("n3", { state: "starting", members: unreachable("n3", peerState) })])
       .problems[0]?.what;
@@ -92,7 +94,7 @@ test("reports a new node as a non-member based on the refusal code, not on the r
   expect(verdictOn({ reason: WRONG_PEER_LIST, refusal: null })).not.toContain("is not a member");
 });
 
-test("a node from another cluster with the same name is one problem, with advice to keep its data", () => {
+test("kv status reports a node that belongs to another cluster of the same name, and advises keeping its data", () => {
   const members = statusOf("n1")
     .members.slice(0, 1)
     .map((member) => ({ ...member, id: "n4" }));

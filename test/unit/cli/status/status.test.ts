@@ -1,6 +1,7 @@
 // `kv status`. `statusOf` is a healthy member of a three-node cluster, `transfer` is a rebalance, and `arriving` counts
 // the partitions that a node has yet to copy.
 // Exit codes: 8 unreachable, 9 check failed.
+// `manualClock` freezes timers until the test advances them.
 import { describe, expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";
@@ -64,6 +65,7 @@ describe("the health assessment", () => {
       throw new Error("expected three reports");
     const n4 = report("n4", { ...moving, arriving: 48 });
     const left = "partitions are still to be copied";
+    // 3 + 3 + 3 + 48 partitions. Without all reports, the sum is only a lower bound.
     expect(assessed(n1, n2, n3, n4)).toEqual(["healthy", `n4 joins: 57 ${left}`]);
     expect(assessed(n1, n2)).toEqual(["healthy", `n4 joins: at least 6 ${left}`]);
     const leaving = { transfer: { stage: "moving", from: three, to: ["n2", "n3"] } };
@@ -82,7 +84,7 @@ describe("the health assessment", () => {
     expect(summary).toContain("1 of 3 members queried");
   });
 
-  test("advises adding an unknown node, and ignores the peers that it cannot reach", () => {
+  test("advises kv member add for a running non-member, and ignores its connection failures", () => {
     const own = { id: "n4", zone: "b", peerAddress: "h4:1", state: "self" } as never;
     const unreachableView = statusOf("n1").members.map((member) => ({
       ...member,
@@ -110,7 +112,7 @@ describe("the health assessment", () => {
     }
   });
 
-  test("advises resetting new nodes with an outdated --peers list, not the node that has the data", () => {
+  test("advises restarting empty nodes with the current --peers list if theirs predates a membership change", () => {
     const [self] = statusOf("n1").members;
     const members = (...ids: string[]) =>
       ids.map((id) => ({ ...self, id, peerAddress: `${id}:1` }));
@@ -158,7 +160,7 @@ describe("the health assessment", () => {
     );
   });
 
-  test("does not report an unreachable member that is being removed as dead", () => {
+  test("reports no problem for an unreachable member during its removal with --dead", () => {
     const members = statusOf("n1").members.map((member) =>
       member.id === "n3" ? { ...member, state: "unreachable", reason: "timeout" } : member,
     );
@@ -181,9 +183,11 @@ describe("the health assessment", () => {
     ]);
   });
 
-  test("names the nodes whose in-flight requests delay a rebalance, as reported by the member that gains partitions", () => {
+  test("names the nodes whose in-flight requests delay a rebalance", () => {
     const awaited = [{ node: "n2", why: "copying" }];
     const transfer = { stage: "moving", from: ["n1", "n2", "n3"], to: ["n1", "n2"], awaited };
+    // `drain`: the rebalance waits for earlier requests to end. Only the report of n2, which gains
+    // partitions, counts. The time is rounded up for display.
     const drain = { awaited: [{ node: "n3", why: "older-release" }], leftMs: 21_000 };
     const textWith = (ofGaining: typeof drain | null) =>
       assessHealth([
@@ -208,7 +212,7 @@ describe("the health assessment", () => {
     expect(assessed(1_000, 2_000)).toBe("n3 leaves: at least 2 partitions are still to be copied");
   });
 
-  test("reports a member rejected for its release once, although both sides report it", () => {
+  test("reports one problem, not one per side, if a member is rejected because its release is too old", () => {
     const finality = { release: "0.5.0", identity: "aaaaaaaaaaaaaaaa" };
     const peer = parseNodeId("n3");
     const reason = refusalOfPeer(
@@ -241,7 +245,7 @@ describe("the health assessment", () => {
     expect(problems[0]?.advice).toContain("`kv member rm n3 --yes`");
   });
 
-  test("reports a member that several nodes cannot reach once, with all their reasons", () => {
+  test("reports one problem, with all the reasons, if several nodes cannot reach the same member", () => {
     const unreachableView = (node: string, reason: string) => ({
       members: statusOf(node).members.map((member) =>
         member.id === "n3" ? { ...member, state: "unreachable", reason } : member,
@@ -263,7 +267,7 @@ describe("the health assessment", () => {
       "Start it again after its maintenance",
     ],
     [{}, "is not accepting requests: why", "read its log"],
-  ] as const)("describes a not-ready node with %j and gives advice", (one) => {
+  ] as const)("explains why a node is not ready, and gives advice (status %j)", (one) => {
     const [fields, what, advice] = one;
     const { problems } = assessHealth([
       { ...report("n1", fields), state: "not-ready", reason: "why" },
@@ -293,7 +297,7 @@ describe("the health assessment", () => {
     ]);
   });
 
-  test("reports an isolated node once from its own view and once from its peers' view", () => {
+  test("reports two problems for an isolated node: its isolation, and that its peers cannot reach it", () => {
     const unreachableView = statusOf("n3").members.map((member) => ({
       ...member,
       state: "unreachable",
@@ -405,6 +409,7 @@ describe("the health assessment", () => {
       assessHealth([report("n1", { members: membersWith(clockOffsetMs) })]).problems.map(
         ({ what }) => what,
       );
+    // The limit is 500 ms.
     expect(problemsAt(-501)).toEqual(["the clock of n3 is 501 ms behind that of n1"]);
     expect(problemsAt(60_000)).toEqual(["the clock of n3 is 60000 ms ahead of that of n1"]);
     expect(problemsAt(500)).toEqual([]);
@@ -438,11 +443,18 @@ describe("the health assessment", () => {
       { documentVersion: 2 },
       "different cluster configurations: version 1 on n1, n3; version 2 on n2",
     ],
-  ] as const)("reports a problem if one node differs by %j", ([fields, what]) => {
-    const { verdict, problems } = assessHealth([report("n1"), report("n2", fields), report("n3")]);
-    expect(verdict).toBe("unhealthy");
-    expect(problems.map((problem_) => problem_.what)).toEqual([`the nodes have ${what}`]);
-  });
+  ] as const)(
+    "reports a problem if the nodes disagree on the cluster id, epoch or configuration version (%j)",
+    ([fields, what]) => {
+      const { verdict, problems } = assessHealth([
+        report("n1"),
+        report("n2", fields),
+        report("n3"),
+      ]);
+      expect(verdict).toBe("unhealthy");
+      expect(problems.map((problem_) => problem_.what)).toEqual([`the nodes have ${what}`]);
+    },
+  );
 });
 
 describe("kv status", () => {
@@ -526,6 +538,7 @@ describe("kv status", () => {
     const clock = await manualClock();
     await using hung = await FakeNode.open(() => "hang");
     const status = kv(["status", "-e", hung.url, "--timeout", "100"]);
+    // The readiness request and the status request.
     await eventually(() => expect(hung.requests).toHaveLength(2));
     await clock.advance(100);
     expect((await status).exitCode).toBe(8);
