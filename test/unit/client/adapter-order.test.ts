@@ -68,7 +68,7 @@ const STEPS = fc.array(
 );
 
 test.each(Object.entries(ADAPTERS))(
-  "%s: calls take effect in call order even if they are not awaited",
+  "the %s adapter applies calls in call order even if they are not awaited",
   async (_, adapterOf) => {
     const property = fc.asyncProperty(fc.scheduler(), STEPS, async (scheduler, steps) => {
       const [stored, model] = [new Map<string, string>(), new Map<string, string>()];
@@ -97,7 +97,7 @@ test.each(Object.entries(ADAPTERS))(
 );
 
 test.each(Object.entries(ADAPTERS))(
-  "%s: closing the client waits for queued calls",
+  "closing the client waits for the queued calls of the %s adapter",
   async (_, adapterOf) => {
     await using node = await FakeNode.open(storesValues());
     const client = new KvClient({ endpoints: [node.url] });
@@ -109,7 +109,7 @@ test.each(Object.entries(ADAPTERS))(
   },
 );
 
-test("Keyv sends only the first and the last valid value of a burst of sets on one key", async () => {
+test("of several concurrent set() calls on one key, the Keyv adapter sends only the first and the last valid one", async () => {
   await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: [node.url] });
   const store = new KeyvQuorate({ client, bucket });
@@ -119,7 +119,7 @@ test("Keyv sends only the first and the last valid value of a burst of sets on o
   expect(node.requests.map(({ body }) => String(body))).toEqual(["first", "last"]);
 });
 
-test("a Keyv set that was coalesced into a later set fails if that set fails", async () => {
+test("if the Keyv adapter merges set() calls into one request and it fails, all of those calls fail", async () => {
   await using client = new KvClient({ endpoints: [await FakeNode.closedUrl()], attemptsMax: 1 });
   const store = new KeyvQuorate({ client, bucket });
   const results = await Promise.allSettled(["1", "2", "3"].map((value) => store.set("k", value)));

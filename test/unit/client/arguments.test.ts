@@ -1,3 +1,4 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 import { expect, test } from "vitest";
 import { KvClient, type PutOptions } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found } from "../../support/fakes/fake-node.ts";
@@ -113,7 +114,7 @@ test("delete and update reject the option ifAbsent instead of ignoring it", asyn
   expect(await typeErrorOf(() => client.update("k", () => "v", options))).toContain(refused);
 });
 
-test("accepts loosely typed options from JavaScript callers, such as numeric strings and null", async () => {
+test("the client accepts loosely typed options from JavaScript callers, such as numeric strings and null", async () => {
   await using node = await FakeNode.open(
     () => WRITTEN,
     () => found("v"),

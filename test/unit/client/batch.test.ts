@@ -1,3 +1,5 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response. "reset" drops the connection after the request arrives.
 import { describe, expect, test } from "vitest";
 import { KvClient, type BatchOperation } from "../../../src/client/client.ts";
 import { FakeNode, problem, type Reply, type SeenRequest } from "../../support/fakes/fake-node.ts";
@@ -22,7 +24,7 @@ const PUT: BatchOperation = { op: "put", key: "k", value: "v" };
 const GET: BatchOperation = { op: "get", key: "k" };
 const WRITTEN = { status: 204, writeId: "w", etag: '"e"', quorum };
 
-describe("batch", () => {
+describe("client.batch()", () => {
   test("sends every operation with its options, and each write with a write id", async () => {
     await using node = await FakeNode.open(() =>
       results({ status: 404, error: { code: "key-not-found" } }, WRITTEN, WRITTEN, WRITTEN),
@@ -143,7 +145,7 @@ describe("batch", () => {
     await expect(client.batch([GET])).rejects.toMatchObject({ outcome: "not-applied" });
   });
 
-  test("has an unknown outcome if it retries an earlier write, even if nothing was sent", async () => {
+  test("fails with an unknown outcome if no node is reachable and an operation has isRetry: true", async () => {
     await using client = new KvClient({ endpoints: [await FakeNode.closedUrl()], attemptsMax: 1 });
     await expect(client.batch([PUT])).rejects.toMatchObject({ outcome: "not-applied" });
     const again = { ...PUT, writeId: "w-1", isRetry: true };
@@ -160,6 +162,7 @@ describe("batch", () => {
     await expect(client.batch([{ ...PUT, value: "\ud800x" }])).rejects.toMatchObject({
       code: "request-invalid",
     });
+    // One operation more than the limit of 256, and then too many bytes.
     for (const operations of [
       Array.from({ length: 257 }, () => GET),
       Array.from({ length: 4 }, () => ({ ...PUT, value: new Uint8Array(1024 * 1024) })),

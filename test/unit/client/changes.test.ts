@@ -1,3 +1,6 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response. "reset" drops the connection after the request arrives.
+// `recordedSleeps` records backoffs instead of waiting.
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, type Reply } from "../../support/fakes/fake-node.ts";
@@ -38,7 +41,7 @@ test("changesPage returns the changed keys, the next cursor and whether the feed
   expect(node.requests[0]?.search).toMatch(/^\?prefix=a%ff&since=c0&limit=3&timeout=\d+$/);
 });
 
-test("with values: true, each change includes the key's value or siblings", async () => {
+test("changesPage with values: true includes each key's value or siblings", async () => {
   const sibling = { value: "YQ==", lastModified: "2026-01-01T00:00:00.000Z", writeId: "w" };
   const siblings = ["v1", "v2"].map((version) => ({ ...sibling, version }));
   await using node = await FakeNode.open(() =>
@@ -69,18 +72,19 @@ test.each([
   ["a key of an unknown form", { changes: [{ key65: "a" }], cursor: "c" }],
   ["no cursor", { changes: [] }],
   ["a value of an unknown form", { changes: [{ key: "a", value65: "a" }], cursor: "c" }],
-])("a response with %s is rejected as answer-invalid", async (_what, body) => {
+])("changesPage rejects a response with %s as answer-invalid", async (_what, body) => {
   await using node = await FakeNode.open(() => found(JSON.stringify(body)));
   await using client = new KvClient({ endpoints: [node.url] });
   const request = client.changesPage("b", { values: true });
   await expect(request).rejects.toMatchObject({ code: "answer-invalid" });
 });
 
-test("waitMs sends a long poll and extends the request timeout to cover it", async () => {
+test("changesPage with waitMs sends a long poll, and extends the request timeout to cover it", async () => {
   await using node = await FakeNode.open(() => page([], "c1"));
   await using client = new KvClient({ endpoints: [node.url], timeoutMs: 1_000 });
   await client.changesPage("b", { waitMs: 20_000 });
   const [{ query } = { query: new URLSearchParams() }] = node.requests;
+  // The node reserves 250 ms for its final read.
   expect([query.get("wait"), query.get("timeout")]).toEqual(["", "20250"]);
 });
 
@@ -107,6 +111,7 @@ test("changes() yields changes in order, each with a cursor that is safe to resu
   );
   await using client = new KvClient({ endpoints: [node.url] });
   const received = await take(client.changes("b"), 4);
+  // Only the last change of a page has that page's cursor. The others have the previous cursor.
   expect(received.map(({ key, cursor }) => [key, cursor])).toEqual([
     ["a", undefined],
     ["b", "c1"],
@@ -116,7 +121,7 @@ test("changes() yields changes in order, each with a cursor that is safe to resu
   expect(node.requests.map(({ query }) => query.get("since"))).toEqual([null, "c1", "c2"]);
 });
 
-test("changes of the first page have the start cursor, so an interrupted subscriber can resume", async () => {
+test("changes() yields a cursor from the very first change, so a subscriber can resume within the first page", async () => {
   const body = { changes: [{ key: "a" }, { key: "b" }], cursor: "c1", startCursor: "c0" };
   await using node = await FakeNode.open(() => ({ ...page([], ""), body: JSON.stringify(body) }));
   await using client = new KvClient({ endpoints: [node.url] });
@@ -124,7 +129,7 @@ test("changes of the first page have the start cursor, so an interrupted subscri
   expect(changes.map(({ cursor }) => cursor)).toEqual(["c0", "c1"]);
 });
 
-test("changes() skips a duplicate of a key's last change, but yields its expiry", async () => {
+test("changes() skips a change that it receives twice, but yields the expiry of the same version", async () => {
   const a1 = { key: "a", etag: "1" };
   await using node = await FakeNode.open(
     () => page([a1, { key: "b", etag: "1" }], "c1"),
@@ -149,7 +154,7 @@ test("changes() skips a duplicate of a key's last change, but yields its expiry"
   ]);
 });
 
-test("since: 'now' is resolved to a fixed cursor before the first long poll", async () => {
+test("changes() resolves since: 'now' to a fixed cursor before its first long poll", async () => {
   await using node = await FakeNode.open(
     () => page([], "c1"),
     () => page([{ key: "a" }, { key: "b" }], "c2"),

@@ -1,3 +1,5 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response.
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, storesValues, problem } from "../../support/fakes/fake-node.ts";
@@ -32,6 +34,7 @@ describe("requests", () => {
     const read = await client.get("k", { bucket: "b.1", r: 1 });
     await client.delete("k", { bucket: "b.1", w: 2 });
     const [put, get, del] = node.requests;
+    // "aw" is the key "k" in base64url.
     expect(put?.path).toBe("/v1/kv64/b.1/aw");
     expect(put?.query.get("w")).toBe("all");
     expect(put?.query.get("durability")).toBe("async");
@@ -72,6 +75,7 @@ describe("requests", () => {
     const client = new KvClient({ endpoints: [node.url] });
     await client.put("k", "v", { timeoutMs: 300 });
     await client.put("k", "v", { timeoutMs: 200_000 });
+    // The client keeps 10% of the 300 ms for the response to arrive.
     expect(Number(node.requests[0]?.query.get("timeout"))).toBeLessThanOrEqual(270);
     expect(Number(node.requests[0]?.query.get("timeout"))).toBeGreaterThan(200);
     expect(node.requests[1]?.query.get("timeout")).toBe("30000");
@@ -126,7 +130,7 @@ describe("unexpected responses", () => {
     await client.close();
   });
 
-  test("a 200 or 204 without KV-Quorum is rejected as answer-invalid", async () => {
+  test("a 200 or 204 without the KV-Quorum header is rejected as answer-invalid", async () => {
     await using node = await FakeNode.open(({ method }) =>
       method === "GET" ? { status: 200, body: "Welcome to nginx" } : { status: 204 },
     );
@@ -213,7 +217,7 @@ describe("node status and shutdown", () => {
   });
 });
 
-test("an error carries the response's code, outcome, needed, acked and write id", async () => {
+test("a KvError has the response's error code, outcome, replica counts and write id", async () => {
   await using node = await FakeNode.open(() =>
     problem("write-unknown", { needed: 2, acked: 1, writeId: "w1", retry: "no" }),
   );

@@ -1,3 +1,6 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response.
+// `recordedSleeps` records backoffs instead of waiting.
 import { describe, expect, test } from "vitest";
 import { KvClient, type Merge } from "../../../src/client/client.ts";
 import {
@@ -16,7 +19,9 @@ const writeUnknown: Behaviour = () => problem("write-unknown");
  * Simulates a counter in a strong bucket. A competitor writes the next of `changes` before each
  * write.
  */
-function register(changes: readonly number[] = []): Behaviour & { readonly values: number[] } {
+function contendedCounter(
+  changes: readonly number[] = [],
+): Behaviour & { readonly values: number[] } {
   const values: number[] = [];
   const changed = [...changes];
   const behave = ({ method, headers, body }: SeenRequest) => {
@@ -73,7 +78,7 @@ describe("conditional writes", () => {
   });
 
   test.each(["not-applied", "unknown"] as const)(
-    "an unmet condition on a retry keeps the outcome that the node reports: %s",
+    "if a retry fails its condition, the error has the outcome that the node reports (%s)",
     async (outcome) => {
       await using node = await FakeNode.open(writeUnknown, () =>
         problem("condition-unmet", { outcome }),
@@ -108,9 +113,9 @@ describe("conditional writes", () => {
   });
 });
 
-describe("an update in a strong bucket", () => {
+describe("client.update() in a strongly consistent bucket", () => {
   test("creates an absent key, and afterwards writes with If-Match on the version that it read", async () => {
-    const counter = register();
+    const counter = contendedCounter();
     await using node = await FakeNode.open(counter);
     await using client = new KvClient({ endpoints: [node.url] });
     for (let i = 0; i < 3; i++) await client.update("hits", plusOne, { bucket: "counters" });
@@ -120,7 +125,7 @@ describe("an update in a strong bucket", () => {
   });
 
   test("reads and merges again after each of 5 conflicts", async () => {
-    const counter = register([10, 20, 30, 40, 50]);
+    const counter = contendedCounter([10, 20, 30, 40, 50]);
     await using node = await FakeNode.open(counter);
     const { slept, modules } = recordedSleeps();
     await using client = new KvClient({ endpoints: [node.url] }, modules);
@@ -129,12 +134,13 @@ describe("an update in a strong bucket", () => {
     expect(slept).toHaveLength(5);
   });
 
-  test("fails with contention after roundsMax rounds, 100 by default", async () => {
-    await using node = await FakeNode.open(register(Array<number>(200).fill(0)));
+  test("fails with the error 'contention' after roundsMax conflicts, 100 by default", async () => {
+    await using node = await FakeNode.open(contendedCounter(Array<number>(200).fill(0)));
     await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.update("hits", plusOne));
     expect(error).toMatchObject({ code: "contention", outcome: "not-applied" });
     expect(error.message).toContain("100 rounds");
+    // Each round is one read and one conditional write.
     expect(node.requests).toHaveLength(200);
     await errorOf(client.update("hits", plusOne, { roundsMax: 3 }));
     expect(node.requests).toHaveLength(206);

@@ -1,3 +1,4 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
@@ -36,7 +37,7 @@ test("json() returns the object that was stored", async () => {
   expect((await client.get("k")).json()).toEqual(user);
 });
 
-test("an explicit content type wins, and text with a caller-supplied write id gets no default type", async () => {
+test("put sends an explicit contentType unchanged, and no default type for text with a caller-supplied write id", async () => {
   await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: node.url });
   await client.put("k", "<p>", { contentType: "text/html" });

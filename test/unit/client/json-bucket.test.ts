@@ -53,12 +53,13 @@ const READS = Object.entries<(bucket: JsonBucket<number>) => Promise<unknown>>({
 const merge = (values: readonly number[]): number => values.reduce((sum, value) => sum + value);
 
 test.for([[{ a: [1, null], b: undefined }], ["text"], [""], [0], [false]])(
-  "put stores %j as JSON in the handle's bucket, and get returns it until it is deleted",
+  "JsonBucket.put stores %j as JSON, and get returns it until it is deleted",
   async ([value]) => {
     const { node, client } = await connect(storesValues());
     const bucket = client.jsonBucket("b");
     await bucket.put("k", value);
     expect(node.requests[0]).toMatchObject({
+      // "aw" is the key "k" in base64url.
       path: "/v1/kv64/b/aw",
       headers: { "content-type": "application/json" },
     });
@@ -80,22 +81,28 @@ test.for([
   [1n, "a bigint"],
   [{ merge }, "a function"],
   [{ toJSON: () => Infinity }, "the number Infinity"],
-] as const)("put rejects %o with a TypeError and sends nothing", async ([value, message]) => {
-  const { node, client } = await connect(storesValues());
-  const put = client.jsonBucket("b").put("k", value);
-  await expect(put).rejects.toThrow(TypeError);
-  await expect(put).rejects.toThrow(message);
-  expect(node.requests).toEqual([]);
-});
-
-test.for(READS)("%s merges siblings, and throws without a merge function", async ([, read]) => {
-  const { client } = await connect(servesSiblings("1", null, "2"));
-  expect(await read(client.jsonBucket("b", { merge }))).toBe(3);
-  await expect(read(client.jsonBucket("b"))).rejects.toThrow("'k' in bucket 'b' has 2 siblings");
-});
+] as const)(
+  "JsonBucket.put rejects %o with a TypeError and sends nothing",
+  async ([value, message]) => {
+    const { node, client } = await connect(storesValues());
+    const put = client.jsonBucket("b").put("k", value);
+    await expect(put).rejects.toThrow(TypeError);
+    await expect(put).rejects.toThrow(message);
+    expect(node.requests).toEqual([]);
+  },
+);
 
 test.for(READS)(
-  "%s throws an error that names the key if a value is not JSON",
+  "JsonBucket.%s merges siblings, and throws without a merge function",
+  async ([, read]) => {
+    const { client } = await connect(servesSiblings("1", null, "2"));
+    expect(await read(client.jsonBucket("b", { merge }))).toBe(3);
+    await expect(read(client.jsonBucket("b"))).rejects.toThrow("'k' in bucket 'b' has 2 siblings");
+  },
+);
+
+test.for(READS)(
+  "JsonBucket.%s throws an error that names the key if a value is not JSON",
   async ([, read]) => {
     const { client } = await connect(servesSiblings("1", "<html>"));
     await expect(read(client.jsonBucket("b", { merge }))).rejects.toThrow(
@@ -108,14 +115,17 @@ test.for([
   ["undefined", (): unknown => undefined],
   ["null", (): unknown => null],
   ["a promise", async (): Promise<number> => 1],
-] as const)("update writes nothing if the merge function returns %s", async ([, invalid]) => {
-  const { node, client } = await connect(servesSiblings("1", "2"));
-  const bucket = client.jsonBucket<unknown>("b", { merge: invalid });
-  await expect(bucket.update("k", () => 1)).rejects.toThrow("has 2 siblings");
-  expect(node.requests).toHaveLength(1);
-});
+] as const)(
+  "JsonBucket.update writes nothing if the merge function returns %s",
+  async ([, invalid]) => {
+    const { node, client } = await connect(servesSiblings("1", "2"));
+    const bucket = client.jsonBucket<unknown>("b", { merge: invalid });
+    await expect(bucket.update("k", () => 1)).rejects.toThrow("has 2 siblings");
+    expect(node.requests).toHaveLength(1);
+  },
+);
 
-test("update writes with the causal context, deletes on null, and writes nothing on undefined or NaN", async () => {
+test("JsonBucket.update stores the callback's result, deletes on null, and writes nothing on undefined or NaN", async () => {
   const { node, client } = await connect(servesSiblings("1", "2"));
   const bucket = client.jsonBucket("b", { merge });
   await bucket.update("k", async (value = 0) => value - 3);
@@ -131,14 +141,14 @@ test("update writes with the causal context, deletes on null, and writes nothing
   ]);
 });
 
-test("getEntry returns the typed value with its ETag, causal context and expiry", async () => {
+test("JsonBucket.getEntry returns the typed value with its ETag, causal context and expiry", async () => {
   const { client } = await connect(() => found("7", { "kv-context": "c", "kv-expires-at": "t" }));
   const entry = await client.jsonBucket<number>("b").getEntry("k");
   expect(entry).toEqual({ key: "k", value: 7, etag: '"e1"', context: "c", expiresAt: "t" });
   expectTypeOf(entry?.value).toEqualTypeOf<number | undefined>();
 });
 
-test("changes yields each change with its cursor, and undefined as the value of a deleted key", async () => {
+test("JsonBucket.changes yields each change with its cursor, and undefined as the value of a deleted key", async () => {
   const changes = [
     { key: "a", value: "1" },
     { key: "b", deleted: true },
@@ -150,14 +160,14 @@ test("changes yields each change with its cursor, and undefined as the value of 
   ]);
 });
 
-test("touch and listKeys use the handle's bucket", async () => {
+test("JsonBucket.touch and listKeys use the bucket that was passed to jsonBucket()", async () => {
   const { node, client } = await connect(servesSiblings("1", "2"));
   await client.jsonBucket("b").touch("k", { ttlSeconds: null });
   expect(node.requests[0]).toMatchObject({ method: "PATCH", path: "/v1/kv64/b/aw" });
   expect(await take(client.jsonBucket("b").listKeys())).toEqual(["k"]);
 });
 
-test("a handle rejects a missing name, an invalid merge function and the option bucket", async () => {
+test("a JsonBucket rejects a missing name, an invalid merge function, and a per-call bucket option", async () => {
   const { client } = await connect(storesValues());
   expect(() => client.jsonBucket(undefined as never)).toThrow("name must be a string");
   expect(() => client.jsonBucket("b", { merge: 1 as never })).toThrow("merge takes a function");
@@ -165,19 +175,22 @@ test("a handle rejects a missing name, an invalid merge function and the option 
   await expect(put).rejects.toThrow("does not take the option bucket");
 });
 
-test.for(READS)("%s throws rather than round a stored 64-bit integer", async ([, read]) => {
-  const { client } = await connect(servesSiblings('{"id":-9007199254740993}', null));
-  await expect(read(client.jsonBucket("b"))).rejects.toThrow("has -9007199254740993");
-});
+test.for(READS)(
+  "JsonBucket.%s throws rather than round a stored 64-bit integer",
+  async ([, read]) => {
+    const { client } = await connect(servesSiblings('{"id":-9007199254740993}', null));
+    await expect(read(client.jsonBucket("b"))).rejects.toThrow("has -9007199254740993");
+  },
+);
 
-test("get returns long digit strings, fractions and large numbers that put stored", async () => {
+test("JsonBucket round-trips long digit strings, fractions and large numbers", async () => {
   const { client } = await connect(storesValues());
   const value = ['"9007199254740993', 0.1 + 0.2, 2 ** 60, 1e21, "\\".repeat(400_000)];
   await client.jsonBucket("b").put("k", value);
   expect(await client.jsonBucket("b").get("k")).toEqual(value);
 });
 
-test("update does not delete a stored null that the callback returns unchanged", async () => {
+test("JsonBucket.update does not delete a stored null that the callback returns unchanged", async () => {
   const { node, client } = await connect(servesSiblings("null", null));
   await client.jsonBucket("b").update("k", (value) => value);
   expect(node.requests.map(({ method }) => method)).toEqual(["GET"]);

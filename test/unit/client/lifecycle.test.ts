@@ -1,3 +1,4 @@
+// `manualClock` freezes timers until the test advances them.
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
@@ -7,7 +8,7 @@ import { manualClock } from "../../support/manual-clock.ts";
 import { errorOf } from "./support.ts";
 
 test.each([{}, { ifAbsent: true, wait: true }])(
-  "close() waits for a Blob put (%j)",
+  "close() waits for a put whose value is a Blob (options %j)",
   async (options) => {
     await manualClock();
     await using node = await FakeNode.open(() => WRITTEN);
@@ -19,7 +20,7 @@ test.each([{}, { ifAbsent: true, wait: true }])(
   },
 );
 
-test("close() waits for running and queued updates of siblings, and rejects a new one", async () => {
+test("close() waits for running and queued update() calls, and new ones are rejected", async () => {
   await manualClock();
   const items = ["1", "2"].map((id) => ({ version: id, writeId: id, lastModified: "", value: "" }));
   await using node = await FakeNode.open(({ method }) =>
@@ -32,11 +33,12 @@ test("close() waits for running and queued updates of siblings, and rejects a ne
   expect(node.requests.map(({ method }) => method)).toEqual(["GET", "PUT", "GET", "PUT"]);
 });
 
-test("a stream that never ends delays close() by one timeout", async () => {
+test("close() waits only until the call's timeout for a put whose value stream never ends", async () => {
   const clock = await manualClock();
   await using node = await FakeNode.open(() => WRITTEN);
   const client = new KvClient({ endpoints: node.url });
   const failed = errorOf(client.put("k", new PassThrough()));
+  // 5 s is the default timeout.
   await Promise.all([client.close(), clock.advance(5_000)]);
   expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
 });
@@ -52,7 +54,7 @@ test("a write with isRetry has an unknown outcome if a full queue or a closed cl
   expect(await repeat()).toMatchObject({ code: "unreachable", outcome: "unknown" });
 });
 
-test("a lease reuses the idle connection on which it was acquired", async () => {
+test("releasing a lock reuses the connection on which it was acquired", async () => {
   const clock = await manualClock();
   await using node = await FakeNode.open(() => ({
     ...WRITTEN,
@@ -65,7 +67,7 @@ test("a lease reuses the idle connection on which it was acquired", async () => 
   expect([node.requests.length, node.connections]).toEqual([2, 1]);
 });
 
-test("long polls that use up watchesMax do not block locks, renewals, health checks or ordered writes", async () => {
+test("locks, renewals, health checks and writes proceed while long polls are at their limit (watchesMax)", async () => {
   const clock = await manualClock();
   await using node = await FakeNode.open(({ method, query }) => {
     if (query.has("wait") && !query.has("ttl")) return "hang";
@@ -83,6 +85,7 @@ test("long polls that use up watchesMax do not block locks, renewals, health che
   polls.push(client.put("k", "v", { ...options, ifAbsent: true, wait: true }));
   await client.put("k", "v");
   await client.admin.ready(node.url);
+  // A third of the TTL, when the lease is renewed with If-Match.
   await clock.advance(100_000);
   await eventually(() =>
     expect(node.requests.some(({ headers }) => "if-match" in headers)).toBe(true),

@@ -1,3 +1,5 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response.
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, type Reply } from "../../support/fakes/fake-node.ts";
@@ -7,7 +9,7 @@ function page(keys: readonly object[], cursor: string | null): Reply {
   return found(JSON.stringify({ keys, cursor }), { "content-type": "application/json" });
 }
 
-describe("list", () => {
+describe("client.list()", () => {
   test("fetches pages until there is no cursor, continuing past an empty page", async () => {
     await using node = await FakeNode.open(
       () => page([{ key: "a" }, { key64: "AP8" }], "c1"),

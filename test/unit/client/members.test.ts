@@ -1,3 +1,7 @@
+// A plan is a set of membership or replication changes that the cluster applies in one rebalance.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response. "reset" drops the connection after the request arrives.
+// `recordedSleeps` records backoffs instead of waiting.
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, problem } from "../../support/fakes/fake-node.ts";
@@ -5,7 +9,7 @@ import { errorOf, recordedSleeps } from "./support.ts";
 
 const LIST = { documentVersion: 3, epoch: 2, members: [], transfer: { stage: "planned" } };
 
-test("lists, adds and removes members, and retries a change after a connection reset", async () => {
+test("client.admin lists, adds and removes members, and retries a change after a connection reset", async () => {
   await using node = await FakeNode.open(
     () => "reset",
     () => ({ status: 200, body: JSON.stringify(LIST) }),
@@ -41,7 +45,7 @@ test("a rejected membership change is not-applied, and one without a response ha
   await client.close();
 });
 
-test("sends the requests to get, apply and cancel a plan, and to remove a dead member", async () => {
+test("client.admin sends the requests to get, apply and cancel a rebalance plan, and to remove a dead member", async () => {
   const status = { documentVersion: 3, epoch: 2, members: [], plan: null };
   await using node = await FakeNode.open(() => ({ status: 200, body: JSON.stringify(status) }));
   const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
@@ -66,7 +70,7 @@ test("sends the requests to get, apply and cancel a plan, and to remove a dead m
   ]);
 });
 
-test("makePlan without a response has an unknown outcome, unless it is a dry run", async () => {
+test("admin.makePlan() fails with an unknown outcome if its response is lost, unless it is a dry run", async () => {
   await using node = await FakeNode.open(() => "reset");
   const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
   const leave = ["n1"];

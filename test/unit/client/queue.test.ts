@@ -1,3 +1,7 @@
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response.
+// `recordedSleeps` records backoffs instead of waiting.
+// `manualClock` freezes timers until the test advances them.
 import { EventEmitter, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
@@ -33,23 +37,25 @@ function trackConcurrency(beforeResponse: () => Promise<unknown>): {
   return { behave, peak: () => peak };
 }
 
-test("all calls of a burst succeed although they queue for longer than the timeout", async () => {
+test("queued calls do not time out while the client's queue keeps making progress", async () => {
   const clock = await manualClock();
   const { behave, peak } = trackConcurrency(() => clock.advance(25));
   await using node = await FakeNode.open(behave);
   const options = { endpoints: [node.url], connectionsMax: 1, timeoutMs: 1_000, attemptsMax: 1 };
   await using client = new KvClient(options);
+  // 60 calls of 25 ms each take 1.5 s, which is longer than the timeout.
   const calls = Array.from({ length: 60 }, (_, nth) => client.put(`k${nth}`, "v"));
   expect((await Promise.all(calls)).length).toBe(60);
   expect(peak()).toBe(1);
 });
 
-test("a call beyond waitingMax is rejected as overloaded, and a signal aborts queued calls", async () => {
+test("the client rejects a call as overloaded if its queue is full, and an abort signal cancels queued calls", async () => {
   await using node = await FakeNode.open(() => "hang");
   const endpoints = [node.url];
   await using client = new KvClient({ endpoints, connectionsMax: 1, waitingMax: 2 });
   const control = new AbortController();
   const { signal } = control;
+  // One call is in flight, and two fill the queue.
   const calls = Array.from({ length: 3 }, () => client.put("k", "v", { signal }));
   const refused = await errorOf(client.put("k", "v", { writeId: "w" }));
   expect(refused).toMatchObject({ code: "overloaded", outcome: "not-applied" });
@@ -114,6 +120,7 @@ test("a large write is not starved by a continuous stream of small ones", async 
     }
     // Respond to each small call only when the next arrives, so that one is always in flight.
     next.emit("small");
+    // bGFzdA is the key "last" in base64url.
     if (!path.endsWith("bGFzdA")) await once(next, "small");
     return WRITTEN;
   });

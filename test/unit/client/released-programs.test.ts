@@ -107,33 +107,36 @@ test.for([
   { options: { repeats: false }, isRetry: false },
   { options: { repeats: true, isRetry: false }, isRetry: true },
   { options: { repeats: false, isRetry: true }, isRetry: true },
-])("every kind of write treats $options as isRetry: $isRetry", async ({ options, isRetry }) => {
-  await using node = await FakeNode.open(() => problem("forbidden"));
-  await using client = new KvClient({ endpoints: [node.url] });
-  const write = { ...options, writeId: "w" };
-  const calls = [
-    // Enough concurrent puts to be batched automatically, unless they are retries.
-    ...["a", "b", "c", "d"].map((key) => client.put(key, "v", write)),
-    client.delete("e", write),
-    client.touch("f", { ...write, ttlSeconds: 1 }),
-    client.increment("g", write),
-    client.batch([{ op: "delete", key: "h", ...write }]),
-    client.batch([{ op: "increment", key: "i", ...write }]),
-  ];
-  await Promise.allSettled(calls);
-  const marked = node.requests.filter(
-    ({ headers, body }) => headers["kv-attempt"] === "2" || body.includes('"attempt":2'),
-  );
-  expect(marked).toHaveLength(isRetry ? calls.length : 0);
-});
+])(
+  "every kind of write accepts the older option name `repeats` ($options means isRetry: $isRetry)",
+  async ({ options, isRetry }) => {
+    await using node = await FakeNode.open(() => problem("forbidden"));
+    await using client = new KvClient({ endpoints: [node.url] });
+    const write = { ...options, writeId: "w" };
+    const calls = [
+      // Enough concurrent puts to be batched automatically, unless they are retries.
+      ...["a", "b", "c", "d"].map((key) => client.put(key, "v", write)),
+      client.delete("e", write),
+      client.touch("f", { ...write, ttlSeconds: 1 }),
+      client.increment("g", write),
+      client.batch([{ op: "delete", key: "h", ...write }]),
+      client.batch([{ op: "increment", key: "i", ...write }]),
+    ];
+    await Promise.allSettled(calls);
+    const marked = node.requests.filter(
+      ({ headers, body }) => headers["kv-attempt"] === "2" || body.includes('"attempt":2'),
+    );
+    expect(marked).toHaveLength(isRetry ? calls.length : 0);
+  },
+);
 
-test("answerBytesMax still limits the size of a response", async () => {
+test("the older option name answerBytesMax still limits the size of a response", async () => {
   await using node = await FakeNode.open(() => found("x".repeat(10_000)));
   await using client = new KvClient({ endpoints: node.url, answerBytesMax: 1_000, attemptsMax: 1 });
   await expect(client.get("k")).rejects.toThrow("exceeded max size");
 });
 
-test("each method of admin is still a method of the client, which forwards its arguments", async () => {
+test("every client.admin method can still be called directly on the client", async () => {
   await using client = new KvClient({ endpoints: await FakeNode.closedUrl() });
   const [, ...names] = Object.getOwnPropertyNames(Object.getPrototypeOf(client.admin));
   expect(names).toContain("putBucket");
@@ -156,7 +159,7 @@ test("a subclass can override an administrative method and call super", async ()
   expect(node.requests[0]?.path).toBe("/v1/buckets/app-b");
 });
 
-test("a spy on the prototype sees an administrative call, also if the program has its own admin property", async () => {
+test("client.bucket() can be spied on through the prototype, and works if a program overwrites client.admin", async () => {
   await using node = await FakeNode.open(() => found('{"mode":"lww"}'));
   using spy = vi.spyOn(KvClient.prototype, "bucket");
   await using client = Object.assign(new KvClient({ endpoints: [node.url] }), { admin: "ada" });

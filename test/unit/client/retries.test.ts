@@ -1,3 +1,10 @@
+// A write id is an idempotency key. By default, a call has 4 attempts and a 5 s timeout.
+// `retryBurst` is the size of the retry budget, and each call adds `retryRatio` to it.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response. "reset" drops the connection after the request arrives.
+// `recordedSleeps` records backoffs instead of waiting, and makes the client try endpoints in
+// order.
+// `manualClock` freezes timers until the test advances them.
 import { once } from "node:events";
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import process from "node:process";
@@ -32,16 +39,19 @@ describe("retrying by error type", () => {
   test.each([
     ["no-majority", "no-majority"],
     ["from-a-later-release", undefined],
-  ])("a response with the reason %s sets error.data.reason to %s", async (reason, expected) => {
-    await using node = await FakeNode.open(() =>
-      problem("starting-or-draining", { reason, retry: "no" }),
-    );
-    const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
-    expect((await errorOf(client.get("k"))).data.reason).toBe(expected);
-    await client.close();
-  });
+  ])(
+    "error.data.reason is set only for reasons that the client knows (%s gives %s)",
+    async (reason, expected) => {
+      await using node = await FakeNode.open(() =>
+        problem("starting-or-draining", { reason, retry: "no" }),
+      );
+      const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
+      expect((await errorOf(client.get("k"))).data.reason).toBe(expected);
+      await client.close();
+    },
+  );
 
-  test("an error with retry 'no' is thrown after one attempt", async () => {
+  test("a non-retryable error is thrown after one attempt", async () => {
     await using node = await FakeNode.open(() => problem("value-too-large"));
     const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.put("k", "v"));
@@ -69,7 +79,7 @@ describe("retrying by error type", () => {
     await client.close();
   });
 
-  test("an error with retry 'after' waits retryAfterMs, then tries the next endpoint", async () => {
+  test("after an error with retryAfterMs, the client waits that long and tries the next endpoint", async () => {
     await using one = await FakeNode.open(() => problem("overloaded", { retryAfterMs: 700 }));
     await using two = await FakeNode.open(() => WRITTEN);
     const { slept, modules } = recordedSleeps();
@@ -87,6 +97,7 @@ describe("retrying by error type", () => {
       { ...modules, random: () => 0.5 },
     );
     await errorOf(client.get("k"));
+    // The jitter of 0.5 halves 100, 200, 400 and the maximum of 500.
     expect(slept).toEqual([50, 100, 200, 250]);
     await client.close();
   });
@@ -112,7 +123,7 @@ describe("retrying by error type", () => {
   });
 });
 
-describe("KV-Attempt", () => {
+describe("the KV-Attempt request header", () => {
   test("is absent from first attempts and from reads", async () => {
     await using node = await FakeNode.open(
       () => WRITTEN,
@@ -150,7 +161,7 @@ describe("KV-Attempt", () => {
     await client.close();
   });
 
-  test("is absent while every attempt fails as not-applied, and the final outcome is not-applied", async () => {
+  test("is absent from retries if all earlier attempts were definitely not applied", async () => {
     await using node = await FakeNode.open(unavailable);
     const client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const error = await errorOf(client.put("k", "v"));
@@ -183,7 +194,7 @@ describe("KV-Attempt", () => {
   });
 });
 
-describe("the outcome across all attempts", () => {
+describe("the result of a failed call", () => {
   test("is unknown after a lost connection, even if the retry is rejected as not-applied", async () => {
     await using node = await FakeNode.open(
       () => "reset",
@@ -240,7 +251,7 @@ describe("the outcome across all attempts", () => {
 });
 
 describe("failover", () => {
-  test("with N-1 of N endpoints dead every call still succeeds at once (N=7, attemptsMax=4)", async () => {
+  test("a call succeeds without backoff if 6 of 7 endpoints refuse connections", async () => {
     await using node = await FakeNode.open(() => WRITTEN);
     const dead = await Promise.all(Array.from({ length: 6 }, () => FakeNode.closedUrl()));
     const { slept, modules } = recordedSleeps();
@@ -288,6 +299,7 @@ describe("failover", () => {
       await eventually(() => expect(pending).toBe(0));
     };
     await burst(1, 1);
+    // [time in ms, expected probes]. The endpoint is avoided for 1 s, then 2 s, then 4 s.
     const probesAt = [
       [1_000, 1],
       [2_000, 0],
@@ -301,6 +313,7 @@ describe("failover", () => {
     hasRecovered = true;
     now = 7_000;
     for (let call = 0; call < 10; call += 1) await client.get("k");
+    // The 3 calls that hung, and half of the last 10.
     expect(hung.requests).toHaveLength(3 + 5);
     await client.close();
   });
@@ -333,6 +346,7 @@ describe("failover", () => {
     const options = { endpoints, timeoutMs: 8_000, attemptsMax: 3 };
     const client = new KvClient(options, { ...recordedSleeps().modules, now: () => 0 });
     await errorOf(client.get("k"));
+    // The clock stands still, so 8 s always remain. The client keeps 100 ms for the response.
     expect(timeouts).toEqual(["3900", "3900", "7900"]);
     await client.close();
   });
@@ -346,7 +360,7 @@ describe("failover", () => {
     await client.close();
   });
 
-  test("many calls on few connections to a dead endpoint all fail over (connectionsMax=1)", async () => {
+  test("20 concurrent calls all fail over from a dead endpoint with connectionsMax=1", async () => {
     await using node = await FakeNode.open(() => found("v"));
     const endpoints = [await FakeNode.closedUrl(), node.url];
     const client = new KvClient({ endpoints, connectionsMax: 1 }, recordedSleeps().modules);
@@ -398,6 +412,7 @@ describe("retry budget and deadlines", () => {
     for (let call = 0; call < 10; call += 1) await client.get("k");
     healthy = false;
     await errorOf(client.get("k"));
+    // Each of the two failing calls had the budget for one retry.
     expect(node.requests).toHaveLength(2 + 10 + 2);
     await client.close();
   });
@@ -582,6 +597,7 @@ test.each([
       code: "rate-limited",
       outcome: "not-applied",
     });
+    // One entry per request, all undefined: none has a KV-Attempt header.
     expect(attemptsOf(node)).toEqual(Array.from({ length: attempts }));
   },
 );
@@ -599,7 +615,7 @@ test("rate-limited attempts do not increment the KV-Attempt header", async () =>
   expect(attemptsOf(node)).toEqual([undefined, "2", "2", "2"]);
 });
 
-test("a write is marked as a retry after a proxy's own retry of it was rate-limited", async () => {
+test("a write is resent as attempt 2 if a rate-limited response says that it may have been applied", async () => {
   await using node = await FakeNode.open(
     () => problem("rate-limited", { retryAfterMs: 1, outcome: "unknown" }),
     () => WRITTEN,
@@ -625,5 +641,6 @@ test("when a retry is rate-limited again, the retries queued behind it wait inst
     for (const wake of sleepers.splice(0)) wake();
   }
   await Promise.allSettled(puts);
+  // All 50 first attempts are sent, but only one retry per connection.
   expect(sent).toEqual([50, 2]);
 });

@@ -1,3 +1,10 @@
+// The client automatically combines 4 or more concurrent calls into one batch request.
+// `withBatchSupport` applies a handler to each operation of a batch.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response. "reset" drops the connection after the request arrives.
+// `recordedSleeps` records backoffs instead of waiting, and makes the client try endpoints in
+// order.
+// `manualClock` freezes timers until the test advances them.
 import { EventEmitter, once } from "node:events";
 import { context, createTraceState, ROOT_CONTEXT, trace } from "@opentelemetry/api";
 import { StackContextManager } from "@opentelemetry/sdk-trace";
@@ -28,7 +35,7 @@ function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]
   return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));
 }
 
-test("after a first batch, 256 calls in one tick are sent as 4 batches, and a single call is not batched", async () => {
+test("a warmed-up client sends 256 concurrent calls as 4 batches, and a single call as a plain request", async () => {
   await manualClock();
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
@@ -39,26 +46,27 @@ test("after a first batch, 256 calls in one tick are sent as 4 batches, and a si
   expect(node.requests.at(-1)?.method).toBe("GET");
 });
 
-test("batches are limited to 16 calls initially, and for a minute after a node omits its concurrency header", async () => {
+test("automatic batches have at most 16 calls at first, and for a minute after a response from an older node", async () => {
   const clock = await manualClock();
+  // An older node omits the response header that advertises its batch concurrency.
   let isOlder = true;
   await using node = await FakeNode.open(async (request) => {
     const reply = await withBatchSupport(succeeds)(request);
     return isOlder && typeof reply !== "string" ? { ...reply, headers: {} } : reply;
   });
   await using client = new KvClient({ endpoints: node.url });
-  const largest = async (): Promise<number> => {
+  const largestBatch = async (): Promise<number> => {
     const before = node.requests.length;
     await times(64, (key) => client.put(key, "v"));
     return Math.max(...batchSizesAt(node).slice(before));
   };
-  expect([await largest(), await largest()]).toEqual([16, 16]);
+  expect([await largestBatch(), await largestBatch()]).toEqual([16, 16]);
   isOlder = false;
-  expect([await largest(), await largest()]).toEqual([16, 16]);
+  expect([await largestBatch(), await largestBatch()]).toEqual([16, 16]);
   await clock.advance(60_000);
-  expect([await largest(), await largest()]).toEqual([16, 32]);
+  expect([await largestBatch(), await largestBatch()]).toEqual([16, 32]);
   isOlder = true;
-  expect([await largest(), await largest()]).toEqual([32, 16]);
+  expect([await largestBatch(), await largestBatch()]).toEqual([32, 16]);
 });
 
 test.for(["put", "get"] as const)(
@@ -94,6 +102,7 @@ test.for([429, 502, 503, 504])(
       recordedSleeps().modules,
     );
     await times(4, (key) => errorOf(client.get(key)));
+    // The batch was the first of two attempts, so each read is retried once, individually.
     expect(batchSizesAt(node)).toEqual([4, 1, 1, 1, 1]);
   },
 );
@@ -114,14 +123,14 @@ test.for([
   ["a session", "v", { session: new Session() }],
   ["a content type that HTTP trims", "v", { contentType: "text/plain " }],
   ["a large value", "v".repeat(9_000), {}],
-] as const)("puts with %s are not coalesced", async ([, value, options]) => {
+] as const)("puts with %s are not batched automatically", async ([, value, options]) => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   await times(8, (key) => client.put(key, value, options));
   expect(node.requests.some(isBatch)).toBe(false);
 });
 
-test("calls share a batch only if they match in read or write, bucket, quorum, timeout and trace span", async () => {
+test("calls share a batch only if they have the same kind (read or write), bucket, quorum, timeout and trace span", async () => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   context.setGlobalContextManager(new StackContextManager().enable());
@@ -154,7 +163,7 @@ test("an explicit connectionsMax limits the calls in flight, including batched c
   expect(batchSizesAt(node)).toEqual([5, 5, 5, 5]);
 });
 
-test("a busy client coalesces the calls of a whole event loop turn", async () => {
+test("with 16 calls in flight, the client batches new calls across the ticks of one event loop turn", async () => {
   await using node = await FakeNode.open(() => "hang", withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, timeoutMs: 1e7 });
   const control = new AbortController();
@@ -171,10 +180,11 @@ test("a busy client coalesces the calls of a whole event loop turn", async () =>
   expect(batchSizesAt(node)).toEqual([16, 4]);
 });
 
-test("waitingMax counts only calls beyond connectionsMax, not calls that are being collected into a batch", async () => {
+test("calls that are being collected into a batch do not count towards the queue limit waitingMax", async () => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 8, waitingMax: 4 });
-  const ends = await times(13, (key) => client.get(key).then(({ kind }) => kind, factsOf));
+  // 8 calls are sent, 4 are queued, and the 13th is rejected.
+  const ends = await times(13, (key) => client.get(key).then(({ kind }) => kind, errorFieldsOf));
   expect(ends.filter((end) => end !== "value")).toMatchObject([{ code: "overloaded" }]);
 });
 
@@ -191,6 +201,7 @@ test("batched calls fail over from a draining node, and later batches avoid it",
   await times(4, (key) => client.put(key, "v"));
   await times(4, (key) => client.put(key, "v"));
   await times(4, (key) => client.put(key, "v"));
+  // The first batch fails, and its calls are retried individually on the other node.
   expect([batchSizesAt(draining), batchSizesAt(node)]).toEqual([[4], [1, 1, 1, 1, 4, 4]]);
 });
 
@@ -218,7 +229,7 @@ test("aborted calls in a batch are rejected immediately, and close() waits for t
   expect(batchSizesAt(node)).toEqual([5]);
 });
 
-test("a batch whose calls have all been aborted frees its capacity", async () => {
+test("a batch stops counting towards connectionsMax once all its calls are aborted", async () => {
   await using node = await FakeNode.open(() => "hang", succeeds);
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 4, timeoutMs: 1e7 });
   const control = new AbortController();
@@ -234,7 +245,7 @@ test.for([
   ["forbidden", problem("forbidden")],
   ["a proxy's 405", { status: 405 }],
 ] as const)(
-  "after %s for a batch, calls are sent individually for five minutes",
+  "after a batch is rejected with %s, the client sends calls individually for five minutes",
   async ([, reply]) => {
     const clock = await manualClock();
     await using node = await FakeNode.open((one) => (isBatch(one) ? reply : succeeds(one)));
@@ -270,7 +281,7 @@ test("a read that does not fit into the batch's response is resent alone", async
   ]);
 });
 
-test("reads stop being batched after large values, even if the batch response exceeded responseBytesMax", async () => {
+test("the client stops batching reads after large values make a batch response exceed responseBytesMax", async () => {
   await using node = await FakeNode.open(withBatchSupport(() => found(new Uint8Array(300_000))));
   await using client = new KvClient({
     endpoints: node.url,
@@ -282,7 +293,7 @@ test("reads stop being batched after large values, even if the batch response ex
   expect(node.requests.filter(isBatch)).toHaveLength(1);
 });
 
-test("all 256 batched calls are retried after a connection reset, although retryBurst is 100", async () => {
+test("after a connection reset, all 256 batched calls are retried despite a retry budget of 100", async () => {
   await using node = await FakeNode.open((one) => (isBatch(one) ? "reset" : WRITTEN));
   await using client = new KvClient(
     { endpoints: node.url, timeoutMs: 60_000 },
@@ -311,7 +322,7 @@ const FAULT = fc.constantFrom(
 );
 const SCENARIO = fc.record({
   /** The fault that every first request gets, whether or not it is a batch. */
-  opening: fc.constantFrom(undefined, undefined, "reset", "overloaded", "gateway-timeout"),
+  firstFault: fc.constantFrom(undefined, undefined, "reset", "overloaded", "gateway-timeout"),
   hasDeadEndpoint: fc.boolean(),
   attemptsMax: fc.integer({ min: 1, max: 4 }),
   calls: fc.array(
@@ -325,7 +336,7 @@ const SCENARIO = fc.record({
 type Scenario = typeof SCENARIO extends fc.Arbitrary<infer Value> ? Value : never;
 
 /** Each call's result, and what the node saw of its attempts. */
-async function run({ opening, calls, ...scenario }: Scenario, autoBatch: boolean) {
+async function run({ firstFault, calls, ...scenario }: Scenario, autoBatch: boolean) {
   const seen = calls.map((): unknown[] => []);
   const indexOf = ({ path }: SeenRequest): number =>
     Number(Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString());
@@ -338,10 +349,10 @@ async function run({ opening, calls, ...scenario }: Scenario, autoBatch: boolean
       const { "kv-write-id": id, "kv-attempt": attempt, "content-type": type } = one.headers;
       return seen[indexOf(one)]?.push([one.method, id, attempt, type, one.body.toString()]);
     });
-    if (opening === undefined || counts[0] !== 1) return respond(request);
+    if (firstFault === undefined || counts[0] !== 1) return respond(request);
     // Like the supplied proxies, which know from the method that a single read applies nothing.
     const fields = request.method === "GET" ? { outcome: "not-applied" } : {};
-    return opening === "reset" ? opening : problem(opening, fields);
+    return firstFault === "reset" ? firstFault : problem(firstFault, fields);
   });
   // With two endpoints, the number of free failovers depends on the order of the calls, unless nothing is retried.
   const endpoints = scenario.hasDeadEndpoint ? [await FakeNode.closedUrl(), node.url] : [node.url];
@@ -353,19 +364,19 @@ async function run({ opening, calls, ...scenario }: Scenario, autoBatch: boolean
   );
   const results = await Promise.all(
     calls.map(({ op }, at) =>
-      (op === "put" ? client.put(`${at}`, `é${at}`) : client[op](`${at}`)).catch(factsOf),
+      (op === "put" ? client.put(`${at}`, `é${at}`) : client[op](`${at}`)).catch(errorFieldsOf),
     ),
   );
   return { observed: { results, seen }, isBatched: node.requests.some(isBatch) };
 }
 
-function factsOf(error: unknown): object {
+function errorFieldsOf(error: unknown): object {
   if (!(error instanceof KvError)) throw error;
   const { code, status, outcome, data, message } = error;
   return { code, status, outcome, data, message: message.replace(/:\d+/, "") };
 }
 
-test("under failures, coalesced calls have the same results and attempts as single ones", async () => {
+test("under random failures, calls have the same results and attempts with and without autoBatch", async () => {
   let batched = 0;
   const property = fc.asyncProperty(SCENARIO, async (scenario) => {
     const [coalesced, single] = [await run(scenario, true), await run(scenario, false)];

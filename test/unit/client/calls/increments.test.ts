@@ -1,3 +1,9 @@
+// A write id is an idempotency key. To help a node detect a duplicate, an increment sends
+// KV-Attempt and KV-After, an ETag of the counter from before its first attempt.
+// `exclusiveWriteIds` declares that no other client uses the same write ids.
+// `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// `problem(code)` is an error response.
+// `recordedSleeps` records backoffs instead of waiting.
 import { describe, expect, test } from "vitest";
 import {
   ACKNOWLEDGED_MAX,
@@ -18,10 +24,11 @@ const counted =
   () =>
     found(String(value), { etag: `"e${value}"` });
 const writeUnknown: Behaviour = () => problem("write-unknown");
-const attemptOf = ({ headers }: SeenRequest) => [headers["kv-attempt"], headers["kv-after"]];
+const attemptAndEtagOf = ({ headers }: SeenRequest) => [headers["kv-attempt"], headers["kv-after"]];
 
 describe("an increment", () => {
   test("sends its attempt number and the last ETag seen before its first attempt", async () => {
+    // Another increment completes before this attempt fails. The retry must still send "e1".
     const overtaken: Behaviour = async () => {
       await client.increment("k");
       return problem("write-unknown");
@@ -34,7 +41,7 @@ describe("an increment", () => {
     await client.increment("k");
     expect(await client.increment("k")).toMatchObject({ kind: "counted", value: 2, attempts: 2 });
     await client.increment("k", { bucket: "other" });
-    expect(node.requests.map(attemptOf)).toEqual([
+    expect(node.requests.map(attemptAndEtagOf)).toEqual([
       ["1", undefined],
       ["1", '"e1"'],
       ["1", '"e1"'],
@@ -43,13 +50,13 @@ describe("an increment", () => {
     ]);
   });
 
-  test("with a caller-supplied write id is sent as a retry without an ETag, unless isRetry is false", async () => {
+  test("is marked as a retry if the caller supplies the write id, unless isRetry is false", async () => {
     await using node = await FakeNode.open(counted(1));
     await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     await client.increment("k");
     await client.increment("k", { writeId: "a" });
     await client.increment("k", { writeId: "b", isRetry: false });
-    expect(node.requests.slice(1).map(attemptOf)).toEqual([
+    expect(node.requests.slice(1).map(attemptAndEtagOf)).toEqual([
       ["2", undefined],
       ["1", '"e1"'],
     ]);
@@ -60,7 +67,7 @@ describe("an increment", () => {
     expect(operations[1]).not.toHaveProperty("after");
   });
 
-  test("with exclusiveWriteIds is sent as a retry only if the id was sent before or isRetry is true", async () => {
+  test("from a client with exclusiveWriteIds is marked as a retry only if its write id was sent before or isRetry is true", async () => {
     await using node = await FakeNode.open(counted(1), counted(2));
     await using client = new KvClient(
       { endpoints: [node.url], exclusiveWriteIds: true },
@@ -71,7 +78,7 @@ describe("an increment", () => {
     await client.increment("k", { writeId: "a", bucket: "default" });
     await client.increment("k", { writeId: "b", isRetry: true });
     await client.increment("other", { writeId: "a" });
-    expect(node.requests.slice(1).map(attemptOf)).toEqual([
+    expect(node.requests.slice(1).map(attemptAndEtagOf)).toEqual([
       ["1", '"e1"'],
       ["2", '"e1"'],
       ["2", undefined],
@@ -92,21 +99,24 @@ describe("an increment", () => {
   test.each([
     ["write-unknown", ["1", "2", "2"]],
     ["write-unavailable", ["1", "1", "1"]],
-  ] as const)("that is called again after %s is sent as attempts %j", async (code, attempts) => {
-    await using node = await FakeNode.open(
-      () => problem(code),
-      () => problem("write-unavailable"),
-    );
-    await using client = new KvClient(
-      { endpoints: [node.url], attemptsMax: 1, exclusiveWriteIds: true },
-      recordedSleeps().modules,
-    );
-    const { writeId } = (await errorOf(client.increment("k"))).data;
-    for (let i = 0; i < 2; i++) await errorOf(client.increment("k", { writeId }));
-    expect(node.requests.map(({ headers }) => headers["kv-attempt"])).toEqual(attempts);
-  });
+  ] as const)(
+    "that the caller repeats is marked as a retry only if it may have been applied (error %s, KV-Attempt %j)",
+    async (code, attempts) => {
+      await using node = await FakeNode.open(
+        () => problem(code),
+        () => problem("write-unavailable"),
+      );
+      await using client = new KvClient(
+        { endpoints: [node.url], attemptsMax: 1, exclusiveWriteIds: true },
+        recordedSleeps().modules,
+      );
+      const { writeId } = (await errorOf(client.increment("k"))).data;
+      for (let i = 0; i < 2; i++) await errorOf(client.increment("k", { writeId }));
+      expect(node.requests.map(({ headers }) => headers["kv-attempt"])).toEqual(attempts);
+    },
+  );
 
-  test("with an unknown outcome is remembered longer than an acknowledged one", async () => {
+  test("stays in the client's write id history longer if its outcome is unknown than if it was acknowledged", async () => {
     const history = new IncrementHistory({ exclusiveWriteIds: true });
     const isRetry = (writeId: string, kind = "counted"): Promise<boolean> =>
       history.track(
@@ -114,6 +124,7 @@ describe("an increment", () => {
         () => [{ kind }],
       );
     await isRetry("lost", "failed");
+    // One more than the history holds, which evicts w0.
     for (let i = 0; i <= ACKNOWLEDGED_MAX; i++) await isRetry(`w${i}`);
     expect([await isRetry("w1"), await isRetry("w0"), await isRetry("lost")]).toEqual([
       true,
@@ -122,7 +133,7 @@ describe("an increment", () => {
     ]);
   });
 
-  test("is not retried after increment-unknown", async () => {
+  test("is not retried after the error increment-unknown", async () => {
     await using node = await FakeNode.open(writeUnknown, () => problem("increment-unknown"));
     await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
     const { code, outcome } = await errorOf(client.increment("k"));
@@ -130,7 +141,7 @@ describe("an increment", () => {
   });
 });
 
-test("a touch without a finite TTL, or a put with max, is rejected before it is sent", async () => {
+test("the client rejects touch() without a finite TTL, and put() with the counter option max, without sending a request", async () => {
   await using node = await FakeNode.open(writeUnknown);
   await using client = new KvClient({ endpoints: [node.url] });
   for (const ttlSeconds of [undefined as never, Infinity]) {

@@ -25,21 +25,23 @@ function delayedOrder(): OperationOrder {
 
 test("the client remembers the ETags of exactly the last 1,024 counters", async () => {
   const history = new IncrementHistory({ exclusiveWriteIds: true });
+  // 1,025 counters, which evicts k0. `after` is the remembered ETag.
   for (let i = 0; i <= 1_024; i++) await increment(history, `k${i}`, "first");
   expect((await increment(history, "k1", "second")).after).toBe("etag");
   expect((await increment(history, "k0", "second")).after).toBeUndefined();
 });
 
-test("an adapter coalesces up to 256 queued overwrites of a key into one request", async () => {
+test("a storage adapter, such as Keyv, merges up to 256 queued writes of a key into one request", async () => {
   const order = delayedOrder();
   const sent: number[] = [];
   await Promise.all(
     Array.from({ length: 257 }, (_, i) => order.overwrite("k", async () => sent.push(i + 1))),
   );
+  // Of overwrites 1 to 256, only the last is sent. Overwrite 257 needs a second request.
   expect(sent).toEqual([256, 257]);
 });
 
-test("an adapter's clear() deletes each page of keys before it lists the next or returns", async () => {
+test("a storage adapter's clear() finishes deleting each page of keys before it continues", async () => {
   const events: string[] = [];
   await delayedOrder().clear({
     prefix: "",

@@ -1,3 +1,7 @@
+// Locks and service registrations are leases: keys with a TTL, written with conditional requests.
+// The holder renews after 1/3 of the TTL, aborts `lease.signal` at 80%, and must have stopped by
+// 90%. `remainingMs()` and `graceMs()` count down to these last two points. The fencing token is
+// the base-36 timestamp in the first ETag: "a-1" gives 10, and "z-1" gives 35.
 import { EventEmitter, once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
@@ -80,9 +84,9 @@ class LeaseFixture {
 }
 
 const unknown = () => new KvError("write-unknown", "no response");
-const unmet = (data = {}) => new KvError("condition-unmet", "held", data);
+const conditionUnmet = (data = {}) => new KvError("condition-unmet", "held", data);
 
-test("before the upgrade is finalised, a lock is acquired without the node's wait queue", async () => {
+test("lock() retries without server-side waiting if the node responds with upgrade-incomplete", async () => {
   const fixture = new LeaseFixture();
   const locking = fixture.leases.lock("job", {});
   expect(fixture.last.call.target).toContain("wait");
@@ -98,6 +102,7 @@ describe("a lease of 10 s", () => {
     const fixture = new LeaseFixture();
     const lease = await fixture.held();
     await fixture.runUntil(7_999);
+    // Two requests: the acquisition and the hanging renewal.
     expect([lease.signal.aborted, fixture.sent.length]).toEqual([false, 2]);
     await fixture.runUntil(8_000);
     expect([lease.signal.reason, lease.graceMs()]).toMatchObject([{ code: "lease-lost" }, 1_000]);
@@ -105,7 +110,7 @@ describe("a lease of 10 s", () => {
     expect(lease.remainingMs()).toBe(0);
   });
 
-  test("is lost if a renewal's response is read after a pause, before any timer has run", async () => {
+  test("is lost if the process pauses past its deadline, even if the pending renewal then succeeds", async () => {
     const fixture = new LeaseFixture();
     const lease = await fixture.held();
     await fixture.runUntil(4_000);
@@ -121,7 +126,7 @@ describe("a lease of 10 s", () => {
     expect([lease.remainingMs(), lease.signal.aborted]).toEqual([0, true]);
   });
 
-  test("retries a renewal with an unknown outcome under the same write id, and is timed from the first attempt", async () => {
+  test("retries an unconfirmed renewal with the same write id, and counts the new TTL from the first attempt", async () => {
     const fixture = new LeaseFixture();
     const lease = await fixture.held();
     await fixture.runUntil(4_000);
@@ -130,6 +135,7 @@ describe("a lease of 10 s", () => {
     await fixture.runUntil(6_000);
     expect(fixture.last.call).toMatchObject({ writeId: first.writeId, isRetry: true });
     await fixture.last.respond({ etag: '"b-1"' });
+    // First attempt at 4 s, valid for 8 s, and it is now 6 s.
     expect(lease.remainingMs()).toBe(6_000);
     const contentType = first.headers["content-type"];
     expect([lease.token, tokenOf({ contentType, etag: '"b-1"' })]).toEqual([10, 10]);
@@ -146,9 +152,9 @@ describe("a lease of 10 s", () => {
   });
 
   test.for([
-    ["removes the version of its unconfirmed renewal", true],
-    ["leaves another holder's version", false],
-  ] as const)("on release, %s", async ([, isOwn]) => {
+    ["deletes the key if that renewal wrote it", true],
+    ["keeps the key if another holder wrote it", false],
+  ] as const)("that is released during a renewal %s", async ([, isOwn]) => {
     const fixture = new LeaseFixture();
     const lease = await fixture.held();
     await fixture.runUntil(4_000);
@@ -156,7 +162,7 @@ describe("a lease of 10 s", () => {
     const released = lease.release();
     expect(lease.signal.aborted).toBe(true);
     await nextTurn();
-    await fixture.last.fail(unmet());
+    await fixture.last.fail(conditionUnmet());
     await fixture.last.respond({ kind: "value", writeId, etag: '"b-1"' });
     expect(fixture.last.call.headers["if-match"]).toBe(isOwn ? '"b-1"' : undefined);
     await fixture.last.respond({});
@@ -170,28 +176,29 @@ describe("acquiring a lease", () => {
     const locking = fixture.leases.lock("job", {});
     fixture.pauseUntil(7_000);
     await fixture.last.respond({ etag: '"a-1"', waitedMs: 6_000 });
+    // Granted at 6 s, valid for 8 s, and it is now 7 s.
     expect((await locking).remainingMs()).toBe(7_000);
   });
 
-  test("renews a lock that a late retry confirmed before returning it, and acquires it again if it has expired", async () => {
+  test("starts again if the lock has expired by the time a retry confirms it", async () => {
     const fixture = new LeaseFixture();
     const locking = fixture.leases.lock("job", {});
     await fixture.last.fail(unknown());
     await fixture.runUntil(11_000);
     await fixture.last.respond({ etag: '"a-1"' });
     expect(fixture.last.call.headers["if-match"]).toBe('"a-1"');
-    await fixture.last.fail(unmet());
+    await fixture.last.fail(conditionUnmet());
     await fixture.runUntil(12_000);
     await fixture.last.respond({ etag: '"z-1"', waitedMs: 0 });
     expect((await locking).token).toBe(35);
   });
 
-  test("keeps its write id, and therefore its queue position, until that write is superseded", async () => {
+  test("retries with the same write id to keep its queue position, until the node reports that write as superseded", async () => {
     const fixture = new LeaseFixture();
     void fixture.leases.lock("job", {});
-    await fixture.last.fail(unmet());
+    await fixture.last.fail(conditionUnmet());
     await fixture.runUntil(1_000);
-    await fixture.last.fail(unmet({ reason: "superseded" }));
+    await fixture.last.fail(conditionUnmet({ reason: "superseded" }));
     await fixture.runUntil(2_000);
     const [first, second, third] = fixture.sent.map(({ call }) => call.writeId);
     expect([second === first, third === first, fixture.sent.length]).toEqual([true, false, 3]);
@@ -200,7 +207,7 @@ describe("acquiring a lease", () => {
   test("polls at most every 100 ms if the node rejects the request instead of queueing it", async () => {
     const fixture = new LeaseFixture();
     void fixture.leases.lock("job", {});
-    await fixture.last.fail(unmet());
+    await fixture.last.fail(conditionUnmet());
     await fixture.runUntil(99);
     expect(fixture.sent).toHaveLength(1);
     await fixture.runUntil(100);
@@ -223,7 +230,7 @@ describe("acquiring a lease", () => {
     expect(await failed).toBe("cancelled");
   });
 
-  test("keeps the earlier registration if its replacement is aborted", async () => {
+  test("does not delete an existing service registration if the call to replace it is aborted", async () => {
     const [fixture, abort] = [new LeaseFixture(), new AbortController()];
     const failed = fixture.leases
       .register({ service: "api", instance: "a", value: "new" }, { signal: abort.signal })
@@ -237,7 +244,7 @@ describe("acquiring a lease", () => {
     expect(fixture.sent.map(({ call }) => call.method)).toEqual(["PUT", "PUT", "GET"]);
   });
 
-  test("does not release a lock whose callback is still running 10 s after close()", async () => {
+  test("through withLock does not deadlock or release the lock if the callback itself awaits close()", async () => {
     const fixture = new LeaseFixture();
     const failed = errorOf(
       fixture.leases.withLock("job", { ttlSeconds: 3_600 }, () => fixture.close()),
@@ -289,22 +296,24 @@ describe("closing the client", () => {
   });
 
   test.for([
-    { ttlSeconds: 100, hasWork: true, graceMs: 10_000 },
-    { ttlSeconds: 10, hasWork: false, graceMs: 1_000 },
-    { ttlSeconds: 100, hasWork: false, graceMs: 3_000 },
+    // The grace period is 10% of the TTL, but at most 3 s without a withLock callback.
+    { ttlSeconds: 100, hasCallback: true, graceMs: 10_000 },
+    { ttlSeconds: 10, hasCallback: false, graceMs: 1_000 },
+    { ttlSeconds: 100, hasCallback: false, graceMs: 3_000 },
   ])(
     "releases a lock that is still held when its grace period ends (%j)",
-    async ({ ttlSeconds, hasWork, graceMs }) => {
+    async ({ ttlSeconds, hasCallback, graceMs }) => {
       const fixture = new LeaseFixture();
       const locking = new Promise<Lease>((resolve) => {
         const endless = (held: Lease) => new Promise(() => resolve(held));
-        if (hasWork) void fixture.leases.withLock("job", { ttlSeconds }, endless);
+        if (hasCallback) void fixture.leases.withLock("job", { ttlSeconds }, endless);
         else resolve(fixture.leases.lock("job", { ttlSeconds }));
       });
       await fixture.last.respond({ etag: '"a-1"' });
       const lease = await locking;
       void fixture.close();
       await fixture.runUntil(graceMs - 1);
+      // 1 ms of grace is left, and only the acquiring request has been sent.
       expect([lease.signal.aborted, lease.graceMs(), fixture.sent.length]).toEqual([true, 1, 1]);
       await fixture.runUntil(graceMs);
       expect([lease.graceMs(), fixture.last.call.method]).toEqual([0, "DELETE"]);
@@ -312,13 +321,13 @@ describe("closing the client", () => {
   );
 });
 
-describe("a registration", () => {
-  test("ends when a later call replaces it, even if the calls overlap", async () => {
+describe("a service registration", () => {
+  test("ends with lease-lost when a concurrent register() call for the same instance replaces it", async () => {
     const fixture = new LeaseFixture();
     const [first, second] = [fixture.register("ready"), fixture.register("draining")];
     expect(fixture.sent).toHaveLength(1);
     await fixture.last.respond({ etag: '"a-1"' });
-    await fixture.last.fail(unmet({ etag: '"a-1"' }));
+    await fixture.last.fail(conditionUnmet({ etag: '"a-1"' }));
     await fixture.runUntil(100);
     await fixture.last.respond({ etag: '"b-1"' });
     expect((await first).signal.reason).toMatchObject({ code: "lease-lost" });
@@ -333,7 +342,7 @@ describe("a registration", () => {
     expect([(await failed).code, first.signal.aborted]).toEqual(["forbidden", false]);
   });
 
-  test("resumes renewing after an outage, and queues only if another writer has taken the key", async () => {
+  test("resumes renewing after an outage, and waits for the key only if another writer has taken it", async () => {
     const fixture = new LeaseFixture();
     await fixture.registered();
     await fixture.runUntil(4_000);
@@ -344,7 +353,7 @@ describe("a registration", () => {
     expect(fixture.last.call).toMatchObject({ method: "PUT", writeId, headers, isRetry: true });
     await fixture.last.respond({ etag: '"b-1"' });
     expect(fixture.last.call.headers["if-match"]).toBe('"b-1"');
-    await fixture.last.fail(unmet({ etag: '"c-1"' }));
+    await fixture.last.fail(conditionUnmet({ etag: '"c-1"' }));
     await fixture.runUntil(30_100);
     expect(fixture.last.call.target).toContain("wait");
   });

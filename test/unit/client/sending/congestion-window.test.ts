@@ -1,3 +1,6 @@
+// The client's limit on the load in flight to one endpoint, modelled on TCP. `observe(size, { from,
+// to, ok })` records a request with its start and end in ms. Up to 500 ms is fast, and over 1,000
+// ms is slow.
 import { expect, test } from "vitest";
 import { CongestionWindow } from "../../../../src/client/endpoints/congestion-window.ts";
 
@@ -10,7 +13,7 @@ function sizeOf(window: CongestionWindow): number {
   return size;
 }
 
-test("fast responses grow the window up to its maximum", () => {
+test("fast responses grow the congestion window up to its maximum", () => {
   const window = new CongestionWindow({ start: 4, min: 2, max: 10 });
   const sizes = [4, 5, 6, 7, 8, 9, 10, 10];
   for (const size of sizes) {
@@ -19,7 +22,7 @@ test("fast responses grow the window up to its maximum", () => {
   }
 });
 
-test("a slow or failed response halves the window, only once for requests that were in flight together", () => {
+test("slow or failed responses halve the congestion window, but only once for concurrent requests", () => {
   const window = new CongestionWindow({ start: 16, min: 3, max: 16 });
   for (let call = 0; call < 5; call++) window.observe(1, { from: 0, to: 2_000 + call, ok: true });
   expect(sizeOf(window)).toBe(8);
@@ -33,15 +36,16 @@ test("a slow or failed response halves the window, only once for requests that w
   expect(sizeOf(window)).toBe(4);
 });
 
-test("a request larger than the window is admitted only when nothing else is in flight", () => {
+test("a request larger than the congestion window is admitted only when nothing else is in flight", () => {
   const window = new CongestionWindow({ start: 4, min: 2, max: 4 });
   expect(window.hasCapacity(100)).toBe(true);
   window.enter(100);
   expect(window.hasCapacity(1)).toBe(false);
 });
 
-test("a fast response to an oversized request grows the window by only that request's size", () => {
+test("a fast response to a request larger than the congestion window grows it by only that request's size", () => {
   const window = new CongestionWindow({ start: 4, min: 1, max: 1_000 });
+  // Failures shrink the window to 1. The fast response then grows it to 101.
   for (let call = 1; call <= 3; call++) window.observe(1, { from: call, to: call, ok: false });
   window.observe(100, { from: 10, to: 20, ok: true });
   window.enter(100);

@@ -1,13 +1,15 @@
 import { expect, test } from "vitest";
 import { Fifo } from "../../../../src/client/sending/fifo.ts";
 
-test("the queue discards cancelled items even while its head is still waiting", () => {
+test("Fifo frees cancelled items that are queued behind an item that is still waiting", () => {
   const fifo = new Fifo<{ isOver: boolean; readonly nth: number }>();
   for (let nth = 0; nth < 20_000; nth++) {
     const item = { isOver: false, nth };
     fifo.push(item);
+    // Cancels all but every 5,000th item.
     item.isOver = nth % 5_000 !== 0;
   }
+  // Some cancelled items remain, because a queue of under 1,024 items is not compacted.
   expect([...fifo].length).toBeLessThan(2_000);
   expect([...fifo].filter(({ isOver }) => !isOver).map(({ nth }) => nth)).toEqual([
     0, 5_000, 10_000, 15_000,

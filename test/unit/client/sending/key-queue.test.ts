@@ -22,16 +22,17 @@ async function finished<T>(calls: readonly Promise<T>[]): Promise<T[]> {
   return results;
 }
 
-test("writes to a key run serially, consecutive reads run concurrently, and other keys are not blocked", async () => {
+test("KeyQueue runs a key's writes one at a time and its consecutive reads together, without blocking other keys", async () => {
   const queue = newQueue();
   const calls = [WRITE, READ, READ, WRITE, READ].map((each) =>
     queue.run("a", each, taskLasting(60)),
   );
   calls.push(queue.run("b", WRITE, taskLasting(60)));
+  // The start time of each call, in ms.
   expect(await finished(calls)).toEqual([0, 60, 60, 120, 180, 0]);
 });
 
-test("10,000 calls wait for one key and run in order, and one beyond waitingMax is rejected", async () => {
+test("KeyQueue runs 10,000 queued calls on one key in order, and rejects a call when it is full", async () => {
   const queue = newQueue();
   let next = 0;
   const count = () => queue.run("a", WRITE, () => Promise.resolve(next++));
@@ -41,13 +42,13 @@ test("10,000 calls wait for one key and run in order, and one beyond waitingMax 
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test("a task that waited runs in the async context of its own caller", async () => {
+test("KeyQueue runs a queued task in the async context of its own caller", async () => {
   const [queue, storage] = [newQueue(), new AsyncLocalStorage<number>()];
   const call = () => queue.run("a", WRITE, () => Promise.resolve(storage.getStore()));
   expect(await Promise.all([1, 2].map((id) => storage.run(id, call)))).toEqual([1, 2]);
 });
 
-test("an abort rejects immediately and skips a queued task, but a running task keeps the key until it ends", async () => {
+test("aborted KeyQueue calls reject immediately, but a task that is already running blocks its key until it ends", async () => {
   const queue = newQueue();
   const control = new AbortController();
   const abortable = () => queue.run("a", { ...WRITE, signal: control.signal }, taskLasting(30));
@@ -66,7 +67,7 @@ test("a call queued behind a hung call fails as not-applied at its own timeout",
   expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
 });
 
-test("calls on a failing key fail together, although another key makes progress", async () => {
+test("calls queued for a key whose writes keep failing time out, even while calls for another key succeed", async () => {
   const queue = newQueue();
   const failing = vi.fn<() => Promise<never>>(async () => {
     await taskLasting(90)();
@@ -77,5 +78,6 @@ test("calls on a failing key fail together, although another key makes progress"
     queue.run("b", WRITE, taskLasting(50)),
   ]);
   await finished<unknown>(calls.flat());
+  // Two tasks start, at 0 and 90 ms. The other 18 reach their 100 ms timeout in the queue.
   expect(failing).toHaveBeenCalledTimes(2);
 });

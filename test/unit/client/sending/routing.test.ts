@@ -1,3 +1,6 @@
+// Token-aware routing. After 100 calls per endpoint, the client asks each endpoint which partitions
+// it serves, and refreshes that at most every 10 s. Discovery checks the members every 60 s. A
+// key's proposer is the replica that should coordinate its writes.
 import { expect, onTestFinished, test } from "vitest";
 import { KvClient, type ClientOptions } from "../../../../src/client/client.ts";
 import { memberUrlsIn } from "../../../../src/client/responses/routing.ts";
@@ -8,7 +11,7 @@ import { FakeNode, found, problem, WRITTEN, type Reply } from "../../../support/
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
 
 const IDS = ["a", "b", "c"];
-const OWNED = [partitionOfRecordKey(addressOf("k"))];
+const PARTITIONS_OF_KEY = [partitionOfRecordKey(addressOf("k"))];
 const POLL = { timeout: 30_000, interval: 1 };
 
 function json(body: unknown): Reply {
@@ -22,8 +25,8 @@ function report(node: string, address: string, peerAddress = "127.0.0.1:1"): obj
 /** Three fake members. `b` and `c` store the key `k`, and `c` is its proposer. */
 async function open(options: Partial<ClientOptions> = {}, endpointCount = IDS.length) {
   const routes = new Map<string, Partial<NodeRoutes> | "older">([
-    ["b", { reads: OWNED }],
-    ["c", { reads: OWNED, writes: OWNED }],
+    ["b", { reads: PARTITIONS_OF_KEY }],
+    ["c", { reads: PARTITIONS_OF_KEY, writes: PARTITIONS_OF_KEY }],
   ]);
   const state = { now: 0, members: IDS };
   const served: string[] = [];
@@ -51,85 +54,85 @@ async function open(options: Partial<ClientOptions> = {}, endpointCount = IDS.le
   const client = new KvClient({ endpoints, ...options }, { now: () => state.now });
   onTestFinished(() => client.close());
   /** Makes the calls, and returns the nodes that served the last 30. */
-  const serving = async (op: "get" | "put", calls = 30): Promise<string> => {
+  const nodesServing = async (op: "get" | "put", calls = 30): Promise<string> => {
     for (let at = 0; at < calls; at++)
       await (op === "get" ? client.get("k") : client.put("k", "v"));
     return [...new Set(served.slice(-30))].toSorted().join("");
   };
-  const probes = (): number =>
+  const routingRequests = (): number =>
     nodes.flatMap(({ requests }) => requests).filter(({ path }) => !path.startsWith("/v1/kv"))
       .length;
-  return { nodes, probes, routes, serving, state };
+  return { nodes, routingRequests, routes, nodesServing, state };
 }
 
-test("a busy client reads from replicas, writes to the proposer, and follows a new layout", async () => {
-  const { probes, routes, serving, state } = await open();
-  expect([await serving("put", 299), probes()]).toEqual(["abc", 0]);
-  await expect.poll(() => serving("put"), POLL).toBe("c");
-  await expect.poll(() => serving("get"), POLL).toBe("bc");
-  routes.set("a", { writes: OWNED }).delete("c");
-  expect([await serving("put", 350), probes()]).toEqual(["c", 3]);
+test("a token-aware client sends reads to a key's replicas and writes to its preferred replica, and follows ownership changes", async () => {
+  const { routingRequests, routes, nodesServing, state } = await open();
+  expect([await nodesServing("put", 299), routingRequests()]).toEqual(["abc", 0]);
+  await expect.poll(() => nodesServing("put"), POLL).toBe("c");
+  await expect.poll(() => nodesServing("get"), POLL).toBe("bc");
+  routes.set("a", { writes: PARTITIONS_OF_KEY }).delete("c");
+  expect([await nodesServing("put", 350), routingRequests()]).toEqual(["c", 3]);
   state.now += 10_000;
-  await expect.poll(() => serving("put"), POLL).toBe("a");
+  await expect.poll(() => nodesServing("put"), POLL).toBe("a");
 });
 
-test("calls fail over to the other endpoints when a key's proposer is down", async () => {
-  const { nodes, serving } = await open();
-  await expect.poll(() => serving("put"), POLL).toBe("c");
+test("writes fail over to the other endpoints when a key's preferred replica is down", async () => {
+  const { nodes, nodesServing } = await open();
+  await expect.poll(() => nodesServing("put"), POLL).toBe("c");
   await nodes[2]?.[Symbol.asyncDispose]();
-  expect(await serving("put")).toBe("ab");
+  expect(await nodesServing("put")).toBe("ab");
 });
 
 test.for(["older", { direct: false }] as const)(
-  "token-aware routing is off if one endpoint's routing response is %j",
+  "token-aware routing is off if an endpoint is an older node or a proxy (%j)",
   async (kind) => {
-    const { probes, routes, serving } = await open();
+    const { routingRequests, routes, nodesServing } = await open();
     routes.set("a", kind);
-    await serving("put", 300);
-    await expect.poll(probes, POLL).toBe(3);
-    expect(await serving("put", 60)).toBe("abc");
+    await nodesServing("put", 300);
+    await expect.poll(routingRequests, POLL).toBe(3);
+    expect(await nodesServing("put", 60)).toBe("abc");
   },
 );
 
-test("a client with one endpoint, or without tokenAware, requests no routes", async () => {
+test("a client with one endpoint, or with tokenAware: false, requests no routing tables", async () => {
   const [single, unaware] = [await open({}, 1), await open({ tokenAware: false }, 2)];
-  expect([await single.serving("put", 150), single.probes()]).toEqual(["a", 0]);
-  expect([await unaware.serving("put", 250), unaware.probes()]).toEqual(["ab", 0]);
+  expect([await single.nodesServing("put", 150), single.routingRequests()]).toEqual(["a", 0]);
+  expect([await unaware.nodesServing("put", 250), unaware.routingRequests()]).toEqual(["ab", 0]);
 });
 
 test("without discovery, the client contacts only its configured endpoints", async () => {
-  const { nodes, serving } = await open({}, 2);
-  await expect.poll(() => serving("get"), POLL).toBe("b");
-  expect([await serving("put"), nodes[2]?.connections]).toEqual(["ab", 0]);
+  const { nodes, nodesServing } = await open({}, 2);
+  await expect.poll(() => nodesServing("get"), POLL).toBe("b");
+  expect([await nodesServing("put"), nodes[2]?.connections]).toEqual(["ab", 0]);
 });
 
-test("discovery adds members, keeps working without the seed endpoint, and drops a member that has left", async () => {
-  const { nodes, serving, state } = await open({ discoverNodes: true }, 1);
-  await expect.poll(() => serving("put"), POLL).toBe("c");
+test("with discoverNodes, the client follows membership changes even after its seed endpoint goes down", async () => {
+  const { nodes, nodesServing, state } = await open({ discoverNodes: true }, 1);
+  await expect.poll(() => nodesServing("put"), POLL).toBe("c");
   await nodes[0]?.[Symbol.asyncDispose]();
   state.members = ["a", "b"];
   state.now += 60_000;
-  await expect.poll(() => serving("put"), POLL).toBe("b");
+  await expect.poll(() => nodesServing("put"), POLL).toBe("b");
 });
 
-test("calls to a discovered member send the cluster identity, and send the new one after it changes", async () => {
-  const { nodes, routes, serving, state } = await open({ discoverNodes: true }, 1);
-  const named = async (): Promise<unknown> => {
-    await serving("put");
+test("requests to a discovered member carry the current cluster identity in a header", async () => {
+  const { nodes, routes, nodesServing, state } = await open({ discoverNodes: true }, 1);
+  const identitySent = async (): Promise<unknown> => {
+    await nodesServing("put");
     const last = nodes[2]?.requests.findLast(({ method }) => method === "PUT");
     return last?.headers["quorate-cluster"];
   };
-  await expect.poll(named, POLL).toBe("x");
+  await expect.poll(identitySent, POLL).toBe("x");
   for (const id of IDS) routes.set(id, { cluster: "y" });
   state.now += 60_000;
-  await expect.poll(named, POLL).toBe("y");
+  await expect.poll(identitySent, POLL).toBe("y");
 });
 
 test("discovery sends no call to a node of another cluster", async () => {
-  const { routes, serving } = await open({ discoverNodes: true }, 1);
-  routes.set("c", { cluster: "other", writes: OWNED });
-  await expect.poll(() => serving("get"), POLL).toBe("b");
-  expect(await serving("put")).toBe("ab");
+  const { routes, nodesServing } = await open({ discoverNodes: true }, 1);
+  routes.set("c", { cluster: "other", writes: PARTITIONS_OF_KEY });
+  await expect.poll(() => nodesServing("get"), POLL).toBe("b");
+  expect(await nodesServing("put")).toBe("ab");
 });
 
 test.each([
@@ -138,8 +141,11 @@ test.each([
   ["[::]:7080", "https://n2.example:7080"],
   ["127.0.0.1:7080", undefined],
   ["no address", undefined],
-])("a remote member that listens on %s is reached at %s", (address, url) => {
-  const body = utf8(JSON.stringify({ nodes: [report("n2", address, "n2.example:7180")] }));
-  const response = { status: 200, headers: new Map<string, string>(), body };
-  expect(memberUrlsIn(response, "https://n1.example:7080").get("n2")).toBe(url);
-});
+])(
+  "discovery derives a remote member's URL from its listen address, if usable (%s gives %s)",
+  (address, url) => {
+    const body = utf8(JSON.stringify({ nodes: [report("n2", address, "n2.example:7180")] }));
+    const response = { status: 200, headers: new Map<string, string>(), body };
+    expect(memberUrlsIn(response, "https://n1.example:7080").get("n2")).toBe(url);
+  },
+);
