@@ -3,7 +3,7 @@ import { connect, createServer, type AddressInfo } from "node:net";
 import { onTestFinished, test, expect } from "vitest";
 import { listen } from "../../../src/node/io/listen.ts";
 
-test("fails with address-in-use and names the address if it already has a listener", async () => {
+test("listen() fails with address-in-use and names the address if another server listens there", async () => {
   const [first, second] = [createServer(), createServer()];
   onTestFinished(() => void first.close());
   await listen(first, { host: "127.0.0.1", port: 0 });
@@ -14,7 +14,7 @@ test("fails with address-in-use and names the address if it already has a listen
   });
 });
 
-test("distinguishes a port held by an outgoing connection from one with a listener", async () => {
+test("if an outgoing connection occupies the port, the error from listen() says so", async () => {
   const server = createServer();
   await listen(server, { host: "127.0.0.1", port: 0 });
   const client = connect((server.address() as AddressInfo).port, "127.0.0.1");

@@ -63,7 +63,7 @@ async function open(peers: readonly object[] = []) {
   return { file, link, request, telemetry, timers, fire: (ms: number) => timers.get(ms)?.() };
 }
 
-test("fails over past a 503, a 429, a reset and a timeout, and then reuses the connection that worked", async () => {
+test("a mirror's HTTP client tries the next URL after a 503, 429, reset or timeout, and keeps using the one that works", async () => {
   const { fire, request, timers } = await open();
   const failures: Responder[] = [
     problem(503, "read-unavailable"),
@@ -94,16 +94,19 @@ test.each<[string, Responder]>([
     (response) =>
       response.writeHead(200, HEADERS).write(Buffer.alloc(MIRROR_RESPONSE_BYTES_MAX + 1)),
   ],
-])("a failure names the URL and the cause: %s", async (cause, respond) => {
-  const { url, requests } = await peer(respond);
-  const { request } = await open([{ urls: [url], token: "s3cret" }]);
-  const message = await request([url]);
-  expect(message).toContain(`${url}: `);
-  expect(message).toContain(cause);
-  expect(requests).toHaveLength(1);
-});
+])(
+  "the error of a failed mirror request names the URL and the cause: %s",
+  async (cause, respond) => {
+    const { url, requests } = await peer(respond);
+    const { request } = await open([{ urls: [url], token: "s3cret" }]);
+    const message = await request([url]);
+    expect(message).toContain(`${url}: `);
+    expect(message).toContain(cause);
+    expect(requests).toHaveLength(1);
+  },
+);
 
-test("progress restarts the timeout, and a stalled response fails", async () => {
+test("a mirror request's timeout restarts when data arrives, and expires if the response stalls", async () => {
   const { fire, request, timers } = await open();
   const { url } = await peer((response) => response.writeHead(200, HEADERS).write("part"));
   const result = request([url]);
@@ -113,7 +116,7 @@ test("progress restarts the timeout, and a stalled response fails", async () => 
   expect(await result).toBe(`${url}: the response stalled for 3000 ms`);
 });
 
-test("closing the link aborts a request, which tries no further URL", async () => {
+test("closing a mirror's HTTP client aborts a pending request without trying the next URL", async () => {
   const { link, request } = await open();
   const [hung, next] = [await peer(() => link.close()), await peer(ok)];
   expect(await request([hung.url, next.url])).toBe(
@@ -121,7 +124,7 @@ test("closing the link aborts a request, which tries no further URL", async () =
   );
 });
 
-test("a token is sent only to its URLs and buckets, and is reloaded when its file changes", async () => {
+test("a mirror token is sent only for its configured URLs and buckets, and is reloaded when its file changes", async () => {
   const [listed, other] = [await peer(ok), await peer(problem(401, "unauthenticated"))];
   const urls = [listed.url];
   const { file, fire, link, request, telemetry } = await open([
@@ -147,11 +150,14 @@ test.each([
   ['{"peers": [{"urls": ["http://s3cret@b"], "token": "t"}]}', "peers[0].urls"],
   ['{"peers": [{"urls": ["http://b"], "buckets": [], "token": "s3cret"}]}', "peers[0].buckets"],
   ['{"peers": [{"urls": ["http://b"], "token": "Bearer s3cret"}]}', "peers[0].token"],
-])("rejects the token file %s without leaking its content", async (text, cause) => {
-  const file = join(temporaryFolder(), "tokens.json");
-  writeFileSync(file, text);
-  const message = await readCredentials({ mirrorTokens: file }).catch(messageOf);
-  expect(message).toContain(cause);
-  expect(message).not.toContain("s3cret");
-  await expect(readCredentials({ mirrorCa: file })).rejects.toThrow("no PEM certificate");
-});
+])(
+  "an invalid mirror token file is rejected without leaking its content: %s",
+  async (text, cause) => {
+    const file = join(temporaryFolder(), "tokens.json");
+    writeFileSync(file, text);
+    const message = await readCredentials({ mirrorTokens: file }).catch(messageOf);
+    expect(message).toContain(cause);
+    expect(message).not.toContain("s3cret");
+    await expect(readCredentials({ mirrorCa: file })).rejects.toThrow("no PEM certificate");
+  },
+);

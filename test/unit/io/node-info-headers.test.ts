@@ -15,8 +15,8 @@ const HEADERS = nodeInfoHeaders(HANDSHAKE);
 
 test("the peer handshake round-trips through headers, with or without a cluster identity", () => {
   expect(nodeInfoIn(HEADERS)).toEqual(HANDSHAKE);
-  const young = { ...HANDSHAKE, since: 0, identity: undefined };
-  expect(nodeInfoIn(nodeInfoHeaders(young))).toEqual(young);
+  const withoutIdentity = { ...HANDSHAKE, since: 0, identity: undefined };
+  expect(nodeInfoIn(nodeInfoHeaders(withoutIdentity))).toEqual(withoutIdentity);
 });
 
 test("a peer of release 0.1.0 has no handshake fields", () => {
@@ -24,7 +24,7 @@ test("a peer of release 0.1.0 has no handshake fields", () => {
   expect(nodeInfoIn({ "kv-peer-version": "9" })).toBeUndefined();
 });
 
-test("features that this release does not know are kept", () => {
+test("the peer handshake preserves feature names that this release does not know", () => {
   const later = { ...HANDSHAKE, release: "12.0.3-rc.1", features: ["live-lists", "of-2031"] };
   expect(nodeInfoIn(nodeInfoHeaders(later))).toEqual(later);
 });

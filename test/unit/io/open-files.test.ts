@@ -6,6 +6,7 @@ import { connectionsWithin } from "../../../src/node/io/files/open-files.ts";
 const limits = (files: number | string): string =>
   `Max processes             96000                96000                processes\nMax open files            ${files}                1048576              files\n`;
 
+// 1,500 descriptors are reserved, but clients may always use a quarter of the open-file limit.
 test.each([
   [65_536, 10_000],
   [11_500, 10_000],
@@ -16,6 +17,6 @@ test.each([
   expect(connectionsWithin(10_000, limits(files))).toBe(connections);
 });
 
-test("keeps the configured connection limit if the system reports no open-file limit", () => {
+test("the configured connection limit applies if the system reports no open-file limit", () => {
   expect(connectionsWithin(10_000, "")).toBe(10_000);
 });

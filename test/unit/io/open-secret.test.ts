@@ -17,7 +17,7 @@ async function fileOf(text: string): Promise<string> {
   return file;
 }
 
-test("loads the current secret before the previous one, from options or files", async () => {
+test("the current and previous cluster secrets are loaded, in that order, from options or files", async () => {
   expect((await openSecret(NONE)).accepted).toEqual([undefined]);
   const [secretFile, secretFormerFile] = [await fileOf("\uFEFFnew\r\n"), await fileOf(" old\n")];
   const read = await openSecret({ ...NONE, secretFile, secretFormerFile });
@@ -34,7 +34,7 @@ test("--secret-former none means no previous secret, but `none` in a file is lit
   expect(literal.accepted).toEqual(["new", "none"]);
 });
 
-test("rejects identical secrets and empty or missing files, without leaking the secret", async () => {
+test("an empty, missing or duplicate cluster secret is rejected without appearing in the error", async () => {
   const [same, empty] = [await fileOf("s3cret\n"), await fileOf("\n")];
   for (const [options, why] of [
     [{ secret: "s3cret", secretFormerFile: same }, /is the same as --secret/],

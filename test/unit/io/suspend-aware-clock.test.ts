@@ -2,13 +2,14 @@ import { expect, test } from "vitest";
 import { suspendAwareClock } from "../../../src/node/io/suspend-aware-clock.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 
-test("counts time spent in suspend, but ignores small or backward wall-clock steps", () => {
+test("the monotonic clock includes time in system suspend, but ignores small or backward wall-clock steps", () => {
   const system = { now: 100, wallMs: 1_000_000 };
   const clock = suspendAwareClock({
     ...systemClock,
     now: () => system.now,
     wallMs: () => system.wallMs,
   });
+  // Advances the system's monotonic clock by `ms` and its wall clock by `wallMs`.
   const advance = (ms: number, wallMs = ms): number => {
     system.now += ms;
     system.wallMs += wallMs;

@@ -20,7 +20,7 @@ function logged(write: (log: ReturnType<typeof systemTelemetry>["log"]) => void)
   return readFileSync(file, "utf8");
 }
 
-test("a line is one JSON object with time, level by name, node, fields and message", () => {
+test("a log line is one JSON object with the time, level name, node, fields and message", () => {
   const text = logged((log) => log.info({ peer: "n2", ms: 3 }, "hello"));
   expect(text.match(/\n/g)).toHaveLength(1);
   expect(JSON.parse(text)).toEqual({
@@ -33,7 +33,7 @@ test("a line is one JSON object with time, level by name, node, fields and messa
   });
 });
 
-test.each(UNLOGGED)("a field named %s is redacted at three levels of nesting", (name) => {
+test.each(UNLOGGED)("a log field named %s is redacted at three levels of nesting", (name) => {
   const text = logged((log) => {
     // Simulates a bug: the types forbid this field at the top level.
     const mistake = { [name]: "hunter2" } as object;
@@ -61,10 +61,11 @@ test("concurrent scrapes share one collection of the metrics", async () => {
 test("byte arrays are logged only as their length", () => {
   const text = logged((log) => log.warn({ record: utf8("hunter2"), count: 1 }, "m"));
   expect(JSON.parse(text)).toMatchObject({ record: "[7 bytes]", count: 1 });
+  // 104,117 are the first two bytes of "hunter2".
   expect(text).not.toMatch(/104,117|hunter2/);
 });
 
-test("an error keeps its code, message, stack and cause", () => {
+test("a logged error includes its code, message, stack and cause", () => {
   const cause = new Error("the disk said no");
   const error = new KvError("internal", "broken", {}, { cause });
   const { err } = JSON.parse(logged((log) => log.error({ err: error }, "m"))) as {

@@ -6,7 +6,7 @@ import { systemTelemetry } from "../../../src/node/io/telemetry.ts";
 import { metricsVisibleTo, showUsageMetrics } from "../../../src/node/io/usage-metrics.ts";
 import { mirrorStatusOf } from "../../support/processes/cluster-status.ts";
 
-test("exports the 100 largest of 1,000 buckets and one series for the rest, and none for a removed bucket", async () => {
+test("usage metrics have a series for each of the 100 largest existing buckets, and one for all others", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const series = async (): Promise<readonly string[]> =>
     (await telemetry.scrape()).body.match(/^kv_(bucket|stored)_keys.*/gm) ?? [];
@@ -15,6 +15,7 @@ test("exports the 100 largest of 1,000 buckets and one series for the rest, and 
   const buckets = Array.from({ length: 1_000 }, (_, i) => ({ ...half, name: `b${i}`, bytes: i }));
   const usage = { buckets, ageMs: 0, partial: false };
 
+  // The last argument says whether a bucket still exists.
   showUsageMetrics(telemetry, undefined, () => true);
   expect(await series()).toEqual([]);
   showUsageMetrics(telemetry, usage, () => true);
@@ -28,7 +29,7 @@ test("exports the 100 largest of 1,000 buckets and one series for the rest, and 
   expect(await series()).toEqual(['kv_bucket_keys{bucket="b1"} 2', "kv_stored_keys 1"]);
 });
 
-test("mirror metrics omit unknown values, are filtered by the user's buckets, and disappear with the mirror", async () => {
+test("mirror metrics include only the known values of existing mirrors that the user may see", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const series = async (...buckets: string[]): Promise<readonly string[]> => {
     const user = {
@@ -38,6 +39,7 @@ test("mirror metrics omit unknown values, are filtered by the user's buckets, an
     } as const;
     return metricsVisibleTo(user, (await telemetry.scrape()).body).match(/^kv_mirror_.*/gm) ?? [];
   };
+  // `mirrorStatusOf()` is a healthy mirror of the bucket "shop", with the values expected below.
   showMirrorMetrics(telemetry, [
     mirrorStatusOf(),
     mirrorStatusOf({ bucket: "new", lagSeconds: null }),
@@ -52,6 +54,7 @@ test("mirror metrics omit unknown values, are filtered by the user's buckets, an
     'kv_mirror_clock_offset_seconds{bucket="shop"} -0.02',
   ]);
   expect((await series("new")).join()).not.toContain("lag");
+  // A user without a bucket restriction sees 7 series for "shop" and 6 for "new".
   expect(await series()).toHaveLength(13);
   showMirrorMetrics(telemetry, []);
   expect(await series()).toEqual([]);

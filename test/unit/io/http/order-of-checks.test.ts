@@ -15,6 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => api.drain());
 
+// Sends the request three times: without a body, and with each of `BODIES`.
 async function statuses(method: string, target: string): Promise<readonly number[]> {
   const { port } = api.address;
   const requests = [{ port, method, target }, ...BODIES.map((headers) => requestWithBody(headers))];

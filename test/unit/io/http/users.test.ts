@@ -130,11 +130,14 @@ async function deniedRequests(token: string | undefined): Promise<readonly strin
     .map(([it]) => it);
 }
 
-test.each([0o600, 0o664])("kv user preserves the file's permissions: mode %o", async (mode) => {
-  await chmod(file, mode);
-  await addUser("ada", "--role", "reader");
-  expect((await stat(file)).mode & 0o777).toBe(mode);
-});
+test.each([0o600, 0o664])(
+  "`kv user add` preserves the permissions of the users file: mode %o",
+  async (mode) => {
+    await chmod(file, mode);
+    await addUser("ada", "--role", "reader");
+    expect((await stat(file)).mode & 0o777).toBe(mode);
+  },
+);
 
 describe("a node with a users file", () => {
   test("returns 401 with WWW-Authenticate if there is no token, except on public routes", async () => {
@@ -181,6 +184,7 @@ describe("a node with a users file", () => {
 
   test("does not reveal to a restricted reader whether other buckets exist", async () => {
     const token = await addUser("r", "--role", "reader", "--buckets", "default");
+    // Returns [existing buckets, removed buckets].
     const namesFor = async (path: string, headers = { authorization: `Bearer ${token}` }) => {
       const { buckets, ...others } = (await (await fetchFrom(api, path, { headers })).json()) as {
         readonly buckets: readonly { readonly name: string }[];
@@ -311,7 +315,7 @@ describe("the users file", () => {
   });
 });
 
-test("a request for another cluster gets a 503 instead of a 401", async () => {
+test("an unauthenticated request that names another cluster gets a 503 instead of a 401", async () => {
   const response = await fetchFrom(api, "/v1/kv/default/k", {
     headers: { "quorate-cluster": "other" },
   });
@@ -325,7 +329,7 @@ test.for([
   ["DELETE", "", false],
   ["PUT", "", true],
 ] as const)(
-  "once a user's rate limit is used up, %s k%s with If-Match gets a 429: %s",
+  "a user over the rate limit can still renew or release a lease (%s k%s with If-Match, limited: %s)",
   async ([method, query, isLimited]) => {
     const token = await addUser("holder", "--role", "writer", "--requests-per-second", "1");
     const authorization = `Bearer ${token}`;
@@ -342,7 +346,7 @@ test.for([
   },
 );
 
-test("a batch's items use up a rate limit, which then rejects only that user's data requests", async () => {
+test("each operation of a batch counts towards the user's rate limit, which blocks only that user's data requests", async () => {
   const other = await addUser("other", "--role", "writer");
   const shop = await addUser("shop", "--role", "writer", "--requests-per-second", "1");
   const send = (token: string, path: string, operations?: readonly object[]) =>
@@ -362,6 +366,7 @@ test("a batch's items use up a rate limit, which then rejects only that user's d
   ).toBe(207);
   for (const path of ["/v1/kv/default/k", "/v1/kv/default/", "/v1/changes/default"]) {
     const { status, headers } = await send(shop, path);
+    // At one request per second, the batch has used up several minutes of the limit.
     expect([status, Number(headers.get("retry-after")) > 100]).toEqual([429, true]);
   }
   for (const [attempt, outcome] of [

@@ -24,12 +24,13 @@ async function openFiles(directory: string, suffix = ""): Promise<string[]> {
 }
 
 describe.runIf(process.platform === "linux")("FileReaper", () => {
-  test("a file that LevelDB deletes is freed afterwards, and closing releases all files", async () => {
+  test("frees the space of a deleted LevelDB file in the background, and closes all files on shutdown", async () => {
     const path = temporaryFolder();
     const time = new VirtualTime({ drain });
     const storage = await LevelStorage.open(path, {}, { clock: time.clock() });
     onTestFinished(() => storage.close());
     await storage.batch([{ key: addressOf("k"), value: randomBytes(BYTES) }], { sync: false });
+    // LevelDB and the reaper each have the log open.
     await expect.poll(() => openFiles(path, ".log"), POLL).toHaveLength(2);
     await storage.flush();
     expect(await openFiles(path, "(deleted)")).toHaveLength(1);

@@ -12,15 +12,19 @@ test.each([
   [{ storageMemoryBytes: 16 * GiB }, 1_000, 128],
   [{ diskFreeBytesMin: 512 * MiB }, 100, 8],
   [{ diskFreeBytesMin: 0 }, 100, 64],
-])("with %j on a disk of %i GiB, the write buffer has %i MiB", (limits, disk, buffer) => {
-  const empty = { totalBytes: disk * GiB, freeBytes: disk * GiB, databaseBytes: 0 };
-  expect(levelOptions(limits, empty).writeBufferSize).toBe(buffer * MiB);
-});
+])(
+  "with the options %j and a %i GiB disk, LevelDB's write buffer is %i MiB",
+  (limits, disk, buffer) => {
+    const empty = { totalBytes: disk * GiB, freeBytes: disk * GiB, databaseBytes: 0 };
+    expect(levelOptions(limits, empty).writeBufferSize).toBe(buffer * MiB);
+  },
+);
 
 test.each([300, 1_000, 4_000])(
   "a large database with only %i MiB free gets write buffers that fit in the free space",
   (free) => {
     const disk = { totalBytes: 100 * GiB, freeBytes: free * MiB, databaseBytes: 90 * GiB };
+    // A node keeps disk space free for `HEADROOM_BUFFERS` write buffers.
     expect(HEADROOM_BUFFERS * levelOptions({}, disk).writeBufferSize).toBeLessThan(disk.freeBytes);
   },
 );
@@ -29,7 +33,7 @@ test.each([
   [0, 8],
   [8_000, 16],
   [100_000, 32],
-])("a database of %i MiB gets tables of %i MiB", (database, table) => {
+])("a LevelDB database of %i MiB uses SSTables of %i MiB", (database, table) => {
   const disk = { totalBytes: 500 * GiB, freeBytes: 300 * GiB, databaseBytes: database * MiB };
   expect(levelOptions({}, disk).maxFileSize).toBe(table * MiB);
 });

@@ -8,7 +8,7 @@ test.each([
   [3, 50],
   [4, 250],
 ])(
-  "with %i tables in level 0 and 50 MiB too much in level 2, the backlog is %i MiB",
+  "with %i SSTables in level 0 and level 2 oversized by 50 MiB, the compaction backlog is %i MiB",
   (tables, backlog) => {
     const text = `Level  Files Size(MB) Time(sec) Read(MB) Write(MB)
 --------------------------------------------------

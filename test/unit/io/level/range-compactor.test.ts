@@ -29,6 +29,7 @@ beforeEach(() => {
   const clock = time.clock();
   compactor = new RangeCompactor({
     clock,
+    // Byte 2 of a storage key is its partition number.
     sizeOf: ({ start, end }) =>
       Promise.resolve((Number(end[2]) - Number(start[2]) + 1) * PARTITION_BYTES),
     canCompact: () => Promise.resolve(hasSpace),
@@ -49,7 +50,7 @@ function overwrite(partitions: readonly number[], mebibytes: number, value?: Uin
   }
 }
 
-test("compacts a partition once a quarter of it is garbage, and adjacent partitions together", async () => {
+test("a partition is compacted once a quarter of it is garbage, and adjacent ones are compacted together", async () => {
   overwrite([255, 1, 2, 3], 26);
   overwrite([9], 26, new Uint8Array(40));
   overwrite([20], 24);
@@ -60,7 +61,7 @@ test("compacts a partition once a quarter of it is garbage, and adjacent partiti
   expect(compacted).toEqual(["20-20"]);
 });
 
-test("a compaction that does not fit on the disk waits until it does", async () => {
+test("a compaction waits until there is enough free disk space", async () => {
   hasSpace = false;
   overwrite([1], 50);
   await time.advance(60_000);
@@ -87,7 +88,7 @@ test("a bulk load is compacted only while writes pause", async () => {
   expect(compacted).toEqual(["1-2", "3-4", "5-5"]);
 });
 
-test("stop() waits for the running compaction and starts no other", async () => {
+test("stopping the compactor waits for the running compaction and starts no other", async () => {
   overwrite([1, 10], 50);
   await time.runUntil(() => compacted.length > 0);
   await time.settled(compactor.stop());
@@ -95,7 +96,7 @@ test("stop() waits for the running compaction and starts no other", async () => 
   expect(compacted).toEqual(["1-1"]);
 });
 
-test("persists the garbage counts, except that of the partition being compacted", async () => {
+test("the compactor persists each partition's garbage size until its compaction starts", async () => {
   hasSpace = false;
   overwrite([1, 10], 50);
   await time.advance(6_000);
@@ -105,14 +106,14 @@ test("persists the garbage counts, except that of the partition being compacted"
   expect(savedGarbage.map(([range]) => range)).toEqual([10]);
 });
 
-test("garbage counts restored after a restart start no compaction without a write", async () => {
+test("after a restart, existing garbage is not compacted before the first write", async () => {
   compactor.restore([[1, 50 * MiB]]);
   await time.advance(60_000);
   expect(compacted).toEqual([]);
 });
 
 test.each([false, true])(
-  "a large partition is compacted in parts (stopped: %s)",
+  "a large partition is compacted in parts of at most 256 MiB (stopped after the first: %s)",
   async (isStopped) => {
     const keys = Array.from({ length: 100 }, (_, i) =>
       Uint8Array.of(...recordKeyPrefix(1), ...utf8(`default\0a/common/prefix/${i}`)),
@@ -144,7 +145,7 @@ test.each([false, true])(
   },
 );
 
-test("a write without records schedules a check only if counts were restored", async () => {
+test("an empty write triggers a compaction only if garbage remains from before the restart", async () => {
   compactor.restore([]);
   compactor.written([]);
   expect(await time.step(), "a timer was set").toBe(false);

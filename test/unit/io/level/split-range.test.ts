@@ -13,7 +13,7 @@ test.each([
   { blocks: [100, 1], parts: [100, 1] },
   { blocks: [101, 1], parts: [101, 1] },
 ])(
-  "with a limit of 100 bytes, blocks of $blocks bytes form parts of $parts",
+  "splitRange with a 100-byte limit groups blocks of $blocks bytes into ranges of $parts bytes",
   async ({ blocks, parts }) => {
     const sizeOf = ({ start, end }: KeyRange): number =>
       blocks.reduce((sum: number, bytes, at) => {

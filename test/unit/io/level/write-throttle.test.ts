@@ -14,7 +14,7 @@ test.each([
   { tables: 11, writeMs: 2, totalMs: 200, stallMs: 198 },
   { tables: 12, writeMs: 900, totalMs: 900, stallMs: 900 },
 ])(
-  "with $tables tables in level 0, a 1 MiB write of $writeMs ms takes $totalMs ms",
+  "with $tables SSTables in level 0, a 1 MiB write takes $totalMs ms with throttling and $writeMs ms without",
   async ({ tables, writeMs, totalMs, stallMs }) => {
     const time = new VirtualTime({ drain });
     const clock = time.clock();

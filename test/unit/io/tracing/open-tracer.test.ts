@@ -30,7 +30,7 @@ async function traceWith(
   return { collector, problems };
 }
 
-test("valid variables take effect without a warning", async () => {
+test("valid OTEL_ environment variables take effect without a warning", async () => {
   const { collector, problems } = await traceWith({
     [HEADERS]: "authorization=Basic%20YQ==, tenant=a,",
     OTEL_EXPORTER_OTLP_TIMEOUT: "0",
@@ -53,13 +53,17 @@ test.each([
   ["OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE", "package.json", /^warn: .*PEM/],
   ["OTEL_EXPORTER_OTLP_TRACES_CLIENT_KEY", SECRET, /^warn: .*ENOENT/],
   ["OTEL_RESOURCE_ATTRIBUTES", "team=a,staging", /^warn: .*key=value/],
-])("%s=%s is reported by name, without its value", async (name, value, problem) => {
-  const { collector, problems } = await traceWith({ [name]: value });
-  expect(problems).toEqual([expect.stringMatching(problem)]);
-  expect(problems[0]).toContain(name);
-  expect(problems[0]).not.toContain(SECRET);
-  expect(collector.exports).toHaveLength(problems[0]?.startsWith("warn") === true ? 1 : 0);
-});
+])(
+  "the invalid setting %s=%s is logged by name, without its value",
+  async (name, value, problem) => {
+    const { collector, problems } = await traceWith({ [name]: value });
+    expect(problems).toEqual([expect.stringMatching(problem)]);
+    expect(problems[0]).toContain(name);
+    expect(problems[0]).not.toContain(SECRET);
+    // Tracing stays on after a warning, but not after an error.
+    expect(collector.exports).toHaveLength(problems[0]?.startsWith("warn") === true ? 1 : 0);
+  },
+);
 
 test.each([
   ["valid", "b=1, a=2", "b=1,a=2"],
@@ -69,7 +73,7 @@ test.each([
   ["invalid", "nonsense", undefined],
   ["too long", `a=${"x".repeat(256)},b=${"x".repeat(256)}`, `a=${"x".repeat(256)}`],
 ])(
-  "a tracestate that is %s is exported with its usable entries",
+  "if the tracestate header is %s, the exported span has only its usable entries",
   async (_, tracestate, exported) => {
     const { collector } = await traceWith({}, tracestate);
     expect(collector.spans().map(({ traceState }) => traceState)).toEqual([exported]);

@@ -23,6 +23,7 @@ function sampledFractions(sampler: string, ratio: string): readonly number[] {
   return [undefined, "01", "00"].map((flags) => {
     let sampled = 0;
     for (let i = 0; i < REQUESTS; i++) {
+      // Spreads the ids evenly over the 32-bit range.
       const traceId = Math.floor((i / REQUESTS) * 2 ** 32)
         .toString(16)
         .padStart(32, "0");
@@ -39,7 +40,7 @@ test.each([
   ["always_on", "", [1, 1, 1]],
   ["always_off", "", [0, 0, 0]],
 ])(
-  "the sampler %s %s samples the fractions %j of requests with no, a sampled and an unsampled parent",
+  "the trace sampler %s %s has the sampling rates %j for [no parent, sampled parent, unsampled parent]",
   (sampler, ratio, fractions) => {
     expect(sampledFractions(sampler, ratio)).toEqual(fractions);
   },

@@ -52,7 +52,7 @@ test.each([
     { OTEL_EXPORTER_OTLP_ENDPOINT: "c:4317", OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: "http://c/t" },
     { url: "http://c/t" },
   ],
-])("the environment %j produces the settings %j", (env, settings) => {
+])("the environment %j produces the tracing settings %j", (env, settings) => {
   expect(read(env)).toMatchObject({ settings, warnings: [] });
 });
 
@@ -72,14 +72,14 @@ test.each([
   ["OTEL_BSP_MAX_QUEUE_SIZE", "0", ON],
   ["OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "1.5", ON],
   ["OTEL_BSP_SCHEDULE_DELAY", "2147483648", ON],
-])("%s=%s counts as unset, with a warning", (name, value, env) => {
+])("the unusable setting %s=%s is ignored with a warning", (name, value, env) => {
   expect(read({ ...env, [name]: value })).toEqual({
     settings: read(env).settings,
     warnings: [expect.stringContaining(name)],
   });
 });
 
-test("the first supported exporter of a list is used", () => {
+test("if OTEL_TRACES_EXPORTER lists several exporters, the first supported one is used", () => {
   expect(read({ OTEL_TRACES_EXPORTER: "console, zipkin,otlp" })).toMatchObject({
     settings: { exporter: "zipkin" },
     warnings: [expect.stringContaining("only zipkin is used")],

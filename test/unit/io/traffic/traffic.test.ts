@@ -30,7 +30,7 @@ function setUp() {
   };
 }
 
-test("each interval has a latency histogram of the requests served in it", async () => {
+test("the traffic log keeps read and write latency histograms for each 10 s interval", async () => {
   const { telemetry, time, traffic } = setUp();
   recordRequest(telemetry, "read", 0.000_4);
   recordRequest(telemetry, "list", 0.003);
@@ -45,13 +45,15 @@ test("each interval has a latency histogram of the requests served in it", async
   expect([intervalMs, endedAtMs]).toEqual([10_000, time.wallMs()]);
   expect(boundsMs.slice(0, 5)).toEqual([0.5, 1, 2.5, 5, 10]);
   const zeros = boundsMs.map(() => 0);
+  // One count per bound, and a last one for slower requests. A list counts as a read and a delete as a
+  // write. Change feed requests are not counted.
   expect(samples).toEqual([
     { reads: [1, 0, 0, 1, ...zeros.slice(3)], writes: [...zeros, 1], failed: 0 },
     { reads: [0, 0, 0, 1, ...zeros.slice(3)], writes: [...zeros, 0], failed: 0 },
   ]);
 });
 
-test("client errors do not count as failures", async () => {
+test("the traffic log does not count client errors as failures", async () => {
   const { sums, telemetry, time } = setUp();
   const serverErrors = ["write-unavailable", "no-space", "overloaded", "internal"];
   const clientErrors = ["condition-unmet", "value-too-large", "too-many-siblings"];
@@ -61,7 +63,7 @@ test("client errors do not count as failures", async () => {
   expect(sums()).toEqual([[0, 7, 4]]);
 });
 
-test("keeps only the last five minutes", async () => {
+test("the traffic log keeps only the last five minutes", async () => {
   const { sums, telemetry, time } = setUp();
   for (let interval = 0; interval < 40; interval += 1) {
     for (let nth = 0; nth < interval; nth += 1) recordRequest(telemetry, "read", 0.1);
@@ -79,15 +81,18 @@ test.each([
     ],
   ],
   [3_600_000, Array.from({ length: 30 }, () => [0, 0, 0])],
-])("records empty intervals for a process pause of %i ms", async (pausedMs, expected) => {
-  const { clock, sums, telemetry, time } = setUp();
-  recordRequest(telemetry, "read", 0.1);
-  clock.pause();
-  await time.advance(pausedMs);
-  // Read before the traffic log's overdue timer fires.
-  expect(sums()).toEqual(expected);
-  clock.resume();
-  recordRequest(telemetry, "read", 0.1);
-  await time.advance(10_000);
-  expect(sums().at(-1)).toEqual([1, 0, 0]);
-});
+])(
+  "the traffic log records empty intervals for a process pause of %i ms",
+  async (pausedMs, expected) => {
+    const { clock, sums, telemetry, time } = setUp();
+    recordRequest(telemetry, "read", 0.1);
+    clock.pause();
+    await time.advance(pausedMs);
+    // Read before the traffic log's overdue timer fires.
+    expect(sums()).toEqual(expected);
+    clock.resume();
+    recordRequest(telemetry, "read", 0.1);
+    await time.advance(10_000);
+    expect(sums().at(-1)).toEqual([1, 0, 0]);
+  },
+);

@@ -49,7 +49,7 @@ describe("the condition of a write", () => {
     });
   });
 
-  test("keeps the W/ prefix in If-Match, where it never matches, and strips it in If-None-Match", () => {
+  test("keeps a weak ETag's W/ prefix in If-Match, but strips it in If-None-Match", () => {
     expect(parseCondition({ "If-Match": 'W/"a"', "If-None-Match": 'W/"a", "b"' })).toEqual({
       ifMatch: ['W/"a"'],
       ifNoneMatch: ['"a"', '"b"'],
@@ -77,7 +77,7 @@ describe("the condition of a write", () => {
     }
   });
 
-  test("accepts up to 8 KiB of ETags, and rejects a longer or a long malformed list", () => {
+  test("must be a well-formed ETag list of at most 8 KiB", () => {
     const many = '"a",'.repeat(2_048);
     expect(parseCondition({ "If-Match": many })?.ifMatch).toHaveLength(2_048);
     expect(outcomeOf(() => parseCondition({ "If-Match": `${many} ` }))).toEqual({
@@ -108,6 +108,7 @@ test.each([
   ['"b"', false],
   ["a", false],
 ])('If-None-Match: %s matches the ETag "a": %s', (text, isMatch) => {
+  // `readerHas(request, etag, modifiedMs)`: whether the client already has that version.
   expect(readerHas(requestWith({ "If-None-Match": text }), '"a"')).toBe(isMatch);
 });
 
@@ -119,12 +120,16 @@ describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
     ["Thu, 01 Jan 2026 12:00:01 GMT", true],
     ["Thu, 01 Jan 2026 11:59:59 GMT", false],
     ["yesterday", false],
-  ])("since %s, a value written at 12:00:00.7 counts as unmodified: %s", (since, isMatch) => {
-    const request = requestWith({ "If-Modified-Since": since });
-    expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(isMatch);
-    expect(readerHas(request, '"a"')).toBe(false);
-    expect(namesVersion(request)).toBe(since !== "yesterday");
-  });
+  ])(
+    "with the date %s, a value written at 12:00:00.7 counts as unmodified: %s",
+    (since, isMatch) => {
+      const request = requestWith({ "If-Modified-Since": since });
+      expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(isMatch);
+      expect(readerHas(request, '"a"')).toBe(false);
+      // Only a valid date makes the read conditional.
+      expect(namesVersion(request)).toBe(since !== "yesterday");
+    },
+  );
 
   test("is ignored if If-None-Match is present", () => {
     const since = "Thu, 01 Jan 2026 13:00:00 GMT";

@@ -31,9 +31,12 @@ test.each([
   { "Content-MD5": createHash("md5").update(BODY).digest("hex") },
   { "Content-Digest": "" },
   { "Content-Digest": "unixsum=:AAAA:, blake-9=:AAAA:" },
-])("accepts a matching, absent or unknown digest: %j", (headers) => {
-  expect(checked(headers)).not.toHaveProperty("error");
-});
+])(
+  "a body is accepted if its digest matches, is absent or uses an unknown algorithm: %j",
+  (headers) => {
+    expect(checked(headers)).not.toHaveProperty("error");
+  },
+);
 
 test.each([
   { "Content-Digest": WRONG },
@@ -44,11 +47,14 @@ test.each([
   { "Content-MD5": "AAAA" },
   { "Content-MD5": "0".repeat(32) },
   { "Content-MD5": SHA256 },
-])("rejects a mismatching digest and names the header: %j", (headers) => {
-  expect(checked(headers)).toEqual({ error: "digest-unmet" });
-  const error = thrownBy(() => checkDigests(requestWith(headers), BODY));
-  expect(String(error).toLowerCase()).toMatch(/(content|repr)-(digest|md5)/);
-});
+])(
+  "a body that does not match its digest is rejected, and the error names the header: %j",
+  (headers) => {
+    expect(checked(headers)).toEqual({ error: "digest-unmet" });
+    const error = thrownBy(() => checkDigests(requestWith(headers), BODY));
+    expect(String(error).toLowerCase()).toMatch(/(content|repr)-(digest|md5)/);
+  },
+);
 
 test.each([
   "sha-256",

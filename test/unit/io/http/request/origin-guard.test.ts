@@ -78,10 +78,11 @@ describe("a cross-origin page", () => {
     }
   });
 
-  test("can POST only JSON, which needs a preflight, if a proxy strips the port from Host", async () => {
+  test("on another port can POST JSON but not plain text if a proxy strips the port from Host", async () => {
     const headers = { ...PROXIED, host: "kv.example.com", origin: "http://kv.example.com:8080" };
     const withType = (type: string) => ({ ...headers, "content-type": type });
     expect(await isAllowed("POST", BATCH, withType("text/plain"))).toBe(false);
+    // JSON is safe to allow, because a browser sends a CORS preflight first.
     expect(await isAllowed("POST", BATCH, withType("application/json; charset=utf-8"))).toBe(true);
   });
 
@@ -129,7 +130,7 @@ describe("DNS rebinding protection", () => {
   });
 });
 
-test("allows a page served by the same proxy as the nodes, whichever Host the proxy forwards", async () => {
+test("the origin guard allows a web page behind the same proxy as the nodes, even if the proxy rewrites Host", async () => {
   const page = { ...PROXIED, origin: "http://app.example.org" };
   for (const host of ["app.example.org", "kv_backend"]) {
     for (const method of ["GET", "PUT", "DELETE"]) {

@@ -47,7 +47,7 @@ const ALLOWED_PARAMETERS = {
 
 describe("the query string", () => {
   test.each(["lease", "lease&ttl=61", "lease=10&ttl=10"])(
-    "rejects %s, and names the valid form",
+    "rejects the invalid lease request ?%s, and the error shows a valid one",
     (query) => {
       expect(() => parseQuery(query, "put")).toThrow("?lease&ttl=10");
     },
@@ -114,7 +114,7 @@ describe("the query string", () => {
       ["1", "0.001", "1.5", "86400", "316224000"],
       ["", "0", "-1", "0.0009", ".5", "1.", "60s", "316224001", "1e3"],
     ],
-  ] as const)("'%s' accepts %j and rejects %j", (name, accepted, refused) => {
+  ] as const)("parameter '%s' accepts the values %j and rejects %j", (name, accepted, refused) => {
     const kind = name === "r" ? "get" : "put";
     for (const text of accepted) {
       const value = /^[\d.]+$/.test(text) ? Number(text) : text;
@@ -243,7 +243,7 @@ test.for([
   expect(() => parsed("=1")).toThrow(`${name} must be true or false`);
 });
 
-test("accepts explain=true, and rejects an empty acceptDataLoss and wait with lease=false", () => {
+test("?explain=true is valid, but ?acceptDataLoss= and ?wait&lease=false are rejected", () => {
   expect(parseQuery("explain=true", "explain").explain).toBe("all");
   expect(() => parseQuery("acceptDataLoss=", "removal")).toThrow("true or false");
   expect(() => parseQuery("wait&lease=false&ttl=5", "put")).toThrow("wait implies a lease");

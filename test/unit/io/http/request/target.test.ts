@@ -41,10 +41,11 @@ function naiveIsValid(key: readonly number[]): boolean {
 }
 
 describe("/v1/kv/{bucket}/{key}", () => {
-  test("bytes written raw or percent-encoded, in either case of hex, are the same key", () => {
+  test("a key is the same whether its bytes are raw or percent-encoded in upper or lower case", () => {
     const char = fc.oneof(
       fc
         .integer({ min: 0x21, max: 0xff })
+        // Excludes "%" and "?".
         .filter((byte) => byte !== 0x25 && byte !== 0x3f)
         .map((byte) => String.fromCharCode(byte)),
       fc.nat(255).map(percent),
@@ -221,6 +222,7 @@ describe("the request target", () => {
     forAll([bucketName, query], (bucket, it) => {
       for (const [route, key] of [
         ["kv", "k"],
+        // "aw" is "k" in base64url.
         ["kv64", "aw"],
       ] as const) {
         const target = parseKeyTarget(`/v1/${route}/${bucket}/${key}?${it}`);

@@ -71,6 +71,7 @@ describe("a response", () => {
   afterEach(() => api?.drain());
 
   test("has Server-Timing and traceparent headers even if the write is rejected", async () => {
+    // Without stubs, every read and write fails with an internal error.
     api = await openApi({});
     const init = { method: "PUT", body: "v", headers: { traceparent: VALID } };
     const { headers } = await fetchFrom(api, "/v1/kv/default/k", init);
@@ -92,7 +93,7 @@ describe("a response", () => {
   });
 });
 
-test("Timing lists the started phases in order, followed by the total", () => {
+test("the Server-Timing header lists a request's phases in order, followed by the total", () => {
   const timing = new Timing();
   expect(timing.text()).toMatch(/^total;dur=\d+\.\d$/);
   timing.begin("body");

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { HttpDates, parseHttpDate } from "../../../../../src/node/io/http/response/http-dates.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 
-test("formats dates like toUTCString, regardless of earlier calls", () => {
+test("HttpDates formats a time like Date.toUTCString, regardless of earlier calls", () => {
   const dates = new HttpDates();
   const near = fc.integer({ min: 0, max: 3 * 86_400_000 });
   const any = fc.integer({ min: 0, max: Date.UTC(2109, 0) });
@@ -12,7 +12,7 @@ test("formats dates like toUTCString, regardless of earlier calls", () => {
   });
 });
 
-test("clamps a future Last-Modified to the current Date", () => {
+test("a Last-Modified header is never later than the Date header", () => {
   let ms = Date.UTC(2026, 0, 1, 12, 0, 0, 999);
   const dates = new HttpDates(() => ms);
   for (const aheadMs of [-5_000, 0, 1, 60_000]) {

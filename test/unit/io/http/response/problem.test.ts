@@ -6,20 +6,23 @@ import { problemBody, problemHeaders } from "../../../../../src/node/io/http/res
 
 const CODES = Object.keys(ERRORS).filter(isErrorCode);
 
-describe("a problem document", () => {
-  test.each(CODES)("for %s matches the error table and links to its documentation", (code) => {
-    const { outcome, retry, status = 500 } = ERRORS[code];
-    expect(JSON.parse(problemBody(new KvError(code, "the detail"), "request-1"))).toEqual({
-      type: `/v1/errors/${code}`,
-      title: ERROR_DOCS[code].title,
-      status,
-      detail: "the detail",
-      instance: "request-1",
-      code,
-      outcome,
-      retry,
-    });
-  });
+describe("an error response body (RFC 9457)", () => {
+  test.each(CODES)(
+    "for the code %s has that code's status, outcome, retry advice and documentation link",
+    (code) => {
+      const { outcome, retry, status = 500 } = ERRORS[code];
+      expect(JSON.parse(problemBody(new KvError(code, "the detail"), "request-1"))).toEqual({
+        type: `/v1/errors/${code}`,
+        title: ERROR_DOCS[code].title,
+        status,
+        detail: "the detail",
+        instance: "request-1",
+        code,
+        outcome,
+        retry,
+      });
+    },
+  );
 
   test.each(ERROR_REASONS.filter((reason) => reason !== "superseded"))(
     "has the reason %s, which the docs explain",
@@ -30,14 +33,14 @@ describe("a problem document", () => {
     },
   );
 
-  test("includes the operation's details, and its outcome overrides the default", () => {
+  test("includes the error's details, and an explicit outcome overrides the error code's default", () => {
     const facts = { needed: 2, acked: 1, writeId: "w-1", retryAfterMs: 700, deleted: true };
     const error = new KvError("write-unavailable", "d", { ...facts, outcome: "unknown" });
     expect(JSON.parse(problemBody(error, "r"))).toMatchObject({ ...facts, outcome: "unknown" });
   });
 });
 
-describe("problem headers", () => {
+describe("error response headers", () => {
   test("Retry-After is in whole seconds, rounded up: 1 ms asks for 1 s, 1,001 ms for 2 s", () => {
     const headers = (retryAfterMs: number): string[] =>
       problemHeaders(new KvError("overloaded", "d", { retryAfterMs }));

@@ -39,6 +39,7 @@ const written: WriteRequest[] = [];
 
 afterEach(() => api?.drain());
 
+// Opens an API whose reads return `result`, and sends it one request. `api.drain()` closes it.
 async function sendRequest(
   overrides: { result?: ReadResult; mode?: Mode; query?: string },
   init: RequestInit = {},
@@ -105,7 +106,7 @@ describe("siblings", () => {
 });
 
 describe("?version=", () => {
-  test("returns that sibling without the context", async () => {
+  test("returns only the requested sibling, without a causal context", async () => {
     const response = await sendRequest({
       query: `?version=${FIRST_SIBLING && dotText(FIRST_SIBLING)}`,
     });
@@ -113,7 +114,7 @@ describe("?version=", () => {
     expect(response.headers.get("kv-context")).toBeNull();
   });
 
-  test("returns 404 for an unknown version, and 409 in an lww bucket", async () => {
+  test("returns 404 for an unknown version, and 409 in a last-write-wins bucket", async () => {
     const query = `?version=${"b".repeat(24)}-1`;
     const none = await sendRequest({ query, result: { ...TWO_SIBLINGS, session: "s" } });
     expect([none.status, none.headers.get("kv-session")]).toEqual([404, "s"]);
@@ -131,7 +132,7 @@ describe("KV-Context", () => {
     }
   });
 
-  test("is set on a single value; a PUT passes it to the coordinator and returns the new one", async () => {
+  test("is returned by a GET of a single value, and is both accepted and returned by a PUT", async () => {
     const one = await sendRequest({
       result: { ...TWO_SIBLINGS, version: FIRST_SIBLING, siblings: [] },
     });

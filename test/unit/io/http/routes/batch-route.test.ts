@@ -67,7 +67,7 @@ async function resultsOf(response: Response): Promise<Record<string, unknown>[]>
 }
 
 describe("POST /v1/batch", () => {
-  test("passes on each operation's parameters, with one timeout for the batch", async () => {
+  test("passes each operation's parameters to the coordinator, with one timeout for the batch", async () => {
     const results = [found(utf8("v")), WRITTEN, WRITTEN];
     const operations = [
       { op: "get", bucket: "b.1", key: "a/ü", r: "all" },
@@ -109,7 +109,7 @@ describe("POST /v1/batch", () => {
     expect(value && Buffer.from(value)).toEqual(Buffer.from([0, 255, 128]));
   });
 
-  test("passes on each write's condition, and returns the current ETag if it fails", async () => {
+  test("passes each write's condition to the coordinator, and returns the current ETag if it is not met", async () => {
     const facts = { writeId: "w-2", etag: '"a-b"' };
     const unmet = new KvError("condition-unmet", "the key holds another", facts);
     const operations = [
@@ -251,7 +251,7 @@ describe("POST /v1/batch", () => {
     "op bucket key key64 value64 writeId attempt context ifMatch ttl w durability __proto__";
 
   test.each(FIELDS.split(" "))(
-    "returns every result and no internal error for any JSON type in '%s'",
+    "causes no internal error, whichever JSON type the field '%s' has",
     async (field) => {
       const malformed = JSON_VALUES.map(
         (shape) => `{"op":"put","key":"k","value":"v","${field}":${JSON.stringify(shape)}}`,
@@ -274,7 +274,7 @@ describe("POST /v1/batch", () => {
     );
   });
 
-  test("applies KV-Attempt as the minimum attempt of every write", async () => {
+  test("raises each write's attempt number to at least that in the KV-Attempt header", async () => {
     const headers = { "KV-Attempt": "3" };
     const invalid = { op: "put", key: "k", value: "v", ttl: 0 };
     const put = { op: "put", key: "k", value: "v" };
@@ -361,25 +361,31 @@ describe("POST /v1/batch with KV-Write-Id", () => {
   test.each([
     ["1", ["first", "unmarked", "first"]],
     ["2", ["retry", "retry", "retry"]],
-  ])("with KV-Attempt: %s, classifies the increments' attempts as %j", async (attempt, kinds) => {
-    const own = { ...increment, writeId: "own" };
-    const operations = [increment, own, { ...own, attempt: 1 }, { ...increment, attempt: 2 }];
-    const response = await post(
-      { operations },
-      { headers: { ...headers, "KV-Attempt": attempt }, results: [WRITTEN, WRITTEN, WRITTEN] },
-    );
-    expect(requests[0]?.items).toMatchObject(kinds.map((kind) => ({ update: { attempt: kind } })));
-    expect((await resultsOf(response))[3]).toMatchObject({
-      error: { code: "header-invalid", outcome: "unknown" },
-    });
-  });
+  ])(
+    "with KV-Attempt: %s, classifies each increment as a first attempt or a retry: %j",
+    async (attempt, kinds) => {
+      const own = { ...increment, writeId: "own" };
+      const operations = [increment, own, { ...own, attempt: 1 }, { ...increment, attempt: 2 }];
+      const response = await post(
+        { operations },
+        { headers: { ...headers, "KV-Attempt": attempt }, results: [WRITTEN, WRITTEN, WRITTEN] },
+      );
+      expect(requests[0]?.items).toMatchObject(
+        kinds.map((kind) => ({ update: { attempt: kind } })),
+      );
+      // The fourth increment is invalid: it has its own attempt number, but no write id of its own.
+      expect((await resultsOf(response))[3]).toMatchObject({
+        error: { code: "header-invalid", outcome: "unknown" },
+      });
+    },
+  );
 
   test.each([
     [[put, null, get], [draining, timedOut], { reason: "draining", outcome: "not-applied" }],
     [[{ ...put, attempt: 2 }], [paused], { code: "starting-or-draining", outcome: "unknown" }],
     [[get], [timedOut], { code: "read-unavailable", outcome: "not-applied" }],
   ])(
-    "returns a single 503 if all of %j can be retried on another node",
+    "returns a single 503 if every operation failed and can be retried on another node: %j",
     async (operations, results, problem) => {
       const response = await post({ operations }, { headers, results });
       const body: unknown = await response.json();
@@ -393,8 +399,11 @@ describe("POST /v1/batch with KV-Write-Id", () => {
     ["a first attempt has an unknown outcome", headers, [draining, paused]],
     ["a write timed out", headers, [draining, failed("write-unknown", "late")]],
     ["the header is absent", {}, [draining, draining]],
-  ])("returns 207 if %s", async (_why, sent, results) => {
-    const response = await post({ operations: [put, put] }, { headers: sent, results });
-    expect(await resultsOf(response)).toHaveLength(2);
-  });
+  ])(
+    "returns 207 with per-operation results instead of a single 503 if %s",
+    async (_why, sent, results) => {
+      const response = await post({ operations: [put, put] }, { headers: sent, results });
+      expect(await resultsOf(response)).toHaveLength(2);
+    },
+  );
 });

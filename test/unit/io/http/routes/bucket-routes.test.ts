@@ -111,7 +111,7 @@ test("DELETE rejects If-Match instead of ignoring it, and keeps the bucket", asy
 });
 
 test.each(["/v1/buckets", "/v1/buckets/default", "/v1/members"])(
-  "GET %s applies ?timeout to the wait for the current cluster configuration",
+  "GET %s waits at most ?timeout for the node's cluster configuration to catch up",
   async (path) => {
     const waits: unknown[] = [];
     const caughtUp = (_: unknown, timeoutMs?: number): undefined => {
@@ -144,7 +144,7 @@ test("GET /v1/buckets lists existing and removed buckets; HEAD has no body", asy
   expect([head.status, await head.text()]).toEqual([200, ""]);
 });
 
-test("a failed configuration change is returned with its code and outcome", async () => {
+test("a bucket change with an unknown outcome returns 504 change-unknown", async () => {
   const failed = new KvError("change-unknown", "missing: n3 (deadline)");
   api = await openApi({ change: () => Promise.reject(failed) });
   const response = await problemOf(await fetchFrom(api, "/v1/buckets/b", put({})));

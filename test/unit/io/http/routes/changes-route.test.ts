@@ -42,7 +42,7 @@ describe("GET /v1/changes/{bucket}", () => {
     return fetchFrom(api, `/v1/changes/b${query}`);
   }
 
-  test("accepts the longest prefix with the longest cursor, and returns the feed's startCursor", async () => {
+  test("accepts a prefix and a cursor of maximum length, and returns startCursor", async () => {
     const { target, cursor } = longestChangesRequest();
     const response = await sendRequest(target.slice(target.indexOf("?")), {
       ...PAGE,
@@ -96,7 +96,7 @@ describe("GET /v1/changes/{bucket}", () => {
     });
   });
 
-  test("passes on its parameters, and does not wait by default", async () => {
+  test("passes its query parameters to the change feed, and does not long-poll by default", async () => {
     await sendRequest("");
     expect(requests).toMatchObject([
       { bucket: "b", since: undefined, limit: 1_000, waitMs: 0, timeoutMs: undefined },
@@ -115,10 +115,13 @@ describe("GET /v1/changes/{bucket}", () => {
     ["?wait&timeout=500", 250, 500],
     ["?wait&timeout=100", 0, 100],
     ["?wait&timeout=999999", 29_750, 2_000],
-  ])("%s waits %i ms, leaving time for a final poll", async (query, waitMs, timeoutMs) => {
-    await sendRequest(query);
-    expect(requests).toMatchObject([{ waitMs, timeoutMs }]);
-  });
+  ])(
+    "with %s, waits up to %i ms for changes, so that it can respond before the timeout",
+    async (query, waitMs, timeoutMs) => {
+      await sendRequest(query);
+      expect(requests).toMatchObject([{ waitMs, timeoutMs }]);
+    },
+  );
 
   test.each(["cursor=c", "wait=5", "values=1", "limit=0", "limit=1001", "r=1", "since=a&since=b"])(
     "rejects %s without reading the feed",

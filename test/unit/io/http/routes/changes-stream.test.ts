@@ -106,7 +106,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     expect(requests[0]?.since).toBe("c7");
   });
 
-  test("does not resend a version it has just sent, but reports its expiry", async () => {
+  test("does not send the same version of a key twice, except to report that it has expired", async () => {
     const a = change("a");
     const { operations } = stubFeed(
       page("c1", a),
@@ -122,7 +122,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     expect(subscriber.text()).toMatch(/"expired":true}/);
   });
 
-  test("reports an initial error as an HTTP status, and a later one as an event", async () => {
+  test("reports an error as an HTTP status before the stream starts, and as an event afterwards", async () => {
     const tooOld = new KvError("cursor-too-old", "take a new snapshot");
     const { operations } = stubFeed(tooOld, page("c1"), tooOld);
     api = await openApi({ operations });

@@ -22,6 +22,7 @@ const VERSION = {
   expiresAt: AT_MS + 1_000,
   expiredBy: ["replica"],
 } as const;
+// A dot identifies a version by its writer (actor) and timestamp.
 const DOT = `${"a".repeat(24)}-${VERSION.timestamp.toString(36)}`;
 
 const PLACEMENT: Placement = {
@@ -82,6 +83,7 @@ async function sendRequest(path: string, init: RequestInit = {}): Promise<Respon
   return fetchFrom(api, path, init);
 }
 
+// The states come from `openApi`, whose node n1 is connected to n2 and suspects n3.
 const PLACEMENT_JSON = {
   node: "n1",
   partition: 17,
@@ -106,7 +108,7 @@ const PLACEMENT_JSON = {
 };
 
 describe("GET ?explain", () => {
-  test("returns placement, replicas and reads, with ISO times and null for absent fields", async () => {
+  test("returns the key's placement, each replica's record and the possible read results as JSON", async () => {
     const response = await sendRequest("/v1/kv/default/k?explain&timeout=300");
     expect(response.status).toBe(200);
     expect(response.headers.get("cache-control")).toBe("no-store");

@@ -80,6 +80,7 @@ describe("/v1/members/{id}", () => {
     for (const query of ["dead=true", "dead=true&acceptDataLoss=true", "acceptDataLoss=true"]) {
       await fetchFrom(api, `/v1/members/n3?${query}`, { method: "DELETE" });
     }
+    // The third request, which lacks dead=true, submits no change.
     const plan = { kind: "plan", dead: ["n3"], leave: [] };
     expect(requests).toMatchObject([
       { ...plan, acceptsLoss: false },
@@ -97,7 +98,7 @@ describe("/v1/members/{id}", () => {
     expect(await (await sendRequest("/v1/members")).json()).toMatchObject({ documentVersion: 1 });
   });
 
-  test("DELETE is rejected, naming the bucket, if fewer than N members would remain", async () => {
+  test("DELETE is rejected if fewer members would remain than a bucket has replicas", async () => {
     const sendRequest = await open();
     const refused = await problemOf(await sendRequest("/v1/members/n3", { method: "DELETE" }));
     expect(refused).toMatchObject({ status: 409, code: "members-refused" });
@@ -114,12 +115,15 @@ describe("/v1/members/{id}", () => {
     ["n4", { address: "h4:4", weight: 0 }, /0 is not a weight: use an integer from 1 to 100/],
     ["n4", { address: "h4:4", zones: "a" }, /"zone": "NAME" or null/],
     ["N4", { address: "h4:4" }, /'N4' is not a node id/],
-  ])("rejects a PUT of %s with %j and says what is invalid", async (id, body, detail) => {
-    const sendRequest = await open();
-    const response = await problemOf(await sendRequest(`/v1/members/${id}`, put(body)));
-    expect(response).toMatchObject({ status: 400, code: "request-invalid" });
-    expect(response.detail).toMatch(detail);
-  });
+  ])(
+    "rejects a PUT of member %s with the body %j, and says what is invalid",
+    async (id, body, detail) => {
+      const sendRequest = await open();
+      const response = await problemOf(await sendRequest(`/v1/members/${id}`, put(body)));
+      expect(response).toMatchObject({ status: 400, code: "request-invalid" });
+      expect(response.detail).toMatch(detail);
+    },
+  );
 });
 
 test.each([
@@ -133,7 +137,7 @@ test.each([
   expect(await problemOf(await sendRequest(path, { method }))).toMatchObject({ status, code });
 });
 
-test("a membership change receives ?timeout, and its failure is returned with code and outcome", async () => {
+test("a member removal uses ?timeout, and returns 504 if its outcome is unknown", async () => {
   const requests: unknown[] = [];
   api = await openApi({
     change: (...change: unknown[]) => {

@@ -47,7 +47,7 @@ async function open(mirrors: Partial<Mirrors> = {}) {
   return { call, lines: telemetry.lines, users };
 }
 
-test("a writer cannot manage or compare a mirror, and sees only those of its buckets", async () => {
+test("a user with the writer role can list the mirrors of its own buckets, but not manage or compare them", async () => {
   const { call } = await open({ list: async () => ["carts", "orders"].map(statusOf) });
   for (const [method, path] of [
     ["POST", "/carts"],
@@ -62,7 +62,7 @@ test("a writer cannot manage or compare a mirror, and sees only those of its buc
   });
 });
 
-test("a reader's replication request is served without a log line", async () => {
+test("a mirror replication request needs only the reader role, and is not logged", async () => {
   const { call, lines } = await open({ serve: async (_, request) => request });
   expect(await call("reader", "POST", "/carts/replication", 7)).toMatchObject({
     status: 200,
@@ -84,7 +84,7 @@ test("a user who is removed during a replication request gets no records", async
   expect((await call("reader", "POST", "/carts/replication")).status).toBe(401);
 });
 
-test("applies and audits an action, even on a bucket named 'replication' like the sub-route", async () => {
+test("POST /v1/mirrors/{bucket} applies and audits an action, even if the bucket is named 'replication'", async () => {
   const apply = vi.fn<Mirrors["apply"]>(async (bucket) => statusOf(bucket));
   const { call, lines } = await open({ apply });
   const change = { action: "promote", force: true };
@@ -96,7 +96,7 @@ test("applies and audits an action, even on a bucket named 'replication' like th
   ]);
 });
 
-test("a malformed action is rejected with the name of the field", async () => {
+test("a malformed mirror action returns 400 and names the invalid field", async () => {
   const { call } = await open();
   for (const [json, detail] of [
     [null, "'action' is one of add"],
@@ -114,7 +114,7 @@ test("a malformed action is rejected with the name of the field", async () => {
 });
 
 // An HLC timestamp has 2,048 ticks per millisecond.
-test("differences list every version, and distinguish an empty value from a tombstone", async () => {
+test("comparing a mirrored bucket with its peer lists every version of a differing key, and distinguishes empty values from tombstones", async () => {
   const content = { value: utf8(""), contentType: "a/b", contentEncoding: "gzip" };
   const versions = [
     { timestamp: 2_049, writeId: "a", content, expiresAt: 9 },

@@ -47,7 +47,7 @@ describe("/readyz", () => {
   });
 });
 
-test("/readyz on an isolated node returns 503 cut-off and how many members it reaches", async () => {
+test("/readyz on a partitioned node returns 503 with the number of reachable members", async () => {
   const response = await sendRequest("/readyz", { cutOff: "it reaches 1 of 3 members" });
   expect(response.status).toBe(503);
   expect(await response.json()).toMatchObject({
@@ -69,6 +69,7 @@ test.for([
 
 describe("/v1/cluster", () => {
   test("reports each member's state and clock offset", async () => {
+    // The expected values are those of the stub members in `openApi`.
     const { members, ...rest } = (await (await sendRequest("/v1/cluster")).json()) as Record<
       string,
       unknown
@@ -100,6 +101,7 @@ describe("/v1/cluster", () => {
 
   test("reports the stage of a rebalance and the partitions this node has left to copy", async () => {
     const idle = (await (await sendRequest("/v1/cluster")).json()) as object;
+    // `transfer` is the rebalance, and `arriving` the number of partitions left to copy.
     expect(idle).toMatchObject({ transfer: null, arriving: 0 });
     await api?.drain();
     const [n4] = parsePeers("n4=h4:4");
@@ -158,7 +160,7 @@ describe("/v1/cluster", () => {
   });
 });
 
-test("the type URL of a problem document returns the documentation of its code", async () => {
+test("the `type` URL in an error response serves the documentation of the error code", async () => {
   const { type } = (await (await sendRequest("/nowhere")).json()) as { type: string };
   await api?.drain();
   const code = "route-not-found";

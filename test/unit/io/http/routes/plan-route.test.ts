@@ -29,7 +29,7 @@ async function open(clusterConfig: ClusterConfig = configWithVoters(FOUR_MEMBERS
   return { requestPlan, submitted };
 }
 
-test("GET /v1/plan returns the plan in progress, or null", async () => {
+test("GET /v1/plan returns the rebalance in progress, or null", async () => {
   const idle = await open();
   expect(await (await idle.requestPlan("GET")).json()).toEqual({
     documentVersion: 1,
@@ -50,7 +50,7 @@ test("GET /v1/plan returns the plan in progress, or null", async () => {
   expect(plan.holdings).toEqual([{ ...replication, members: [...members, leaves] }]);
 });
 
-test("POST /v1/plan submits all changes at once, and DELETE cancels them", async () => {
+test("POST /v1/plan submits several membership changes as one rebalance, and DELETE cancels it", async () => {
   const { requestPlan, submitted } = await open();
   const created = await requestPlan("POST", {
     join: [{ id: "n5", address: "h5:5", zone: "a", weight: 2 }],
@@ -75,7 +75,7 @@ test("POST /v1/plan submits all changes at once, and DELETE cancels them", async
   expect(submitted.at(-1)).toEqual({ kind: "take-back" });
 });
 
-test("dryRun returns the plan or its rejection, and changes nothing", async () => {
+test("POST /v1/plan with dryRun validates and previews a rebalance without starting it", async () => {
   const { requestPlan, submitted } = await open(configWithVoters(`${FOUR_MEMBERS},n5=h5:5`));
   const dry = await requestPlan("POST", { dead: ["n4"], dryRun: true });
   expect(await dry.json()).toMatchObject({ plan: { stage: "planned", dead: ["n4"] } });
@@ -85,8 +85,9 @@ test("dryRun returns the plan or its rejection, and changes nothing", async () =
   expect(submitted).toEqual([]);
 });
 
-test("refuses to remove a connected member, or the coordinator itself, as dead", async () => {
+test("POST /v1/plan refuses to declare a running member dead", async () => {
   const { requestPlan, submitted } = await open();
+  // n1 serves the request, and is connected to n2.
   for (const [id, body] of [
     ["n2", { dead: ["n2", "n4"], acceptDataLoss: true }],
     ["n1", { dead: ["n1"], dryRun: true }],
@@ -98,7 +99,7 @@ test("refuses to remove a connected member, or the coordinator itself, as dead",
   expect(submitted).toEqual([]);
 });
 
-test("rejects plans until the upgrade is finalised", async () => {
+test("POST /v1/plan returns 409 until the upgrade to 0.3.0 is finalised", async () => {
   const { requestPlan } = await open(INITIAL_CONFIG);
   const refused = await problemOf(await requestPlan("POST", { leave: ["n3"] }));
   const detail = "plans are available once the upgrade to 0.3.0 or a later release is final";

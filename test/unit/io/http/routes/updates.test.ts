@@ -109,11 +109,14 @@ test.each<[string, Partial<RawRequest>, string]>([
   ["", { method: "PATCH" }, "needs ttl"],
   ["?ttl=1", { method: "PATCH", body: "v" }, "must not have a body"],
   ["?ttl=none", { method: "PUT", body: "v" }, "ttl must be"],
-])("rejects the query %j with %j: %s", async (query, overrides, detail) => {
-  const { status, body, written } = await request(query, overrides);
-  expect([status, written]).toEqual([400, undefined]);
-  expect(body).toContain(detail);
-});
+])(
+  "an invalid increment or TTL update returns 400 (query %j, request %j): %s",
+  async (query, overrides, detail) => {
+    const { status, body, written } = await request(query, overrides);
+    expect([status, written]).toEqual([400, undefined]);
+    expect(body).toContain(detail);
+  },
+);
 
 test("a TTL is rounded up to a millisecond", () => {
   const texts = ["1.1", "0.5", "0.0011", "0.30000000000000004", "2.0000", "0.0009"];
