@@ -17,7 +17,7 @@ function countDifferingBits(a: Buffer, b: Buffer | undefined): number {
   return masks.join("").replaceAll("0", "").length;
 }
 
-test("bit rot flips exactly one bit in each table", async () => {
+test("the bit rot fault flips exactly one bit in each SSTable", async () => {
   const path = temporaryFolder();
   // Each reopening writes the previous log to a table, so this leaves two tables.
   for (const key of ["a", "b", "c"]) {
@@ -30,7 +30,7 @@ test("bit rot flips exactly one bit in each table", async () => {
   expect(readTables(path).map((table, i) => countDifferingBits(table, before[i]))).toEqual([1, 1]);
 });
 
-test("bit rot has a table to corrupt even if the write buffer has never filled", async () => {
+test("the bit rot fault flushes the memtable, so that even a tiny database has an SSTable to corrupt", async () => {
   const path = temporaryFolder();
   const db = new Level(path);
   await db.put("k", "v");

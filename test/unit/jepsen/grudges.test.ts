@@ -50,7 +50,7 @@ describe("network partitions of 3 to 9 nodes", () => {
     },
   );
 
-  test("halves splits the nodes into two groups that differ in size by at most one", () => {
+  test("the partition 'halves' splits the nodes into two groups that differ in size by at most one", () => {
     fc.assert(
       fc.property(clusters, ({ ids, rng }) => {
         const grudge = GRUDGES.halves(ids, rng);
@@ -60,7 +60,7 @@ describe("network partitions of 3 to 9 nodes", () => {
     );
   });
 
-  test("majorities-ring lets each node see a different majority", () => {
+  test("the partition 'majorities-ring' lets each node see a different majority", () => {
     fc.assert(
       fc.property(clusters, ({ ids, rng }) => {
         const grudge = GRUDGES["majorities-ring"](ids, rng);
@@ -71,7 +71,7 @@ describe("network partitions of 3 to 9 nodes", () => {
     );
   });
 
-  test("bridge leaves one node connected to all others", () => {
+  test("the partition 'bridge' leaves one node connected to all others", () => {
     fc.assert(
       fc.property(clusters, ({ ids, rng }) => {
         const grudge = GRUDGES.bridge(ids, rng);

@@ -11,19 +11,21 @@ function failingCheckers(files: RunFiles): readonly string[] {
   return broken.map(({ checker }) => checker);
 }
 
-describe("the verdict on a run", () => {
+describe("the verdict on a fault-injection run", () => {
   test("passes if nothing went wrong", () => {
     expect(checkRunFiles({}).results.verdict).toBe("true");
   });
 
   test("reports a liveness violation if an operation fails after all faults have healed", () => {
+    // `OPERATIONS` is a valid history that writes and reads "a". `refused(version, start, end)` is a
+    // put that was not applied.
     const operations = [...OPERATIONS, refused("b", 61 * SECOND, 62 * SECOND)];
     expect(failingCheckers({ operations })).toEqual(["liveness"]);
     const calm = { from: 62 * SECOND, to: 65 * SECOND };
     expect(failingCheckers({ operations, facts: { calm } })).toEqual([]);
   });
 
-  test("checks a failed condition for linearizability instead of counting it as unavailability", () => {
+  test("checks a failed compare-and-set for linearizability instead of counting it as unavailability", () => {
     const condition = { version: undefined, timestamp: undefined };
     const rejected = refused("b", 61 * SECOND, 62 * SECOND);
     const unmet = { ...rejected, condition, error: "condition-unmet" };

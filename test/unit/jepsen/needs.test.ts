@@ -7,7 +7,8 @@ import { needsOf } from "../../jepsen-like/harness/needs.ts";
 const WITH_NAMESPACES: RequirementReport = new Map([["namespaces", undefined]]);
 const WITHOUT_NAMESPACES: RequirementReport = new Map([["namespaces", "root"]]);
 
-describe("the host requirements of a run", () => {
+describe("the host requirements of a fault-injection run", () => {
+  // Columns: title, faults, --links, what the host offers, expected requirements.
   test.each([
     [
       "a network partition uses namespaces if available",
@@ -69,7 +70,10 @@ describe("the host requirements of a run", () => {
     [["loss", "delay"], undefined, "namespaces for loss, proxies for delay"],
     [["delay"], "namespaces", "namespaces for --links, proxies for delay"],
     [["loss"], "proxies", "namespaces for loss, proxies for --links"],
-  ] as const)("rejects the faults %j with links %s as incompatible", (faults, links, message) => {
-    expect(() => needsOf({ faults, links }, WITH_NAMESPACES)).toThrow(message);
-  });
+  ] as const)(
+    "the faults %j with --links %s are rejected, because they need both namespaces and proxies",
+    (faults, links, message) => {
+      expect(() => needsOf({ faults, links }, WITH_NAMESPACES)).toThrow(message);
+    },
+  );
 });

@@ -6,7 +6,7 @@ import { Nemesis } from "../../jepsen-like/nemesis/nemesis.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
-test("the nemesis restarts a node that has not joined yet without waiting for its readiness", async () => {
+test("after a fault, the nemesis waits for restarted members to be ready, but not for nodes that have yet to join", async () => {
   const events: string[] = [];
   const nodeOf = (id: string): ClusterNode =>
     ({

@@ -35,7 +35,7 @@ describe("the fault that swaps data directories", () => {
     expect(await swap?.begin(context)).toMatchObject({ what: "swapped: nobody" });
   });
 
-  test("tolerates a node that crashes on the wrong directory, and fails if one serves it", async () => {
+  test("lets a node crash on another node's data directory, but throws if the node becomes ready", async () => {
     const folder = temporaryFolder();
     const crashing = await stubNode(folder, { id: "n1", ready: false });
     const alsoCrashing = await stubNode(folder, { id: "n2", ready: false });

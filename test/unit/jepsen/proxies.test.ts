@@ -43,6 +43,7 @@ beforeEach(async () => {
   await once(server, "listening");
   proxies = await Proxies.start(["n1", "n2", "n3"]);
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  // The address of the proxy through which n1 reaches n2.
   const dialled = proxies.placement.dial?.("n1", "n2", address) ?? "";
   port = Number(dialled.split(":")[1]);
   close = [
@@ -69,7 +70,7 @@ async function connected(): Promise<readonly [Connection, Connection]> {
   return [clientSide, serverSide];
 }
 
-describe("a proxied link", () => {
+describe("a fault-injection proxy between two nodes", () => {
   test("forwards all bytes and then the half-close, in both directions", async () => {
     const [clientSide, serverSide] = await connected();
     const payload = "x".repeat(3 * 1024 * 1024);
@@ -91,7 +92,7 @@ describe("a proxied link", () => {
     ["forward", FORWARD, 0],
     ["reverse", REVERSE, 1],
   ] as const)(
-    "a cut in the %s direction buffers that direction's data until it is restored",
+    "buffers data while the %s direction is blocked, and delivers it afterwards",
     async (_, cut, blockedIndex) => {
       const ends = await connected();
       const [blocked, unblocked] = [ends[blockedIndex], ends[1 - blockedIndex]];
@@ -124,7 +125,7 @@ describe("a proxied link", () => {
     await second.waitForText("late");
   });
 
-  test("blocking connects affects neither the other direction nor open connections", async () => {
+  test("blocking new connections in one direction affects neither the other direction nor open connections", async () => {
     proxies.cut(REVERSE, "connects");
     const [clientSide, serverSide] = await connected();
     proxies.cut(FORWARD, "connects");
@@ -133,7 +134,7 @@ describe("a proxied link", () => {
     expect(accepted).toHaveLength(1);
   });
 
-  test("is unaffected by cuts between other nodes", async () => {
+  test("is unaffected by network partitions between other nodes", async () => {
     proxies.cut({ from: "n1", to: "n3" });
     proxies.cut({ from: "n3", to: "n1" });
     const [clientSide, serverSide] = await connected();

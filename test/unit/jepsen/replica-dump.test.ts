@@ -46,14 +46,15 @@ function replicasOf(key: string): readonly string[] {
   return LAYOUT.preferenceList(partitionOfRecordKey(addressOf(key)), 3);
 }
 
-describe("the dump of five nodes with N=3", () => {
-  test("marks the key absent on replicas that lack it, and omits it on non-replicas", async () => {
+describe("the database dump of five nodes with N=3", () => {
+  test("marks a key as absent on replicas that lack it, and omits it on non-replicas", async () => {
     const states = await Promise.all(
       IDS.map((id) => dumpReplica(id, join(folder, id), DUMP_OPTIONS)),
     );
     const [holder = "", ...lacking] = replicasOf("k");
     const digests = new Map<string, unknown>(lacking.map((id) => [id, "absent"]));
     digests.set(holder, expect.stringMatching(/^[0-9a-f]{16}$/));
+    // `withoutAbsent` drops the keys that no replica stores.
     const dumped = withoutAbsent(states).map(({ node, records }) => [
       node,
       records.get("k")?.digest,
@@ -86,8 +87,8 @@ describe("the dumped digest of a key's Paxos state", () => {
   });
 
   test("differs if a replica has accepted a different ballot", async () => {
-    const behind = { ...decided, accepted: promised };
-    expect(new Set(await digestsOf(decided, decided, behind)).size).toBe(2);
+    const acceptedHigher = { ...decided, accepted: promised };
+    expect(new Set(await digestsOf(decided, decided, acceptedHigher)).size).toBe(2);
   });
 
   test("is 'absent' on a replica that has accepted nothing, and omitted if none has accepted anything", async () => {

@@ -15,7 +15,7 @@ const WRITES = [
 const staleRead = (at: number) =>
   get("a", at * SECOND, at * SECOND + 1, { timestamp: 1, client: at });
 
-describe("the report of a run", () => {
+describe("the report of a fault-injection run", () => {
   test("draws a stale read on a timeline with the writes that it should have seen and the active fault", () => {
     const operations = [...WRITES, staleRead(5)];
     const page = reportPage(checkRunFiles({ operations, faults: [PARTITION, LATER_KILL] }));
@@ -39,7 +39,7 @@ describe("the report of a run", () => {
     expect(page).toContain("<p>2 more in the JSON results</p>");
   });
 
-  test("opens with a summary, then lists stale reads first and the shortest definite violation first", () => {
+  test("starts with a summary, and puts stale reads and short, definite violations first", () => {
     const read = staleRead(5);
     const violations = [
       { key: "unsure", operations: [{ ...read, outcome: "unknown" as const }] },

@@ -4,7 +4,7 @@ import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { Subscriber } from "../../jepsen-like/workload/subscriber.ts";
 import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
 
-test("disposing of a subscriber aborts its change feed", () => {
+test("disposing of the workload's change feed subscriber aborts its request", () => {
   const signals: AbortSignal[] = [];
   const client = {
     async *changes(_bucket: string, { signal }: { signal: AbortSignal }) {
