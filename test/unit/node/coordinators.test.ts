@@ -1,3 +1,5 @@
+// A coordinator-only node, started by `cluster.coordinator()`, serves clients but stores no data.
+
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
@@ -37,7 +39,7 @@ test.each(["lww", "siblings", "strong"] as const)(
   },
 );
 
-test("a missed write reaches its replica even after the coordinator-only node has crashed", async () => {
+test("a replica receives a write that it missed, even if the coordinator-only node that handled it has crashed", async () => {
   const options = { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: 86_400_000 };
   const cluster = await VirtualCluster.open({ options });
   const coordinator = await cluster.coordinator();
@@ -48,6 +50,7 @@ test("a missed write reaches its replica even after the coordinator-only node ha
   coordinator.kill();
   await cluster.run(n3.start());
   await cluster.time.advance(10_000);
+  // The value on each node's disk, in node order.
   expect(cluster.stored("key")).toEqual(["value", "value", "value"]);
 });
 
@@ -88,7 +91,7 @@ test("without a majority, a coordinator-only node rejects quorum reads but serve
   expect(valueOf(await cluster.run(coordinator.get("key", { r: 1 })))).toBe("value");
 });
 
-describe("a bucket change takes effect", () => {
+describe("a bucket configuration change takes effect", () => {
   test("within 1 s while a coordinator-only node runs, and within 100 ms after it has stopped", async () => {
     const cluster = await VirtualCluster.open();
     const coordinator = await cluster.coordinator();
@@ -117,13 +120,14 @@ test.each([
   ["a coordinator-only node", "a coordinator-only node (a node without data) has vanished"],
   ["a member", "n3 did not confirm it"],
 ])(
-  "a change that times out because %s has crashed reports the cause, and can be retried",
+  "a configuration change that times out because %s has crashed reports the cause, and can be retried",
   async (crashed, cause) => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     // Let the cluster's bootstrap changes take effect first.
     await cluster.time.advance(1_000);
     (crashed === "a member" ? cluster.node(3) : await cluster.coordinator()).kill();
+    // The change has a timeout of 1,500 ms.
     const first = await cluster.errorOf(n1.change(withTtl(60), 1_500));
     expect(first.message).toContain(`the change is stored, but ${cause}`);
     const second = await cluster.errorOf(n1.change(withTtl(60), 1_500));

@@ -37,7 +37,7 @@ class FakeNode {
   }
 }
 
-describe("a drain", () => {
+describe("a graceful shutdown", () => {
   test(`accepts connections during the notice period (${NOTICE_MS} ms), then waits for responses, then for operations`, async () => {
     const node = new FakeNode();
     const drained = node.start();
@@ -47,6 +47,7 @@ describe("a drain", () => {
     node.responsesSent();
     await drainEvents();
     node.operationsDone();
+    // true means that everything finished before the timeout.
     expect(await drained).toBe(true);
     await node.time.advance(10 * TIMEOUT_MS);
     expect(node.log.map((line) => line.replace(/^\d+: /, ""))).toEqual([

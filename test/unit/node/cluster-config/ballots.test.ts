@@ -15,7 +15,7 @@ function prepareRequest(round: number): VoteRequest {
   return { ask: "promise", version: current.version + 1, ballot };
 }
 
-test("a member grants no vote while its data directory may have lost earlier promises", async () => {
+test("a member does not vote on configuration changes while its disk may have lost earlier Paxos promises", async () => {
   const storage = await new MemoryDisk().open();
   const resync = { hasListened: false };
   const directory = {

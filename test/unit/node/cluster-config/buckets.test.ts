@@ -55,6 +55,7 @@ function isolateAfterChange(
 ): VirtualCluster["deliveryPolicy"] {
   const { deliveryPolicy } = cluster;
   const first = cluster.node(1);
+  // A delivery policy returns a message's delay as [ms], or [] to drop it.
   cluster.deliveryPolicy = (message) =>
     message.to === node.id && first.clusterConfig.buckets.has(CARTS) ? [] : deliveryPolicy(message);
   return deliveryPolicy;
@@ -70,8 +71,8 @@ function configJsonOf(node: VirtualNode): string {
   return JSON.stringify(clusterConfigJson(node.clusterConfig));
 }
 
-describe("a bucket change (3 nodes)", () => {
-  test("times out as change-unknown when the disk of the node that runs it hangs", async () => {
+describe("a bucket configuration change (3 nodes)", () => {
+  test("times out with an unknown outcome if its coordinator's disk hangs", async () => {
     const cluster = await openCluster();
     const n1 = cluster.node(1);
     n1.disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
@@ -100,7 +101,7 @@ describe("a bucket change (3 nodes)", () => {
     },
   );
 
-  test("that only the coordinator has stored does not make writes fail with bucket-not-found", async () => {
+  test("never causes bucket-not-found for writes while replicas are still storing the new bucket", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const [first, ...others] = cluster.nodes;
     if (first === undefined) throw new Error("expected four nodes");
@@ -185,7 +186,7 @@ describe("a bucket change (3 nodes)", () => {
     expect(await cluster.run(n3.get("k", { bucket: CARTS, r: 1 }))).toMatchObject({ siblings: [] });
   });
 
-  test("cannot reach a partitioned node, so that node rejects writes immediately once its lease expires", async () => {
+  test("could be missed by a partitioned node, so that node rejects writes once its lease expires", async () => {
     const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
@@ -330,7 +331,7 @@ describe("a node without the newest configuration", () => {
   });
 });
 
-describe("a stored configuration", () => {
+describe("a cluster configuration on disk", () => {
   const first = (peers: string) => firstClusterConfig(parsePeers(peers));
   const THREE_MEMBERS = first("n1=h1:1,n2=h2:2,n3=h3:3");
 
@@ -344,10 +345,11 @@ describe("a stored configuration", () => {
   test("is loaded with its buckets", async () => {
     const storage = await (await diskWithCartsBucket()).open();
     const found = await findClusterConfig(parseNodeId("n1"), THREE_MEMBERS, storage);
+    // `isStored` means stored normally, not salvaged, so no acknowledged change is missing.
     expect([found.isStored, found.clusterConfig.buckets.has(CARTS)]).toEqual([true, true]);
   });
 
-  test("survives repeated salvages, but is no longer trusted to be the newest", async () => {
+  test("is kept when the database is salvaged, but is no longer trusted to be the newest", async () => {
     let from = await (await diskWithCartsBucket()).open();
     for (let time = 1; time <= 2; time++) {
       const to = await new MemoryDisk().open();
@@ -382,7 +384,7 @@ describe("a stored configuration", () => {
   });
 });
 
-test("under random crashes, wipes and network partitions, each version has one configuration and no acknowledged change is lost", async () => {
+test("configuration changes never conflict or get lost after acknowledgement under random crashes, wipes and network partitions", async () => {
   const step = fc.record({
     via: fc.nat(2),
     // Biased towards n1, which sequences changes.

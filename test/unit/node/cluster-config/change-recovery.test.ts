@@ -5,7 +5,7 @@ import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/vi
 
 const CARTS = parseBucketName("carts");
 
-test("when a member crashes before distributing its change, the others complete it and keep serving (N=3 R=W=2)", async () => {
+test("if a member crashes before distributing its configuration change, the others complete it and keep serving (N=3 R=W=2)", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await cluster.run(n1.put("k", "v"));

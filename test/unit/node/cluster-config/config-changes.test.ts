@@ -60,7 +60,7 @@ async function applyChange(
   return [result, [...configs.values()].map(({ version }) => version)];
 }
 
-test("the next change replaces two conflicting, unacknowledged configurations of the same version", async () => {
+test("if members hold conflicting configurations of the same version, the next change replaces both", async () => {
   const [a, b] = [createBucket("a"), createBucket("b")];
   const conflicting = [
     INITIAL_CONFIG,
@@ -68,11 +68,12 @@ test("the next change replaces two conflicting, unacknowledged configurations of
     changedConfig(INITIAL_CONFIG, b),
   ] as const;
   const [result, versions] = await applyChange(a, conflicting);
+  // The initial configuration has version 1, and both conflicting ones have version 2.
   expect([result.version, [...result.buckets.keys()]]).toEqual([3, ["default", "a"]]);
   expect(versions).toEqual([3, 3, 3]);
 });
 
-test("of two configurations with the same version, the one finalised at the later release wins", async () => {
+test("if two configurations have the same version, the one that finalises the later upgrade wins", async () => {
   const earlierRelease = changedConfig(
     INITIAL_CONFIG,
     finaliseChange(new Uint8Array(8), FIRST_FINAL_RELEASE),
@@ -91,7 +92,7 @@ test("of two configurations with the same version, the one finalised at the late
   expect(versions).toEqual([4, 4, 4]);
 });
 
-test("a node that knows none of the current members rejects a change", async () => {
+test("a node that knows none of the current members rejects a configuration change", async () => {
   const changes = new ConfigChanges({
     self: parseNodeId("n1"),
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),

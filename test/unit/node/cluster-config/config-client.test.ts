@@ -1,3 +1,6 @@
+// `ConfigClient` fetches a peer's cluster configuration. Its layout assigns partitions to members, and
+// the epoch identifies that layout.
+
 import { expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
@@ -42,12 +45,12 @@ function fetchDuringJoin(peerConfig: ClusterConfig): Promise<ReplicaResponse<Clu
   return client.send(parseNodeId("n2"), { ask: "get" }, 1_000);
 }
 
-test("a response with the initial layout keeps its epoch when the members change during the request", async () => {
+test("a configuration fetched from a peer keeps its own membership epoch if a node joins during the request", async () => {
   const response = await fetchDuringJoin(THREE_MEMBERS);
   expect(response.kind === "ok" && response.value.layout.epoch).toEqual(THREE_MEMBERS.layout.epoch);
 });
 
-test("a response with the node's current layout reuses the existing Layout object", async () => {
+test("a configuration fetched from a peer reuses the local Layout object if the layouts are equal", async () => {
   const response = await fetchDuringJoin(FOUR_MEMBERS);
   expect(response.kind === "ok" && response.value.layout).toBe(FOUR_MEMBERS.layout);
 });

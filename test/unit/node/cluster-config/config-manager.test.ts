@@ -59,12 +59,13 @@ test("a configuration that is being stored is not overwritten by its predecessor
   );
 });
 
-test("a node ignores a non-member's later layout epoch once a member confirms its configuration version", async () => {
+test("once a member confirms that a node's configuration is current, the node ignores newer epochs from non-members", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const configManager = configManagerOf("n2", {
     clusterConfig: { ...initial, version: 5 },
     isStored: true,
   });
+  // Some node claims to have a newer membership epoch.
   configManager.onLaterEpoch();
   expect(configManager.isBehind).toBe(true);
   const caughtUp = configManager.caughtUp("not-applied", 1_000);
@@ -74,13 +75,14 @@ test("a node ignores a non-member's later layout epoch once a member confirms it
   expect(configManager.isBehind).toBe(false);
 });
 
-test("a node stops waiting for a newer version when the only peer that had it returns wiped", async () => {
+test("a node stops waiting for a newer configuration if the only peer that had it loses its disk", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const configManager = configManagerOf("n2", {
     clusterConfig: { ...initial, version: 5 },
     isStored: true,
   });
   const [n1, n3] = [parseNodeId("n1"), parseNodeId("n3")];
+  // The number is the peer's configuration version, or 0 after a wipe.
   configManager.onHeartbeatResponse(n1, 6);
   configManager.onHeartbeatResponse(n3, 5);
   expect(configManager.isBehind).toBe(true);
@@ -101,7 +103,7 @@ test("a node that knows none of the current members cannot form its own cluster 
   expect(configManager.hasClusterConfig).toBe(false);
 });
 
-test("a finalised configuration rejects a successor that is unfinalised, from another cluster or from an earlier release", async () => {
+test("after an upgrade is finalised, a node rejects configurations from before it or from another cluster", async () => {
   const finality = { release: FORMAT_RELEASE, identity: "0123456789abcdef" };
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const clusterConfig = { ...initial, version: 2, finality };
@@ -117,7 +119,7 @@ test("a finalised configuration rejects a successor that is unfinalised, from an
   expect(configManager.current).toMatchObject({ version: 3, finality });
 });
 
-test("a multi-part salvage prefers the finalised configuration to an unfinalised one with a higher version", async () => {
+test("salvaging several databases into one prefers the configuration with a finalised upgrade to one with a higher version", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const finality = { release: "0.2.0", identity: "0123456789abcdef" };
   const [older, finalised, to] = await Promise.all([0, 1, 2].map(() => new MemoryDisk().open()));

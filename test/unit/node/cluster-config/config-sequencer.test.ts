@@ -75,7 +75,7 @@ function changesOnN1(
   });
 }
 
-test("a change builds on a configuration that only a recently joined member has", async () => {
+test("a configuration change starts from the newest version, even if only a recently joined member has it", async () => {
   const afterJoin = configAfterJoin("n4");
   const unfinished = changedConfig(afterJoin, { kind: "remove-member", id: parseNodeId("n3") });
   const configs = new Map([
@@ -89,7 +89,7 @@ test("a change builds on a configuration that only a recently joined member has"
   expect(new Set([...configs.values()].map(({ layout }) => layout.epoch.hash)).size).toBe(1);
 });
 
-test("a node that is no longer the sequencer detects this and rejects the change", async () => {
+test("a node refuses to run a configuration change when it discovers a member with a lower id", async () => {
   const afterJoin = configAfterJoin("n0");
   const configs = new Map([
     ["n0", afterJoin],
@@ -103,7 +103,7 @@ test("a node that is no longer the sequencer detects this and rejects the change
   expect(configs.get("n2")).toBe(afterJoin);
 });
 
-test("a change builds on a configuration that only the joining node has received", async () => {
+test("a configuration change starts from the newest version, even if only a joining node has it", async () => {
   const address = { host: "n4", port: 1 };
   const id = parseNodeId("n4");
   const planned = changedConfig(INITIAL_CONFIG, {
@@ -123,7 +123,7 @@ test("a change builds on a configuration that only the joining node has received
   expect(result.layout.epoch.number).toBeGreaterThan(ended.layout.epoch.number);
 });
 
-test("a change fails as change-unknown if a member concurrently adopts another configuration of the same version", async () => {
+test("a configuration change has an unknown outcome if a member concurrently adopts a conflicting one", async () => {
   const conflicting = changedConfig(INITIAL_CONFIG, createBucket("b"));
   const configs = new Map<string, ClusterConfig>();
   const changes = changesOnN1(configs, (member) => {

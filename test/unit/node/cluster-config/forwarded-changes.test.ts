@@ -5,9 +5,10 @@ import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
-test("a coordinator-only node acknowledges a forwarded change only once it has adopted it", async () => {
+test("a coordinator-only node applies a configuration change locally before acknowledging it", async () => {
   const current = clusterConfigOf([parseNodeId("n1")]);
   const events: string[] = [];
+  // The node forwards the change to a member. `drain()` delays the local `adopt` by one macrotask.
   const changes = new ForwardedChanges({
     client: { send: () => Promise.resolve({ kind: "ok", value: current }) },
     clock: new VirtualTime({ drain }).clock(),

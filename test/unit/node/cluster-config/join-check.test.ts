@@ -21,7 +21,7 @@ function inZoneA(clusterConfig: ClusterConfig, own: string): ClusterConfig {
   return { ...clusterConfig, layout: new Layout({ number: 1, members }) };
 }
 
-test("adding a node in a zone other than its own is rejected, and the error names both", async () => {
+test("a join is rejected if it names a different zone than the node was started with", async () => {
   const cluster = await VirtualCluster.open();
   const n1 = cluster.node(1);
   const n4 = cluster.machine();
@@ -32,6 +32,7 @@ test("adding a node in a zone other than its own is rejected, and the error name
     code: "members-refused",
     message: "n4 was started in zone a, but the change puts it in no zone",
   });
+  // No rebalance has started.
   expect(n1.clusterConfig.layout.transfer).toBeUndefined();
   const member = { id: n4.id, zone: ZONE_A, address: { host: "n4", port: 1 } };
   await cluster.run(n1.change({ kind: "add-member", member }));
@@ -55,7 +56,7 @@ test("a node of another cluster is not added, and keeps serving its own keys", a
   expect(valueOf(await cluster.run(n4.get("k")))).toBe("mine");
 });
 
-test("the peer address of a member is refused for another node, unless that member is dead", async () => {
+test("a new node cannot join at a member's address unless that member is removed as dead", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n3] = [cluster.node(1), cluster.node(3)];
   const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "n3", port: 1 } };
@@ -77,7 +78,7 @@ test.each([
   [{ adjust: [{ id: parseNodeId("n1"), weight: 2 }] }, /the rest of the plan continues/],
   [{ leave: [parseNodeId("n1")] }, /the plan still waits for n4, and `kv plan cancel`/],
 ])(
-  "a join at an alias of a member's address is rejected, and the error explains the rest of the plan (%j)",
+  "if a join is rejected for a wrong address, the error says what happens to the rest of the rebalance (%j)",
   async (rest, message) => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
@@ -97,7 +98,7 @@ test.each([
   },
 );
 
-test("a rejection keeps its reason when a retry has already withdrawn the node", async () => {
+test("a join at a wrong address still reports that cause if a retry has already cancelled the join", async () => {
   const cluster = await VirtualCluster.open();
   const { clock, clusterConfig: withdrawn } = cluster.node(1);
   const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "alias", port: 1 } };

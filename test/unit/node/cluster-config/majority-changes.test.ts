@@ -15,12 +15,13 @@ const current = { ...clusterConfigOf([N1, N2, N3]), voters };
 
 /** The vote of a member that grants every request and has just renewed its peers' leases. */
 function voteOf(id: NodeId, { ask }: VoteRequest): ConfigVote {
+  // A "take" request makes the member store the new configuration.
   const version = current.version + (ask === "take" ? 1 : 0);
   const quietMs = { [N1]: 0, [N2]: 0, [N3]: 0 };
   return { directory: directoryIdOf(id), claims: false, version, granted: true, quietMs };
 }
 
-test("a member that cannot store its own change waits for its lease to expire before acknowledging it", async () => {
+test("a coordinator that cannot store a configuration change acknowledges it only after its own lease expires", async () => {
   const time = new VirtualTime({ drain });
   const diskFull = new StorageError("no-space", "the disk is full");
   const changes = new MajorityChanges({
@@ -47,9 +48,10 @@ test("a member that cannot store its own change waits for its lease to expire be
   expect(time.now()).toBeGreaterThan(4_000);
 });
 
-test("a change succeeds when each vote takes a 200 ms round trip", async () => {
+test("a configuration change succeeds when each vote takes a 200 ms round trip", async () => {
   const cluster = await VirtualCluster.open();
   await cluster.time.advance(1_000);
+  // A delivery policy returns a message's delay as [ms], or [] to drop it.
   cluster.deliveryPolicy = () => [100];
   const put = { kind: "put", name: parseBucketName("b"), properties: {}, expect: "any" } as const;
   const { buckets } = await cluster.run(cluster.node(1).change(put));

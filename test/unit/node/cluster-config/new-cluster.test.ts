@@ -59,7 +59,7 @@ test("a wiped node fetches the newest configuration when all nodes restart toget
   expect(valueOf(await cluster.run(n1.get("k", { bucket: CARTS })))).toBe("v");
 });
 
-test("a new cluster with slow disks serves after a restart while one node is down", async () => {
+test("a cluster that bootstrapped on slow disks serves reads when only two of its three nodes restart", async () => {
   const cluster = VirtualCluster.stopped();
   const [n1, n2] = await newCluster(cluster, 100);
   await cluster.run(n1.put("k", "v"));
@@ -68,6 +68,7 @@ test("a new cluster with slow disks serves after a restart while one node is dow
   for (const node of cluster.nodes) node.disk.pause = () => Promise.resolve();
   await cluster.run(Promise.all([n1.start(), n2.start()]));
   await cluster.time.advance(60_000);
+  // Neither node is resyncing.
   expect([n1.resync, n2.resync]).toEqual([undefined, undefined]);
   expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
 });

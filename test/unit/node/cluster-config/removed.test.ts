@@ -11,6 +11,7 @@ test("a member removed as dead rejects requests when it returns, and can rejoin 
   const [n1, n4] = [cluster.node(1), cluster.node(4)];
   for (let i = 0; i < 20; i++) await cluster.run(n1.put(`k${i}`, `v${i}`));
   n4.kill();
+  // `NO_PLAN` is an empty rebalance plan, and `layout.transfer` is the rebalance in progress.
   await cluster.run(n1.change({ ...NO_PLAN, dead: [n4.id] }));
   await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer === undefined);
   expect(n1.clusterConfig.layout.members.map(({ id }) => id)).toEqual(["n1", "n2", "n3", "n5"]);
@@ -21,6 +22,7 @@ test("a member removed as dead rejects requests when it returns, and can rejoin 
   // Even a write with W=1 is rejected: it would be lost when this disk is wiped.
   expect((await cluster.errorOf(n4.put("k", "v", { w: 1 }))).code).toBe("starting-or-draining");
 
+  // The join makes no progress while n4 has its old data.
   await cluster.run(n1.change(additionOf(n4)));
   await cluster.time.advance(60_000);
   expect(n1.clusterConfig.layout.transfer?.stage).toBe("planned");

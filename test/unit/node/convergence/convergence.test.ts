@@ -44,7 +44,7 @@ async function writeWhileN3IsDown(cluster: VirtualCluster): Promise<void> {
 }
 
 test.each(["lww", "siblings", "strong"] as const)(
-  "a repair copies a missed write and verifies all members (%s)",
+  "an on-demand repair copies a missed write and reports all members as in sync (%s)",
   async (mode) => {
     const cluster = await VirtualCluster.open({ options, bucket: { mode } });
     await writeWhileN3IsDown(cluster);
@@ -54,6 +54,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     const startedAtMs = node.clock.wallMs();
     expect(states(await runRepair(cluster))).toBe("verified verified verified");
     expect(cluster.divergentKeys(["k"])).toEqual([]);
+    // Updates the gauges.
     node.showState();
     expect(node.telemetry.gauge("replicaBehind")).toBe(0);
     expect(node.telemetry.gauge("replicaVerified")).toBeGreaterThanOrEqual(startedAtMs / 1_000);
@@ -73,7 +74,7 @@ test("a member whose disk is too full to store a missed write is reported as beh
   expect(node.telemetry.gauge("replicaBehind")).toBe(1);
 });
 
-test("with a dead member nobody is verified, although an earlier repair succeeded", async () => {
+test("while a member is down, a repair reports no member as in sync, even if an earlier repair succeeded", async () => {
   const cluster = await VirtualCluster.open({ options });
   await runRepair(cluster);
   cluster.node(3).kill();
@@ -118,14 +119,14 @@ async function withoutTreeBuilder(
   };
 }
 
-test("a stale Merkle tree does not prevent verifying members that do not replicate its partition", async () => {
+test("if a partition's Merkle tree is stale, a repair still verifies the members that do not store that partition", async () => {
   const { cluster, invalidate } = await withoutTreeBuilder(5);
   invalidate();
   const verified = (await runRepair(cluster)).filter(({ state }) => state === "verified");
   expect(verified.length).toBeGreaterThanOrEqual(2);
 });
 
-test("a member that has discarded a tree is no longer verified, nor are its replicas after a repair", async () => {
+test("while a member rebuilds a Merkle tree, a repair verifies none of that partition's replicas", async () => {
   const { cluster, invalidate } = await withoutTreeBuilder(3);
   await runRepair(cluster);
   invalidate();
@@ -134,7 +135,7 @@ test("a member that has discarded a tree is no longer verified, nor are its repl
   expect(states(await runRepair(cluster))).toBe("unverified unverified unverified");
 });
 
-test("a requested repair keeps running while the member builds its trees", async () => {
+test("an on-demand repair keeps running while a member builds its Merkle trees", async () => {
   const { cluster, invalidate } = await withoutTreeBuilder(3);
   invalidate();
   await runRepair(cluster);
@@ -143,7 +144,7 @@ test("a requested repair keeps running while the member builds its trees", async
   expect(members.filter(({ repair }) => repair?.running === true)).toHaveLength(1);
 });
 
-test("after a long rebuild, the member and its peers are verified within seconds", async () => {
+test("all members are verified as in sync within seconds after a long Merkle tree rebuild ends", async () => {
   const { cluster, invalidate, build } = await withoutTreeBuilder(3, {
     antiEntropyKeysPerSecond: 1_000,
     antiEntropyEveryMs: 600_000,
@@ -158,7 +159,7 @@ test("after a long rebuild, the member and its peers are verified within seconds
   expect(states(members)).toBe("verified verified verified");
 });
 
-test("a joining member is verified only after the rebalance, and then within seconds", async () => {
+test("a joining member is reported as behind during the rebalance, and as in sync soon after it", async () => {
   const cluster = await VirtualCluster.open({
     options: { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: 600_000 },
   });

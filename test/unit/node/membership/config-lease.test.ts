@@ -6,7 +6,7 @@ import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-clu
 
 const OPTIONS = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };
 
-test("a voter that is partitioned after accepting a change stops serving (N=2 R=1 W=2)", async () => {
+test("a member stops serving if it is partitioned after voting for a configuration change (N=2 R=1 W=2)", async () => {
   const cluster = await VirtualCluster.open({
     nodes: 2,
     bucket: { n: 2, r: 1, w: 2 },
@@ -18,6 +18,7 @@ test("a voter that is partitioned after accepting a change stops serving (N=2 R=
   await cluster.run(n3.start());
   // Making n3 a voter needs both existing votes. n1 accepts that change and is then partitioned.
   let isAccepted = false;
+  // A delivery policy returns a message's delay as [ms], or [] to drop it.
   cluster.deliveryPolicy = ({ from, leg, payload, to }) => {
     if (isAccepted && (from === n1.id || to === n1.id)) return [];
     const decoded = leg === "request" && to === n1.id ? decodeRequest(payload).request : undefined;

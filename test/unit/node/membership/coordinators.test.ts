@@ -41,7 +41,7 @@ test("a member grants a coordinator-only node a lease only after recording on di
   expect(coordinators.recordRequest(HEARTBEAT)).toBe(true);
 });
 
-test("a member forgets a vanished coordinator-only node, and then keeps no timer", async () => {
+test("a member stops tracking a coordinator-only node whose heartbeats have ended, and leaves no timer running", async () => {
   const { time, coordinators } = await afterFirstHeartbeat(() => Promise.resolve());
   coordinators.recordRequest(HEARTBEAT);
   await time.advance(1_000);
@@ -50,8 +50,10 @@ test("a member forgets a vanished coordinator-only node, and then keeps no timer
   expect(coordinators.quietMs).toBe(0);
   await time.advance(2 * LEASE_EXPIRY_MS);
   expect(coordinators.quietMs).toBe(Infinity);
+  // c1 and c2 are still tracked, although their leases have expired.
   expect(coordinators.drainReports).toHaveLength(2);
   await time.advance(30_000);
   expect(coordinators.drainReports).toEqual([]);
+  // No timer is pending.
   expect(await time.step()).toBe(false);
 });

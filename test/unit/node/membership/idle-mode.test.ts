@@ -27,6 +27,7 @@ async function heartbeatsDuring(
 ): Promise<readonly SentHeartbeat[]> {
   const heartbeats: SentHeartbeat[] = [];
   const { deliveryPolicy } = cluster;
+  // A delivery policy returns a message's delay as [ms], or [] to drop it.
   cluster.deliveryPolicy = (message) => {
     const { from, leg, payload, to } = message;
     const isHeartbeat = leg === "request" && decodeRequest(payload).request.kind === "heartbeat";
@@ -85,6 +86,7 @@ describe("members in idle mode", () => {
     await cluster.time.advance(3 * IDLE_AFTER_MS);
     expect((await cluster.errorOf(skewed.get("k"))).code).toBe("clock-unsafe");
     const heartbeats = await heartbeatsDuring(cluster, 2_000);
+    // The normal rate: at least 8 heartbeats in 2 s to each of 2 peers.
     expect(heartbeats.filter(({ from }) => from === skewed.id).length).toBeGreaterThanOrEqual(16);
     skewed.wallOffsetMs = 0;
     await cluster.run(skewed.put("k", "v"));
@@ -148,6 +150,7 @@ describe("members in idle mode", () => {
     const cluster = await idleCluster(6);
     const [first, silent] = [cluster.node(1), cluster.node(2)];
     cluster.silence([silent]);
+    // The longest idle interval, the failure detector's timeout, and a margin.
     await cluster.time.advance(2_500 + 600 + HEARTBEAT_MS);
     expect(first.isConnectedTo(silent)).toBe(false);
   });
@@ -165,6 +168,7 @@ test("an active member of a 7-node cluster sends heartbeats to all peers in one 
   expect(heartbeats.filter(({ from }) => from === "n1").length).toBeGreaterThan(
     (6 * 10_000) / HEARTBEAT_MS_MAX,
   );
+  // A gap of more than 2 ms starts a new burst.
   const rounds = sendTimes.filter((at, nth) => at - (sendTimes[nth - 1] ?? 0) > 2);
   expect(rounds.length).toBeLessThan(sendTimes.length / 5);
   const startedAt = cluster.time.now();

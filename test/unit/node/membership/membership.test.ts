@@ -169,7 +169,7 @@ describe("heartbeats", () => {
     expect(new Set(intervals).size).toBeGreaterThan(5);
   });
 
-  test("carry the sender's id, its data directory and the peer's last known directory state", () => {
+  test("carry the sender's id, its data directory state, and the last state it saw of the receiver's", () => {
     const { connect, sent, start } = setUp();
     start();
     connect(N2);
@@ -209,7 +209,7 @@ describe("heartbeats", () => {
     expect(sent).toHaveLength(1);
   });
 
-  test("are sent only once on a connection that was opened before the node started", () => {
+  test("are not duplicated at startup on a connection that is already open", () => {
     const { connect, sent, start } = setUp();
     connect(N2);
     start();
@@ -317,6 +317,7 @@ describe("a reconnected peer", () => {
     connect(N2);
     for (let i = 0; i < 5; i++) {
       respond(N2, { wallMs: time.now() + 60_000 });
+      // Long enough for the next heartbeat to be sent.
       await time.advance(260);
     }
     expect(membership.view(N2).clockOffset?.offsetMs).toBeGreaterThan(59_000);
@@ -344,7 +345,7 @@ describe("replica selection", () => {
     expect(membership.cost(N2, "read")).toBe(membership.cost(N3, "read"));
   });
 
-  test("ranks a resyncing peer last, and a read-only peer last only as a sequencer", async () => {
+  test("ranks a resyncing peer last, and a read-only peer last only for forwarded writes", async () => {
     const { respond, ranksBefore, membership, time } = withTwoPeers();
     await time.advance(260);
     respond(N3, { resynchronising: true });
@@ -385,7 +386,7 @@ describe("replica selection", () => {
   });
 });
 
-describe("in a cluster", () => {
+describe("membership in a running cluster", () => {
   test("stopped nodes leave no recurring timers", async () => {
     const cluster = await VirtualCluster.open();
     for (const node of cluster.nodes) await cluster.run(node.stop());
@@ -399,6 +400,7 @@ describe("in a cluster", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n1], [n2, n3]);
     const { deliveryPolicy } = cluster;
+    // A delivery policy returns a message's delay as [ms], or [] to drop it.
     cluster.deliveryPolicy = ({ leg, to, request }) => {
       if (leg !== "response" || to !== n1.id) return [1];
       return decodeRequest(request).request.kind === "heartbeat" ? [] : [1];
@@ -410,6 +412,7 @@ describe("in a cluster", () => {
     expect(cluster.requests).toEqual([]);
     await cluster.run(n1.put("k", "v", { w: 1 }));
     await cluster.time.advance(100);
+    // The value on each node's disk, in node order.
     expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
     cluster.deliveryPolicy = deliveryPolicy;
     await cluster.untilConnected();

@@ -9,7 +9,7 @@ function isolatedNodes(cluster: VirtualCluster): readonly number[] {
   return cluster.nodes.flatMap((node, i) => (node.isMember && node.cutOff ? [i + 1] : []));
 }
 
-describe("isolation", () => {
+describe("isolation from the majority", () => {
   test.each(["cut", "silence"] as const)(
     "is reported by the one partitioned node of three until the network heals (%s)",
     async (fault) => {

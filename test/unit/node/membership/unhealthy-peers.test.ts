@@ -74,6 +74,7 @@ async function underLoad(fault: Fault, options: Partial<Config> = {}): Promise<R
 const dropping =
   (isLost: (cluster: VirtualCluster, faulty: VirtualNode, message: Message) => boolean): Fault =>
   (cluster, faulty) => {
+    // A delivery policy returns a message's delay as [ms], or [] to drop it.
     cluster.deliveryPolicy = (message) => (isLost(cluster, faulty, message) ? [] : [LATENCY_MS]);
     return () => {
       cluster.deliveryPolicy = () => [LATENCY_MS];
@@ -113,7 +114,7 @@ function expectSelectedAgain(run: Run): void {
   );
 }
 
-describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R=W=2)", () => {
+describe("with n3 faulty and 8 clients on n1 and n2, no operation fails (N=3 R=W=2)", () => {
   test("pausing n3 slows at most one operation per client, all in the first 500 ms", async () => {
     const run = await underLoad((_cluster, faulty) => {
       faulty.clock.pause();
@@ -177,6 +178,7 @@ describe("no operation of 8 clients on n1 and n2 fails while n3 is faulty (N=3 R
     };
     const run = await underLoad(flapping, { requestTimeoutMs: 1_000 });
     expectNoErrors(run);
+    // One outage per cycle of 400 ms down and 400 ms up.
     const outages = Math.ceil(FAULT_MS / 800) + 1;
     expectSlow(run, { countMax: outages * CLIENTS, untilMs: FAULT_MS + 500 });
   });

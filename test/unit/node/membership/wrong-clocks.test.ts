@@ -32,6 +32,7 @@ test.each(["lww", "siblings", "strong"] as const)(
   async (mode) => {
     const cluster = await openWithClockGuard({ bucket: { mode } });
     const n1 = cluster.node(1);
+    // A key whose replicas are in this order.
     const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
     // The write may still succeed, because n1 can forward it to another replica.
     const writing = n1.put(key, "early").then(
@@ -54,7 +55,7 @@ test.each(["lww", "siblings", "strong"] as const)(
 );
 
 test.each([1, 2, 3])(
-  "a clock jump at disk read %i of a write does not drop an unexpired sibling",
+  "a clock jump during a write does not expire a sibling early (jump at disk read %i)",
   async (at) => {
     const bucket = { mode: "siblings", blindWrites: "sibling" } as const;
     const cluster = await openWithClockGuard({ bucket, options: { recordCacheBytes: 0 } });
@@ -92,6 +93,7 @@ describe("clock skew (N=3 R=W=2)", () => {
       expect(n1.telemetry.count("requests", "read", "lww", "clock-unsafe")).toBe(1);
       await cluster.run(n2.put("k", "v", { w: 3 }));
       expect(valueOf(await cluster.run(n3.get("k", { r: 3 })))).toBe("v");
+      // The value on each node's disk, in node order.
       expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
     },
   );
@@ -119,7 +121,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     expect((await cluster.errorOf(n1.get("k"))).code).toBe("clock-unsafe");
   });
 
-  test("a node rejects the first operation after its clock jumps, and accepts the first after the correction", async () => {
+  test("a node rejects operations as soon as its clock jumps, and accepts them as soon as it is corrected", async () => {
     const cluster = await openWithClockGuard({});
     const node = cluster.node(1);
     node.clock.wallOffsetMs = 60_000;
@@ -157,6 +159,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     cluster.cut([node], [cluster.node(2), cluster.node(3)]);
     node.kill();
     await cluster.run(node.start());
+    // A starting node waits this long before it assumes that its peers are down.
     await cluster.time.advance(PEER_REPORTS_MS_MAX);
     await cluster.run(node.put("k", "v", { w: 1 }));
     expect(node.clockProblem).toBeUndefined();
@@ -194,7 +197,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     expect((await cluster.errorOf(n1.get("k"))).code).toBe("clock-unsafe");
   });
 
-  test("in a two-node cluster both nodes keep serving, as neither is outvoted", async () => {
+  test("in a two-node cluster both nodes keep serving, as no majority can say which clock is wrong", async () => {
     const cluster = await openWithClockGuard({ nodes: 2, wallOffsetsMs: [60_000, 0] });
     await cluster.run(cluster.node(1).put("k", "from the fast clock"));
     await cluster.run(cluster.node(2).put("k", "later"));

@@ -1,4 +1,5 @@
-// Site a sends to site b. Each has three replicas, and one of a's fails.
+// A mirror replicates a bucket from a source cluster (a) to a target cluster (b). Each has three
+// nodes, and one source node fails.
 import { expect, test } from "vitest";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
@@ -11,12 +12,14 @@ test.each([
   { r: 2, w: 1 },
   { r: 1, w: 2 },
 ])(
-  "copies writes and deletes while a sender's node is down, with R=$r and W=$w",
+  "a mirror keeps copying writes and deletes while one source node is down (R=$r W=$w)",
   async (bucket) => {
     const sites = await TwoSites.open({ a: { bucket } });
     await writeAt(sites, "a", { deleted: "1" });
+    // Mirrors the bucket from cluster a to cluster b, and waits for the initial copy.
     await sites.mirror();
     sites.a.node(3).kill();
+    // Writing undefined deletes the key.
     await writeAt(sites, "a", { added: "2", deleted: undefined });
     await sites.time.advance(10_000);
 
@@ -24,7 +27,7 @@ test.each([
   },
 );
 
-test("does not report a complete copy while an acknowledged write is only on a failed node", async () => {
+test("a mirror does not report being caught up while an acknowledged write exists only on a crashed source node", async () => {
   const sites = await TwoSites.open(SINGLE_REPLICA_QUORUMS);
   const { a } = sites;
   await sites.mirror();
@@ -35,6 +38,7 @@ test("does not report a complete copy while an acknowledged write is only on a f
   failed.kill();
   await sites.time.advance(20_000);
 
+  // The target claims to have every write that was acknowledged before `completeUpToMs`.
   const { completeUpToMs, problem } = await sites.status("b");
   expect(completeUpToMs).toBeLessThanOrEqual(acknowledgedMs);
   expect(problem).toContain("only the peer's n3 stored");
@@ -46,7 +50,7 @@ test("does not report a complete copy while an acknowledged write is only on a f
   await sites.until("b", (status) => status.problem === null);
 });
 
-test("reports a complete copy again after a sender's node with W=1 has lost its disk", async () => {
+test("a mirror catches up after a source node restarts with an empty disk (W=1)", async () => {
   const sites = await TwoSites.open(SINGLE_REPLICA_QUORUMS);
   const failed = sites.a.node(3);
   await sites.mirror();
@@ -59,7 +63,7 @@ test("reports a complete copy again after a sender's node with W=1 has lost its 
   expect(await valuesAt(sites, "b", "key")).toEqual(["1"]);
 });
 
-test("finishes a first copy with W=1 once a node that was down throughout has returned", async () => {
+test("a mirror's initial copy waits for a crashed source node, and finishes when it returns (W=1)", async () => {
   const sites = await TwoSites.open(SINGLE_REPLICA_QUORUMS);
   await writeAt(sites, "a", { key: "1" });
   await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
@@ -74,7 +78,7 @@ test("finishes a first copy with W=1 once a node that was down throughout has re
   expect(await valuesAt(sites, "b", "key")).toEqual(["1"]);
 });
 
-test("copies a key whose remaining replicas differ while a node of a sender with W=3 is down", async () => {
+test("with one source node down, a mirror copies a key that only one of the two live replicas has (W=3)", async () => {
   const sites = await TwoSites.open({ a: { bucket: { r: 1, w: 3 } } });
   const { a } = sites;
   await sites.mirror();

@@ -6,7 +6,7 @@ import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { writeAt } from "./support.ts";
 
-test("if the peer is down, 1 of 4 members tries to run the mirror at once, and 3 after the takeover delay", async () => {
+test("if a mirror's target is down, one of four source nodes tries to reach it at first, and three after the failover delay", async () => {
   const sites = await TwoSites.open({ a: { nodes: 4 }, b: { nodes: 1 } });
   sites.b.node(1).kill();
   await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
@@ -22,6 +22,7 @@ test("if the peer is down, 1 of 4 members tries to run the mirror at once, and 3
 
 test("a member without a configuration lease rejects every operator request about mirrors", async () => {
   const cluster = await VirtualCluster.open();
+  // Drops all messages to and from n1, so that its lease expires.
   cluster.silence([cluster.node(1)]);
   await cluster.time.advance(10_000);
   const { mirrors } = cluster.node(1);
@@ -36,8 +37,9 @@ test("a member without a configuration lease rejects every operator request abou
     expect((await cluster.errorOf(request())).code).toBe("starting-or-draining");
 });
 
-test("the target counts a record as received only after storing it", async () => {
+test("a mirror's target cluster counts a record as received only after storing it", async () => {
   const sites = await TwoSites.open({ nodes: 1 });
+  // Mirrors the bucket from cluster a to cluster b, and waits for the initial copy.
   await sites.mirror();
   const target = sites.b.node(1);
   target.disk.pause = (work) =>

@@ -1,3 +1,6 @@
+// A randomised model of a last-write-wins bucket that is mirrored between two clusters. `RULES` are
+// the protocol's safety rules. Omitting each in turn shows that it is needed.
+
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { MirrorModel, RULES, type Rule } from "./mirror-model.ts";
@@ -16,6 +19,9 @@ test(`a two-way mirror with all rules enabled converges on the last write for ${
   expect(firstViolation()).toBeUndefined();
 });
 
-test.each(RULES)("the model finds a violation without the rule: %s", (rule) => {
-  expect(firstViolation(rule)).toBeDefined();
-});
+test.each(RULES)(
+  "the last-write-wins mirror model finds a violation if this protocol rule is omitted: %s",
+  (rule) => {
+    expect(firstViolation(rule)).toBeDefined();
+  },
+);

@@ -1,3 +1,6 @@
+// A promotion makes a mirror's target the writable source. A forced one does not wait for the old
+// source. A reseed replaces one cluster's copy of the bucket with the other's.
+
 import { describe, expect, test } from "vitest";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
@@ -7,20 +10,24 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 const KEYS = ["k1", "k2"];
 const HOUR_MS = 3_600_000;
 
-describe("a planned promotion", () => {
-  test.each(MODES)("of a %s bucket drains the source and reverses the direction", async (mode) => {
-    const sites = await TwoSites.open({ bucket: { mode } });
-    await sites.mirror();
-    await sites.apply("b", { action: "promote" });
-    await writeAt(sites, "a", { last: "1" });
-    await sites.until("a", ({ role }) => role === "target");
-    await writeAt(sites, "b", { first: "2" });
-    await sites.caughtUp("a");
+describe("a planned promotion of a mirror's target", () => {
+  test.each(MODES)(
+    "copies the source's last writes, and then reverses the direction of replication (%s)",
+    async (mode) => {
+      const sites = await TwoSites.open({ bucket: { mode } });
+      // Mirrors the bucket from cluster a to cluster b, and waits for the initial copy.
+      await sites.mirror();
+      await sites.apply("b", { action: "promote" });
+      await writeAt(sites, "a", { last: "1" });
+      await sites.until("a", ({ role }) => role === "target");
+      await writeAt(sites, "b", { first: "2" });
+      await sites.caughtUp("a");
 
-    expect(await valuesAt(sites, "b", "last")).toEqual(["1"]);
-    expect(await valuesAt(sites, "a", "first")).toEqual(["2"]);
-    expect(await sites.status("a")).toMatchObject({ writable: false, receivedRecords: 1 });
-  });
+      expect(await valuesAt(sites, "b", "last")).toEqual(["1"]);
+      expect(await valuesAt(sites, "a", "first")).toEqual(["2"]);
+      expect(await sites.status("a")).toMatchObject({ writable: false, receivedRecords: 1 });
+    },
+  );
 
   test("leaves the source writable while one of its members is down, and names that member", async () => {
     const sites = await TwoSites.open();
@@ -33,23 +40,20 @@ describe("a planned promotion", () => {
     expect((await sites.apply("b", { action: "cancel-promotion" })).state).toBe("active");
   });
 
-  test.each(MODES)(
-    "of a %s bucket with N = 1 finishes when a dead member returns",
-    async (mode) => {
-      const sites = await TwoSites.open({ bucket: { mode, n: 1, r: 1, w: 1 } });
-      await sites.mirror();
-      await writeAt(sites, "a", { k: "1", l: "2", m: "3" });
-      sites.a.node(3).kill();
-      await sites.apply("b", { action: "promote" });
-      await sites.time.advance(5_000);
-      await sites.a.run(sites.a.node(3).start());
-      await sites.until("a", ({ role }) => role === "target");
-      expect(await valuesAt(sites, "b", "k", "l", "m")).toEqual(["1", "2", "3"]);
-      expect(await differingKeys(sites, "b")).toEqual([]);
-    },
-  );
+  test.each(MODES)("finishes once a crashed source node returns (%s, N=1)", async (mode) => {
+    const sites = await TwoSites.open({ bucket: { mode, n: 1, r: 1, w: 1 } });
+    await sites.mirror();
+    await writeAt(sites, "a", { k: "1", l: "2", m: "3" });
+    sites.a.node(3).kill();
+    await sites.apply("b", { action: "promote" });
+    await sites.time.advance(5_000);
+    await sites.a.run(sites.a.node(3).start());
+    await sites.until("a", ({ role }) => role === "target");
+    expect(await valuesAt(sites, "b", "k", "l", "m")).toEqual(["1", "2", "3"]);
+    expect(await differingKeys(sites, "b")).toEqual([]);
+  });
 
-  test("makes the source writable again when it is cancelled during the drain", async () => {
+  test("makes the source writable again if it is cancelled midway", async () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
     await sites.apply("b", { action: "promote" });
@@ -62,9 +66,9 @@ describe("a planned promotion", () => {
   });
 });
 
-describe("a forced promotion", () => {
+describe("a forced promotion of a mirror's target", () => {
   test.each(MODES)(
-    "of a %s bucket lists the old source's unreplicated writes, which a reseed undoes",
+    "leaves unreplicated writes on the old source until that is reseeded from the new one (%s)",
     async (mode) => {
       const sites = await TwoSites.open({
         bucket: { mode },
@@ -74,6 +78,7 @@ describe("a forced promotion", () => {
       await sites.mirror();
       sites.network.cut();
       const cutMs = sites.a.node(1).clock.wallMs();
+      // Writing undefined deletes the key.
       await writeAt(sites, "a", { changed: "2", created: "2", deleted: undefined });
       const { completeUpToMs } = await sites.apply("b", { action: "promote", force: true });
       sites.network.heal();
@@ -93,7 +98,7 @@ describe("a forced promotion", () => {
 });
 
 test.each([false, true])(
-  "fencing tokens grow across a promotion although the source's clock is ahead (forced: %s)",
+  "fencing tokens keep increasing after a mirror failover from a cluster whose clock is ahead (forced: %s)",
   async (force) => {
     const sites = await TwoSites.open({
       nodes: 1,
@@ -114,7 +119,7 @@ test.each([false, true])(
   },
 );
 
-test("one member's wrong clock does not raise the new source's timestamps", async () => {
+test("after a mirror failover, timestamps are unaffected by one fast clock in the old source cluster", async () => {
   const sites = await TwoSites.open({ options: { clockOffsetMaxMs: 500 } });
   const { a, b } = sites;
   await sites.mirror();
@@ -127,7 +132,7 @@ test("one member's wrong clock does not raise the new source's timestamps", asyn
   expect(msOfTimestamp(version.timestamp)).toBeLessThanOrEqual(b.node(1).clock.wallMs());
 });
 
-test("the members of a siblings bucket write as new actors after a reseed", async () => {
+test("after a mirrored bucket is reseeded, a node writes under a new version vector id", async () => {
   const sites = await TwoSites.open({
     nodes: 1,
     bucket: { mode: "siblings" },
@@ -144,7 +149,8 @@ test("the members of a siblings bucket write as new actors after a reseed", asyn
   expect(new Set(versions.map(({ actor }) => actor)).size).toBe(2);
 });
 
-describe("a reseed", () => {
+describe("reseeding a mirror's target from its source", () => {
+  // Starts a reseed of b, and returns just before b deletes its copy.
   async function openClearing(): Promise<TwoSites> {
     const sites = await TwoSites.open({ nodes: 1, options: { requestTimeoutMaxMs: 2_000 } });
     await writeAt(sites, "a", Object.fromEntries(KEYS.map((key) => [key, key])));
@@ -155,9 +161,10 @@ describe("a reseed", () => {
     return sites;
   }
 
-  test("waits for a lost peer without blocking repairs, and continues when it returns", async () => {
+  test("waits while the source is unreachable, and finishes when it returns", async () => {
     const sites = await openClearing();
     sites.network.cut();
+    // b returns to the state before "clearing", so that it does not block repairs while it waits.
     await sites.until("b", ({ state }) => state === "joining");
     sites.network.heal();
     await sites.until("b", ({ state }) => state === "active");
@@ -165,7 +172,7 @@ describe("a reseed", () => {
     expect(await valuesAt(sites, "b", ...KEYS)).toEqual(KEYS);
   });
 
-  test("keeps the old copy if the peer is lost before the deletion starts", async () => {
+  test("keeps the target's data if the source becomes unreachable before that data is deleted", async () => {
     const sites = await openClearing();
     sites.network.cut();
     await sites.time.advance(20_000);

@@ -8,15 +8,17 @@ import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
 import { parseRecordKey } from "../../../../src/core/record-key.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 
-describe("a one-way mirror", () => {
+describe("a one-way mirror between two clusters", () => {
   test.each(MODES)(
-    "of a %s bucket copies versions unchanged, and rejects writes at the target",
+    "copies versions unchanged, and rejects writes at the target (%s)",
     async (mode) => {
       const sites = await TwoSites.open({ bucket: { mode } });
       const { a, b } = sites;
       const large = "x".repeat(100_000);
       await writeAt(sites, "a", { old: "1", deleted: "1", large });
+      // Mirrors the bucket from cluster a to cluster b, and waits for the initial copy.
       await sites.mirror();
+      // Writing undefined deletes the key.
       await writeAt(sites, "a", { deleted: undefined });
       await a.run(a.node(1).put("new", "2", { ttlSeconds: 600 }));
       await sites.caughtUp("b");
@@ -35,7 +37,7 @@ describe("a one-way mirror", () => {
   );
 
   test.each(MODES)(
-    "of a %s bucket copies a partition of several pages whose replicas differ",
+    "copies every key of a multi-page partition when one source replica is stale (%s)",
     async (mode) => {
       const sites = await TwoSites.open({ b: { nodes: 1 } });
       const { a, b } = sites;
@@ -48,6 +50,7 @@ describe("a one-way mirror", () => {
           expect: "absent",
         }),
       );
+      // With `partitionSegments: 1`, keys with the same first path segment share a partition.
       const keys = ["p/1", "p/2", "p/3", "p/4", "p/5"];
       a.node(3).kill();
       for (const key of keys) await a.run(a.node(1).put(key, key.padEnd(100_000), { bucket }));
@@ -78,7 +81,7 @@ describe("a one-way mirror", () => {
     { syncMs: 0, grows: true },
     { syncMs: 200, grows: false },
   ])(
-    "stores a backlog in growing groups only while commits are fast (fsync of $syncMs ms)",
+    "increases its write batch size only while the target's commits are fast (fsync of $syncMs ms)",
     async ({ syncMs, grows }) => {
       const sites = await TwoSites.open({ nodes: 1 });
       const { a, b } = sites;
@@ -117,7 +120,7 @@ describe("a one-way mirror", () => {
     expect((await b.errorOf(b.node(1).get("k/1", { bucket }))).code).toBe("bucket-not-ready");
   });
 
-  test("continues on another member when its worker is killed", async () => {
+  test("fails over to another member when the node that runs it is killed", async () => {
     const sites = await TwoSites.open();
     await sites.mirror();
     const { worker } = await sites.until("b", (status) => status.worker !== null);
@@ -148,7 +151,7 @@ describe("a one-way mirror", () => {
     },
   );
 
-  test("stops until it is reseeded if the source's mirror was removed and added again", async () => {
+  test("needs a new full copy after it is removed and added again at the source", async () => {
     const sites = await TwoSites.open({ nodes: 1, options: { requestTimeoutMaxMs: 2_000 } });
     await sites.mirror();
     await sites.a.run(sites.a.node(1).mirrors.remove(DEFAULT_BUCKET));
@@ -165,7 +168,7 @@ describe("a one-way mirror", () => {
 
 describe("a two-way mirror", () => {
   test.each(["lww", "siblings"] as const)(
-    "of a %s bucket converges after a link failure, without echoes",
+    "converges after a network partition, and sends no write back to its origin (%s)",
     async (mode) => {
       const sites = await TwoSites.open({ bucket: { mode } });
       await writeAt(sites, "a", { deleted: "1" });
@@ -178,13 +181,14 @@ describe("a two-way mirror", () => {
 
       expect(await valuesAt(sites, "a", "east", "west", "deleted")).toEqual(["1", "2", undefined]);
       expect(await differingKeys(sites, "a")).toEqual([]);
+      // Only the two writes made at b.
       expect((await sites.status("a")).receivedRecords).toBe(2);
     },
   );
 });
 
 describe("adding a mirror", () => {
-  test("is refused for a two-way strong bucket, with the reason", async () => {
+  test("in both directions is refused for a strongly consistent bucket", async () => {
     const sites = await TwoSites.open({ nodes: 1, bucket: { mode: "strong" } });
     await expect(sites.mirror({ twoWay: true })).rejects.toThrow(
       "both sites could grant the same lock",
@@ -215,12 +219,12 @@ describe("adding a mirror", () => {
     expect(() => changedMirror({ ...config, finality }, change)).toThrow("mirrors are available");
   });
 
-  test("is refused if the modes differ", async () => {
+  test("is refused if the two buckets have different consistency modes", async () => {
     const sites = await TwoSites.open({ nodes: 1, b: { bucket: { mode: "strong" } } });
     await expect(sites.mirror()).rejects.toThrow("mode strong here, but lww at the peer");
   });
 
-  test("is refused for a URL that is not a plain origin, without repeating it", async () => {
+  test("is refused if the peer URL is not a plain HTTP origin, and the error does not leak the URL", async () => {
     const { a } = await TwoSites.open({ nodes: 1 });
     for (const url of ["west", "ftp://west", "http://user:secret@west", "http://west/v1"]) {
       const add = { action: "add", direction: "to", peerUrls: [url] } as const;
@@ -230,7 +234,7 @@ describe("adding a mirror", () => {
     }
   });
 
-  test("protects the bucket's change feed and durability", async () => {
+  test("prevents disabling the bucket's change feed or making its durability async", async () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
     for (const properties of [{ changes: "off" }, { durability: "async" }] as const) {

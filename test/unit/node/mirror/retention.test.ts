@@ -1,3 +1,7 @@
+// A mirrored cluster keeps tombstones until the other cluster has them. Above `retainedBytesMax` it
+// "detaches": replication stops and the tombstones are collected. A reseed then replaces one cluster's
+// copy with the other's. In a two-way mirror, the discarded copy is first merged into the other.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
@@ -28,11 +32,13 @@ async function passRetention({ a, b, time }: TwoSites): Promise<void> {
   await time.advance(COLLECTION_MS);
 }
 
-test("a tombstone outlives its retention until the peer has it, and is then collected at both sites", async () => {
+test("a mirrored bucket's tombstone is garbage-collected only after the other cluster has received it", async () => {
   const sites = await openSites();
   await writeAt(sites, "a", { k: "1" });
+  // Mirrors the bucket from cluster a to cluster b, and waits for the initial copy.
   await sites.mirror({ twoWay: true });
   sites.network.cut();
+  // Writing undefined deletes the key.
   await writeAt(sites, "a", { k: undefined });
   await passRetention(sites);
   expect((await sites.status("a")).retainedBytes).toBeGreaterThan(0);
@@ -45,7 +51,7 @@ test("a tombstone outlives its retention until the peer has it, and is then coll
   ]);
 });
 
-test("after both sites have detached, a reseed keeps the writes and the deletes of both", async () => {
+test("reseeding a two-way mirror keeps both clusters' writes and deletes, even after their tombstones were collected", async () => {
   const sites = await openSites();
   await writeAt(sites, "a", { deletedAtA: "1", deletedAtB: "1", changed: "1" });
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
@@ -66,7 +72,7 @@ test("after both sites have detached, a reseed keeps the writes and the deletes 
   expect(await differingKeys(sites, "a")).toEqual([]);
 });
 
-test("a removed mirror leaves a writable bucket, and eventually leaves the configuration", async () => {
+test("removing a mirror makes the target writable, and eventually deletes the mirror from the configuration", async () => {
   const sites = await openSites();
   await sites.mirror();
   await sites.b.run(sites.b.node(1).mirrors.remove(DEFAULT_BUCKET));
@@ -77,9 +83,10 @@ test("a removed mirror leaves a writable bucket, and eventually leaves the confi
   expect(sites.b.node(1).record("k")).toBeUndefined();
 });
 
-test("after one direction has failed, a reseed keeps the keys that never arrived and the deletes of those that did", async () => {
+test("reseeding a two-way mirror distinguishes keys that were never replicated from keys that were deleted", async () => {
   const sites = await openSites();
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
+  // Drops only b's requests, so a still pulls from b, but b cannot pull from a.
   sites.network.cut(["b"]);
   await sites.time.advance(5_000);
   await writeAt(sites, "a", { neverArrived: "1" });
@@ -95,7 +102,7 @@ test("after one direction has failed, a reseed keeps the keys that never arrived
   expect(await valuesAt(sites, "a", "neverArrived", "arrived")).toEqual(["1", undefined]);
 });
 
-test("a two-way site that replaces its own keys does not send them to the peer", async () => {
+test("a cluster that joins a two-way mirror with `replace` does not replicate its old keys", async () => {
   const sites = await openSites();
   await writeAt(sites, "b", { stale: "1" });
   const add = { action: "add", twoWay: true } as const;
@@ -107,7 +114,7 @@ test("a two-way site that replaces its own keys does not send them to the peer",
   expect(await valuesAt(sites, "a", "stale")).toEqual([undefined]);
 });
 
-test("a site that detaches before its first pull after a reseed keeps its deletes through the next reseed", async () => {
+test("a key deleted during an outage between two reseeds of a mirror stays deleted", async () => {
   const sites = await openSites();
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
   await writeAt(sites, "b", { k: "1" });
@@ -126,7 +133,7 @@ test("a site that detaches before its first pull after a reseed keeps its delete
   expect(await valuesAt(sites, "b", "k")).toEqual([undefined]);
 });
 
-test("a reseed that is started again does not merge the old copy a second time", async () => {
+test("restarting a mirror's reseed midway does not resurrect a deleted key", async () => {
   const sites = await openSites();
   await writeAt(sites, "a", { k: "1" });
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });

@@ -1,3 +1,6 @@
+// A randomised model of a bucket with siblings that is mirrored between two clusters. `RULES` are the
+// protocol's safety rules. Omitting each in turn shows that it is needed.
+
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { RULES, SiblingsModel, type Rule } from "./siblings-model.ts";
@@ -16,11 +19,14 @@ test(`a two-way siblings mirror converges on exactly the concurrent values for $
   expect(firstViolation()).toBeUndefined();
 });
 
-test.each(RULES)("the model finds a violation without the rule: %s", (rule) => {
-  expect(firstViolation(rule)).toBeDefined();
-});
+test.each(RULES)(
+  "the siblings mirror model finds a violation if this protocol rule is omitted: %s",
+  (rule) => {
+    expect(firstViolation(rule)).toBeDefined();
+  },
+);
 
-test("a write under a fast clock drops an unexpired sibling at both sites", () => {
+test("in the mirror model, a write on a node whose clock is ahead can expire a sibling early", () => {
   const models = Array.from({ length: SEEDS }, (_, seed) => new SiblingsModel(new SeededRng(seed)));
   expect(models.some((model) => model.run() === undefined && model.hasExpiredEarly)).toBe(true);
 });

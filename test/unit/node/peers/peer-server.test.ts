@@ -262,13 +262,14 @@ const REQUESTS: readonly PeerRequest[] = [
   { kind: "write-many", writes: [{ key: KEY, record: WRITE.record }], durability: "async" },
 ];
 
-describe("a valid request", () => {
+describe("a valid request from a peer", () => {
   test.each(REQUESTS)("reaches the replica: $kind", (request) => {
     const { handle, calls } = setUp();
     handle(encoded(request));
     expect(calls).toHaveLength(1);
     const [kind, key, , detail, bytes] = calls[0] ?? [];
     expect([kind, Buffer.from(key as Uint8Array)]).toEqual([request.kind, Buffer.from(KEY)]);
+    // The `detail` that `setUp` records for each kind, such as the durability, write id or page size.
     const expected = {
       read: undefined,
       digest: undefined,
@@ -364,15 +365,18 @@ describe("a valid request", () => {
   });
 });
 
-test.each(["newer-record", "newer-message"] as const)("sends the reason %s unchanged", (reason) => {
-  const { handle, responses } = setUp({
-    read: (_key, _deadline, onResponse) => onResponse({ kind: "refused", reason }),
-  });
-  handle(encoded({ kind: "read", key: KEY }));
-  expect(responses.map((response) => decodeWriteResponse(response))).toEqual([
-    { kind: "refused", reason },
-  ]);
-});
+test.each(["newer-record", "newer-message"] as const)(
+  "a replica's rejection reason %s is returned unchanged to the requesting peer",
+  (reason) => {
+    const { handle, responses } = setUp({
+      read: (_key, _deadline, onResponse) => onResponse({ kind: "refused", reason }),
+    });
+    handle(encoded({ kind: "read", key: KEY }));
+    expect(responses.map((response) => decodeWriteResponse(response))).toEqual([
+      { kind: "refused", reason },
+    ]);
+  },
+);
 
 describe("a heartbeat", () => {
   const heartbeat = {
@@ -388,7 +392,7 @@ describe("a heartbeat", () => {
     expect(decodeHeartbeatResponse(responses[0] ?? utf8(""))).toEqual(HEARTBEAT_RESPONSE);
   });
 
-  test("is rejected if its layout hash differs", () => {
+  test("is rejected if the sender has a different partition layout", () => {
     const { handle, calls, responses } = setUp();
     const { number, hash } = CONFIG.layout.epoch;
     handle(encoded({ kind: "heartbeat", heartbeat }, { epoch: { number, hash: hash + 1 } }));
@@ -425,7 +429,7 @@ describe("a write with a timestamp ahead of the local clock", () => {
   });
 });
 
-describe("an invalid request", () => {
+describe("an invalid request from a peer", () => {
   const damaged = { kind: "refused", reason: "damaged-message" };
 
   test.each(REQUESTS)(
@@ -451,7 +455,7 @@ describe("an invalid request", () => {
     },
   );
 
-  test("a flipped bit in a write never reaches the replica as another record or key", () => {
+  test("with one flipped bit never delivers a corrupt key or record to the replica", () => {
     const intact = encoded({ kind: "write", key: KEY, record: WRITE.record, durability: "sync" });
     const { handle, calls } = setUp();
     for (let bit = 0; bit < intact.byteLength * 8; bit++) {
@@ -491,6 +495,7 @@ describe("an invalid request", () => {
       durability: "sync",
     });
     const unknown = encoded({ kind: "read", key: KEY });
+    // The first byte is the request kind.
     unknown[0] = 99;
     for (const payload of [later, unknown]) {
       const { handle, responses, calls, telemetry } = setUp();

@@ -57,18 +57,19 @@ test("a peer older than 0.5.0 is reported as unreachable, with the reason for it
   });
 });
 
-test("a node still advertises the features that 0.5.0 and 0.6.0 check before they use them", () => {
+test("a node still advertises the feature flags that peers on 0.5.0 and 0.6.0 look for", () => {
   expect(Object.keys(FEATURES)).toEqual(
     expect.arrayContaining(["live-lists", "newer-formats", "usual-w", "reports"]),
   );
 });
 
-test("concurrent callers share one report request per peer", async () => {
+test("concurrent status queries on a node share one request to each peer", async () => {
   const cluster = await VirtualCluster.open();
   enableReports(...cluster.nodes);
   const { reports } = cluster.node(1);
   await cluster.run(Promise.all(Array.from({ length: 50 }, () => reports.others())));
   await cluster.run(reports.others());
+  // Two peers, queried once for the 50 concurrent calls and once for the last call.
   expect(cluster.requests.filter(({ kind }) => kind === "report")).toHaveLength(2 * 2);
 });
 

@@ -35,6 +35,7 @@ describe("anti-entropy, without client reads,", () => {
     cluster.heal([n3], [n1, n2]);
     await cluster.time.advance(PASS_MS);
     expect(cluster.divergentKeys(keys)).toEqual([]);
+    // The value on each node's disk, in node order.
     expect(cluster.stored("key-0")).toEqual([undefined, undefined, undefined]);
     expect(cluster.stored("key-29")).toEqual(["new", "new", "new"]);
   });
@@ -59,6 +60,7 @@ describe("anti-entropy, without client reads,", () => {
     for (const key of keys) await cluster.run(n1.put(key, key));
     await cluster.run(n3.start());
     const { deliveryPolicy } = cluster;
+    // A delivery policy returns a message's delay as [ms], or [] to drop it.
     cluster.deliveryPolicy = (message) =>
       [message.from, message.to].includes(n3.id) ? [1_500] : deliveryPolicy(message);
     await cluster.time.advance(6_000);
@@ -128,6 +130,7 @@ describe("anti-entropy, without client reads,", () => {
     const keys = makeKeys(1_000);
     await cluster.run(Promise.all(keys.map((key) => n1.put(key, "v"))));
     cluster.heal([n3], [n1, n2]);
+    // Allows 3 ms for each repair.
     await cluster.time.advance(PASS_MS + 3 * keys.length);
     expect(cluster.divergentKeys(keys)).toEqual([]);
   });
@@ -179,7 +182,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
 });
 
 describe("the cost of anti-entropy", () => {
-  test("identical replicas need one list and one tree request per peer, and no record reads", async () => {
+  test("a pass over identical replicas sends each peer only one key listing request and one Merkle tree request", async () => {
     const cluster = await open();
     const keys = makeKeys(30);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, "v"));

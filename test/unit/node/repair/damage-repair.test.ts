@@ -70,7 +70,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("new");
   });
 
-  test("a write to a quarantined key survives a restart and the repair", async () => {
+  test("a write to a key whose record is corrupt survives a restart and the repair", async () => {
     const cluster = await VirtualCluster.open({ options: NO_CACHE });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "old"));
@@ -89,12 +89,14 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     await cluster.time.runUntil(() => cluster.divergentKeys(["k"]).length === 0, {
       withinMs: 60_000,
     });
+    // The value on each node's disk, in node order.
     expect(cluster.stored("k")).toEqual(["new", "new", "new"]);
   });
 
   test("a corrupt record that no other replica has is dropped, and the key reads as absent", async () => {
     const cluster = await VirtualCluster.open({ options: NO_CACHE });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    // A delivery policy returns a message's delay as [ms], or [] to drop it.
     cluster.deliveryPolicy = ({ leg, to }) => (leg === "request" && to !== n2.id ? [] : [1]);
     await cluster.errorOf(n2.put("k", "v", { timeoutMs: 100 }));
     n2.disk.overwrite(addressOf("k"), Uint8Array.of(1, 2, 3));
@@ -124,6 +126,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     for (const key of keys) n2.corruptRecord(key);
     for (const key of keys) await cluster.errorOf(n2.get(key));
     await cluster.time.advance(600_000);
+    // The attempts per key in 10 minutes. "unproven" counts those that too few replicas answered.
     const attempts = n2.telemetry.count("recordRepairs", "unproven") / keys.length;
     expect(attempts).toBeGreaterThan(10);
     expect(attempts).toBeLessThan(20);

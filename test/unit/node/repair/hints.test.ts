@@ -95,7 +95,7 @@ describe("hints for a peer", () => {
     expect(attempts).toBe(30 * 64);
   });
 
-  test("are dropped after an overflow if the peer starts a tree exchange", async () => {
+  test("are dropped at the 100,000 limit if the peer can catch up by Merkle tree repair instead", async () => {
     let attempts = 0;
     const { cluster, hints, hintCount, peer } = await setUp(async () => ++attempts);
     peer.canPull = true;
@@ -162,7 +162,7 @@ describe("hints for a peer", () => {
     expect(repaired).toContain(latin1Text(key));
   });
 
-  test("are kept while it is down, even if it goes down during the repair", async () => {
+  test("are kept if the peer goes down while they are being delivered", async () => {
     const { cluster, hints, peer, hintCount } = await setUp(() => {
       peer.isUp = false;
       return Promise.resolve(100);

@@ -32,7 +32,7 @@ async function withReportInFlight() {
   return { time, sent, reporter, addMissedWrite };
 }
 
-test("a write missed while a report is in flight is included in the next report", async () => {
+test("if a replica misses a write while a coordinator is reporting earlier misses, the next report includes it", async () => {
   const { time, sent, addMissedWrite } = await withReportInFlight();
   addMissedWrite("other");
   const applied = new ByteWriter();

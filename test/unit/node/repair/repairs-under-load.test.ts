@@ -5,7 +5,7 @@ import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 const KEYS = Array.from({ length: 40 }, (_, i) => `key-${i}`);
 const SYNC_MS = 3;
 
-describe("repairs of strong keys that one replica has missed", () => {
+describe("repairs of a stale replica in a strongly consistent bucket", () => {
   async function withStaleReplica(
     options: { commitQueueMax?: number },
     seed = 1,
@@ -38,6 +38,7 @@ describe("repairs of strong keys that one replica has missed", () => {
       cluster.requests.length = 0;
       await cluster.time.advance(5_000);
       expect(cluster.divergentKeys(KEYS)).toEqual([]);
+      // No Paxos accept request in the last 5 s, so the repairs have ended.
       expect(cluster.requests.filter(({ kind }) => kind === "accept")).toEqual([]);
     },
   );

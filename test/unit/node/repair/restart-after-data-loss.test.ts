@@ -59,7 +59,7 @@ test("a wiped node does not count towards read quorums of a bucket that it does 
   ]).toEqual(["refused"]);
 });
 
-test("a rolled-back node does not count towards read quorums until every live peer has reported its last known state", async () => {
+test("a node restored from an old disk snapshot does not count towards read quorums before its peers can detect the rollback", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const list = [n1.id, n2.id, n3.id].join();

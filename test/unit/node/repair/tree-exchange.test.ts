@@ -58,11 +58,12 @@ test.for(["lww", "siblings", "strong"] as const)(
     await putAll(cluster, ["large"], "v".repeat(20_000));
     await restartN3AndExchangeTrees(cluster);
     expect(cluster.divergentKeys(["changed", "created", "large", "same"])).toEqual([]);
+    // One exchange with each of the two peers.
     expect(cluster.node(3).telemetry.count("treeExchanges", "verified")).toBe(2);
   },
 );
 
-test("finding one missed delete among 400 keys of a partition reads fewer than 20 records", async () => {
+test("a Merkle tree exchange finds one missed delete among 400 keys by reading fewer than 20 records", async () => {
   const cluster = await withN3Down(KEYS);
   const n1 = cluster.node(1);
   await cluster.run(n1.delete(KEY));
@@ -72,7 +73,7 @@ test("finding one missed delete among 400 keys of a partition reads fewer than 2
   expect(n1.disk.read.values - before).toBeLessThan(20);
 });
 
-test("400 missed writes are pulled with two requests", async () => {
+test("a Merkle tree exchange fetches 400 missed writes in two requests", async () => {
   const cluster = await withN3Down([]);
   await putAll(cluster, KEYS, "new");
   await restartN3AndExchangeTrees(cluster);
@@ -80,7 +81,7 @@ test("400 missed writes are pulled with two requests", async () => {
   expect([requestCount(cluster, "read-many"), requestCount(cluster, "read")]).toEqual([2, 0]);
 });
 
-test("equal replicas of buckets with N=1, 2 and 3 need one request per peer", async () => {
+test("identical replicas need one Merkle tree request per peer, even if buckets have different replication factors", async () => {
   const cluster = await VirtualCluster.open();
   for (const n of [1, 2, 3]) {
     const bucket = parseBucketName(`n-${n}`);
@@ -95,7 +96,7 @@ test("equal replicas of buckets with N=1, 2 and 3 need one request per peer", as
   expect(requestCount(cluster, "tree")).toBe(2);
 });
 
-test("a segment in which only the peer is stale is not read again by the next exchange", async () => {
+test("a Merkle tree exchange does not reread keys for which the previous one found only the peer to be stale", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await putAll(cluster, [KEY], "old");
@@ -110,16 +111,17 @@ test("a segment in which only the peer is stale is not read again by the next ex
   expect([n1.disk.read.values - before, requestCount(cluster, "read-many")]).toEqual([0, 0]);
 });
 
-test("a peer rebuilds its Merkle tree if a segment's records do not match its hash", async () => {
+test("a peer rebuilds its Merkle tree if the tree does not match its stored records", async () => {
   const cluster = await withN3Down(KEYS);
   await putAll(cluster, [KEY], "new");
   cluster.node(1).disk.overwrite(addressOf(KEY), writeOf(KEY, "older").record.bytes);
   await restartN3AndExchangeTrees(cluster);
   expect(cluster.node(1).telemetry.count("treeMismatches")).toBe(1);
+  // The value on each node's disk, in node order.
   expect(cluster.stored(KEY)[2]).toBe("new");
 });
 
-test("a peer that does not support tree exchange is sent no tree request", async () => {
+test("no Merkle tree request is sent to a peer that does not support it", async () => {
   const cluster = await withN3Down([KEY]);
   for (const number of [1, 2]) cluster.node(number).handshakeOverrides = { features: [] };
   await restartN3AndExchangeTrees(cluster);

@@ -1,3 +1,5 @@
+// Each key hashes to one of `SLOT_COUNT` slots. A segment of a Merkle tree is a range of slots.
+
 import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
@@ -17,7 +19,7 @@ const CONFIG = firstClusterConfig(parsePeers("n1=h:1"));
 const KEYS = keysOfPartitionZero(257);
 const SEGMENT_SLOTS = SLOT_COUNT / 256;
 
-test("every segment lists all of its keys, whether it has none, one or several", async () => {
+test("listing a Merkle tree segment returns all of its keys, whether it has none, one or several", async () => {
   const harness = await ReplicaHarness.open();
   const modules = {
     clock: harness.time.clock(),
@@ -45,12 +47,13 @@ test("every segment lists all of its keys, whether it has none, one or several",
   }
 });
 
-test("a periodic exchange lists keys at no more than 10 times the scrub's rate", async () => {
+test("a periodic Merkle tree exchange lists keys at no more than 10 times antiEntropyKeysPerSecond", async () => {
   const cluster = await VirtualCluster.open({ nodes: 2, bucket: { n: 2, r: 1, w: 1 } });
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
   const [extraKey = "", ...sharedKeys] = KEYS.slice(0, 21);
   await cluster.run(Promise.all(sharedKeys.map((key) => n1.put(key, "v", { w: 2 }))));
   n2.kill();
+  // Disables the key-by-key anti-entropy pass, so that only tree exchanges run.
   const scrub = vi.spyOn(AntiEntropy.prototype, "start").mockReturnValue();
   await cluster
     .run(n2.start({ antiEntropyKeysPerSecond: 1, antiEntropyEveryMs: 10_000 }))
@@ -65,5 +68,6 @@ test("a periodic exchange lists keys at no more than 10 times the scrub's rate",
   const before = exchanges();
   await cluster.time.runUntil(() => exchanges() > before);
   const listing = cluster.requests.findLast(({ kind }) => kind === "tree");
+  // 20 keys at 10 keys per second take 2 s.
   expect((cluster.time.now() - (listing?.at ?? NaN)) / 1_000).toBeCloseTo(2, 1);
 });

@@ -25,12 +25,13 @@ async function runCheck(harness: ReplicaHarness): Promise<void> {
   await harness.time.settled(check.close());
 }
 
-test("quarantines a corrupt large value, and deletes values that no record refers to", async () => {
+test("the background checksum scan quarantines a corrupt large value, and deletes orphaned values", async () => {
   const harness = await ReplicaHarness.open();
   for (const name of ["corrupt", "intact"]) harness.write(writeOf(name, LARGE));
   harness.write(writeOf("small", "v"));
   await harness.settle();
   const valueOf = (name: string) => harness.disk.get(valueKey(addressOf(name)));
+  // Zeroes 10 bytes inside the value.
   const corrupted = Uint8Array.from(valueOf("corrupt") ?? []).fill(0, 500, 510);
   harness.disk.rot(valueKey(addressOf("corrupt")), corrupted);
   for (const name of ["small", "none"]) {
@@ -48,7 +49,7 @@ test("quarantines a corrupt large value, and deletes values that no record refer
   expect([harness.stored("intact"), harness.stored("small")]).toEqual([LARGE, "v"]);
 });
 
-test("quarantines a large value in an unreadable block, and the corrupt values next to it", async () => {
+test("the background checksum scan quarantines a value in an unreadable block, and still finds other corrupt values", async () => {
   const harness = await ReplicaHarness.open();
   const keys = ["a", "b", "c", "d"];
   for (const name of keys) harness.write(writeOf(name, LARGE));
@@ -67,11 +68,12 @@ test("quarantines a large value in an unreadable block, and the corrupt values n
   ]);
 });
 
-test("quarantines a large value whose storage key is corrupt", async () => {
+test("the background checksum scan quarantines a large value whose storage key is corrupt", async () => {
   const harness = await ReplicaHarness.open();
   for (const name of ["corrupt", "intact"]) harness.write(writeOf(name, LARGE));
   await harness.settle();
   const key = valueKey(addressOf("corrupt"));
+  // Changes the last byte of the key.
   const corrupted = Uint8Array.from(key).fill(1, -1);
   const writes = [
     { key, value: undefined },
@@ -83,7 +85,7 @@ test("quarantines a large value whose storage key is corrupt", async () => {
   expect(found).toEqual([true, false]);
 });
 
-test("a rewrite leaves a corrupt record on disk, so the key does not look absent after a restart", async () => {
+test("a background rewrite does not delete a corrupt record, which would make its key look absent", async () => {
   const harness = await ReplicaHarness.open();
   harness.write(writeOf("k", "v"));
   await harness.settle();
@@ -91,5 +93,6 @@ test("a rewrite leaves a corrupt record on disk, so the key does not look absent
   const rewritten = harness.store.commits.maintain({ kind: "rewrite", key: addressOf("k") });
   await harness.settle();
   expect(await rewritten).toEqual({ kind: "refused", reason: "damaged-record" });
+  // The record is still on disk, and still fails its checksum.
   expect(harness.stored("k")).toBe("checksum");
 });

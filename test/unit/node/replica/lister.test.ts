@@ -156,8 +156,10 @@ describe("the disk reads of a listing", () => {
     await harness.settle();
     harness.disk.read.mostBytes = 0;
     expect(keysOf(await listPage(harness))).toEqual(KEYS);
+    // `mostBytes` is the largest single disk read. A batch has at most 32 records.
     expect(harness.disk.read.mostBytes).toBeLessThan(33 * large.length);
     harness.disk.read.mostBytes = 0;
+    // Lets the cache of listed records expire.
     await harness.time.advance(60_001);
     await listPage(harness, { after: "key-110" });
     expect(harness.disk.read.mostBytes).toBeLessThanOrEqual(4 * 1024 * 1024);
@@ -167,6 +169,7 @@ describe("the disk reads of a listing", () => {
     const harness = await harnessWith(KEYS, large);
     harness.disk.read.mostBytes = 0;
     expect(keysOf(await listPage(harness))).toEqual(KEYS);
+    // A batch of 32 reads only metadata, allowing about 300 bytes for each record.
     expect(harness.disk.read.mostBytes).toBeLessThan(33 * 300);
   });
 
@@ -178,6 +181,7 @@ describe("the disk reads of a listing", () => {
     const before = harness.disk.read.values;
     expect(versionsOf(await listPage(harness))).toEqual(versionsOf(first));
     expect(harness.disk.read.values).toBe(before);
+    // writeOf(key, value, timestampMs, writeId, expiresAtMs). An undefined value is a delete.
     harness.write(writeOf("key-007", "newer", 2));
     harness.write(writeOf("key-008", undefined, 2));
     await harness.settle();
@@ -266,9 +270,10 @@ describe("a list request fails", () => {
     expect(keysOf(await listPage(harness, { entriesMax: 1 }))).toEqual(["a"]);
   });
 
-  test("if a missing record leaves quarantine while the page is being read", async () => {
+  test("if a lost record in its range is released from quarantine during the read", async () => {
     const harness = await harnessWith(["a", "c"]);
     harness.store.quarantine.add(addressOf("b"), "checksum");
+    // Blocks each disk read just before it returns its result.
     const release = harness.blockDisk("handOver");
     const responses = [requestPage(harness), requestPage(harness, { aliveAt: timestampOfMs(0) })];
     await harness.settle();
@@ -314,7 +319,7 @@ describe("a list request fails", () => {
     expect(failed).toEqual([{ kind: "unknown", reason: "storage-error" }]);
   });
 
-  test("as overloaded if 4 are running and 256 are queued, all of which succeed", async () => {
+  test("as overloaded if 4 others are running and 256 are queued", async () => {
     const harness = await harnessWith(["a"]);
     const release = harness.blockDisk("getMany");
     const request = Array.from({ length: 260 }, () => requestPage(harness));
@@ -512,7 +517,7 @@ describe("listing a replica's live keys", () => {
     expect(responses).toEqual(refused("damaged-record"));
   });
 
-  test("reads only the page's own records once it has seen a large one", async () => {
+  test("stops reading ahead of the page once it has seen a large record", async () => {
     const harness = await harnessWith(KEYS, "x".repeat(100_000), INLINE_VALUES);
     await listPage(harness, { aliveAt, entriesMax: 1 });
     const before = harness.disk.read.values;
@@ -522,7 +527,7 @@ describe("listing a replica's live keys", () => {
   });
 });
 
-describe("listing named keys", () => {
+describe("listing an explicit set of keys", () => {
   test("returns the stored ones, including tombstones, and fails if one is corrupt", async () => {
     const harness = await harnessWith(["a", "b", "c", "e"]);
     harness.write(writeOf("d", undefined));
