@@ -11,6 +11,7 @@ const withToken = (reply: Reply, token: string): Reply => ({
 const sent = (node: FakeNode) => node.requests.map(({ headers }) => headers["kv-session"]);
 
 test("each call in a session sends the token from the previous response, including 404s and listings", async () => {
+  // The fake node uses one handler per request, in order, and repeats the last.
   await using node = await FakeNode.open(
     () => withToken(WRITTEN, "t1"),
     () => withToken(problem("key-not-found"), "t2"),
@@ -58,7 +59,7 @@ test("calls in one session run one at a time, and continue after a failure", asy
   expect(sent(node)).toEqual(["new", "new", "t1"]);
 });
 
-test("an update reads and writes in its session", async () => {
+test("update() sends the session token with both its read and its write", async () => {
   await using node = await FakeNode.open(
     () => withToken(found("v", { "kv-context": "c" }), "t1"),
     () => withToken(WRITTEN, "t2"),

@@ -49,6 +49,7 @@ describe("reading siblings", () => {
   });
 
   test("returns the context for a single value or an absent key, if the node sends one", async () => {
+    // The fake node uses one handler per request, in order, and repeats the last.
     await using node = await FakeNode.open(
       () => found("v", { "kv-context": "c1" }),
       () => {
@@ -125,7 +126,7 @@ describe("writing with a context", () => {
   });
 });
 
-describe("an update", () => {
+describe("update(), the client's read-merge-write loop", () => {
   const twoSiblings = (): Reply => siblings("c1", [item("v2", "b"), item("v1", "a")]);
 
   test("writes the merge of all siblings with their context", async () => {
@@ -135,6 +136,7 @@ describe("an update", () => {
     const result = await client.update("k", (all) => `${union(all)},c`, options);
     expect(result).toMatchObject({ context: "c2", attempts: 1 });
     const [get, put] = node.requests;
+    // "aw" is the key "k" in base64url.
     expect([get?.method, get?.path, get?.query.get("r")]).toEqual(["GET", "/v1/kv64/sets/aw", "2"]);
     expect([put?.method, put?.path, put?.body.toString()]).toEqual([
       "PUT",
@@ -155,7 +157,7 @@ describe("an update", () => {
     expect(node.requests).toHaveLength(3);
   });
 
-  test("passes a single value or an absent key to the merge as a list of one or none", async () => {
+  test("calls merge with one element for a single value, and with an empty list for an absent key", async () => {
     const seen: (readonly (string | null)[])[] = [];
     const absent = problem("key-not-found");
     await using node = await FakeNode.open(
@@ -203,14 +205,14 @@ describe("an update", () => {
   test.each([
     ["has an unknown outcome", () => problem("write-unknown")],
     ["fails permanently", () => problem("context-too-large")],
-  ] as const)("does not start another round if the write %s", async (_is, end) => {
+  ] as const)("does not start over if the write %s", async (_is, end) => {
     await using node = await FakeNode.open(twoSiblings, end);
     await using client = new KvClient({ endpoints: [node.url], attemptsMax: 1 });
     await errorOf(client.update("k", union));
     expect(node.requests).toHaveLength(2);
   });
 
-  test("stops if an earlier attempt may have been applied, even if the last was rejected", async () => {
+  test("does not start over after a rejected retry if the write's first attempt may have been applied", async () => {
     const writeUnknown: Behaviour = () => problem("write-unknown");
     await using node = await FakeNode.open(twoSiblings, writeUnknown, () =>
       problem("too-many-siblings"),
@@ -250,6 +252,7 @@ describe("an update", () => {
     // The read ends at 400 ms, the write is rejected at 800, and the next read ends at 1,200, too
     // late for another write.
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
+    // Each request gives the node 90% of the remaining time: 1,000, 600 and 200 ms.
     expect(node.requests.map(({ query }) => Number(query.get("timeout")))).toEqual([900, 540, 180]);
   });
 

@@ -25,7 +25,7 @@ async function sentHeaders(span: SpanContext, header = "traceparent"): Promise<r
   return node.requests.map(({ headers }) => headers[header]);
 }
 
-test("sends the active span as traceparent, and no header if no span is active", async () => {
+test("the client sends a traceparent header only while a span is active", async () => {
   expect(await sentHeaders(SPAN)).toEqual([`00-${SPAN.traceId}-${SPAN.spanId}-01`, undefined]);
 });
 
@@ -37,7 +37,7 @@ test.each([
   expect(await sentHeaders({ ...SPAN, traceState }, "tracestate")).toEqual([header, undefined]);
 });
 
-test("propagates an unsampled span with flags 00, and omits an invalid span", async () => {
+test("the client sends an unsampled span with trace flags 00, and does not send an invalid span", async () => {
   expect((await sentHeaders({ ...SPAN, traceFlags: 0 }))[0]).toMatch(/-00$/);
   expect(await sentHeaders(INVALID_SPAN_CONTEXT)).toEqual([undefined, undefined]);
 });

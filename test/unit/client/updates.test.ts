@@ -75,7 +75,7 @@ test("an update whose merge hangs fails at its timeout, and the next one runs", 
   expect(value()).toBe(1);
 });
 
-test("updates queued behind a hung one can be aborted, and otherwise time out together", async () => {
+test("updates queued behind a hung update can be aborted, and do not each wait for a separate timeout", async () => {
   const clock = await manualClock();
   await using node = await FakeNode.open(() => "hang");
   await using client = new KvClient({ endpoints: node.url, timeoutMs: 500, attemptsMax: 1 });
@@ -95,6 +95,8 @@ test("updates queued behind a hung one can be aborted, and otherwise time out to
 });
 
 test("the backoff between updates grows after conflicts and shrinks after successes", () => {
+  // `lose` records a conflict, adds 1.5 × tookMs to the backoff and returns the pause before the
+  // retry. `win(now)` records a success. `begin(now)` returns the pause before a new update.
   const backoff = new ContentionBackoff(() => 0.5);
   expect([backoff.begin(0), backoff.isFree]).toEqual([0, true]);
   const [first = 0, second = 0] = [1, 2].map((round) => backoff.lose({ round, tookMs: 0 }));

@@ -19,6 +19,7 @@ function textOf(reading: ReadResult): string {
 test("watch yields the current value, then long-polls with If-None-Match and yields each change", async () => {
   const unchanged = () => ({ status: 304 });
   const absent = () => problem("key-not-found");
+  // The fake node uses one handler per request, in order, and repeats the last.
   await using node = await FakeNode.open(
     () => found("a"),
     unchanged,
@@ -41,6 +42,7 @@ test("watch yields the current value, then long-polls with If-None-Match and yie
     others.map(() => ["", "2"]),
   );
   const known = others.map(({ headers }) => headers["if-none-match"]);
+  // The fake node's default ETags are "e1" for a value and "s" for siblings.
   expect(known).toEqual(['"e1"', '"e1"', '"e2"', '"s"', undefined, undefined]);
   expect(Number(others[0]?.query.get("timeout"))).toBeGreaterThan(10_000);
 });

@@ -42,7 +42,7 @@ function predictedReads({ reads }: ExplainResult): readonly (readonly string[])[
   );
 }
 
-describe("explain (N=3 R=W=2)", () => {
+describe("the explain diagnostic (N=3 R=W=2)", () => {
   test("reports in-sync replicas as equal, and predicts the value without repair for every R", async () => {
     const { cluster, n1, key, explain } = await openCluster();
     const { version } = await cluster.run(n1.put(key, "v", { w: 3 }));
@@ -112,6 +112,7 @@ describe("explain (N=3 R=W=2)", () => {
   test("waits for an unresponsive replica until the deadline, then reports the others", async () => {
     const { cluster, n1, n3, key, explain } = await openCluster();
     await cluster.run(n1.put(key, "v", { w: 3 }));
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([n3]);
     const startedAt = cluster.time.now();
     const result = await cluster.run(n1.explain(key, { timeoutMs: TIMEOUT_MS }));
@@ -176,7 +177,7 @@ describe("explain (N=3 R=W=2)", () => {
     expect(end).toBe(outcome === "found" ? "new" : outcome);
   });
 
-  test("reports a value that has expired on one replica's clock only, and then a tombstone", async () => {
+  test("reports on which replica's clock a value has expired, and reports a later delete as a tombstone", async () => {
     const { cluster, n1, n2, key, explain } = await openCluster({ wallOffsetsMs: [0, 900, 0] });
     const { version } = await cluster.run(n1.put(key, "v", { ttlSeconds: 1, w: 3 }));
     // n2's clock is 900 ms ahead, so the 1 s TTL has elapsed there.
@@ -229,6 +230,7 @@ describe("explain (N=3 R=W=2)", () => {
     await cluster.run(n1.put(key, "v"));
     cluster.heal([n3], [n1, n2]);
     await cluster.untilConnected();
+    // `stored` lists the value on each node's disk, in node order.
     const before = cluster.stored(key);
     cluster.requests.length = 0;
     await explain(n1);

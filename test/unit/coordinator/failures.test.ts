@@ -41,7 +41,7 @@ test("a quorum error gives the failure reason of each replica", async () => {
 });
 
 describe("one node of three down (N=3 R=W=2)", () => {
-  test("a write with w=3 is rejected unsent if a replica is known to be unreachable", async () => {
+  test("a write with w=3 fails without being sent if a replica is known to be unreachable", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
@@ -51,6 +51,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     expect(error.message).toContain("2 of 3 required replicas are connected (not n3)");
     expect(cluster.requests.filter(({ kind }) => kind === "write")).toEqual([]);
+    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.stored(key)).toEqual([undefined, undefined, undefined]);
     // A retry cannot know whether the first attempt was applied.
     const again = await cluster.errorOf(n1.put(key, "v", { w: 3, attempt: 2 }));
@@ -221,7 +222,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
     expect(valueOf(await cluster.run(cluster.node(1).get("k", { r: 1 })))).toBe("value");
   });
 
-  test("with R + W <= N, a w=1 write succeeds after spareDelayMs although both peers are unresponsive", async () => {
+  test("with R + W <= N, a w=1 write waits only one hedge delay for unresponsive peers, then succeeds", async () => {
     const cluster = await VirtualCluster.open();
     cluster.silence([cluster.node(2), cluster.node(3)]);
     const startedAt = cluster.time.now();
@@ -271,6 +272,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
 describe("a write without enough acknowledgements", () => {
   test("fails with write-unknown at the deadline if the responses are lost, although it is stored", async () => {
     const cluster = await VirtualCluster.open();
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = dropWriteResponses(cluster);
     const startedAt = cluster.time.now();
     const error = await cluster.errorOf(cluster.node(1).put("k", "v", { timeoutMs: TIMEOUT_MS }));

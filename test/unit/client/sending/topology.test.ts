@@ -13,6 +13,7 @@ function endpointsOf(url: string): EndpointSet {
   return endpoints;
 }
 
+// `hasOthers` means that an endpoint cannot supply routes, as with a proxy or an older node.
 test.each([
   { status: 404, hasOthers: true },
   { status: 429, hasOthers: false },
@@ -20,7 +21,7 @@ test.each([
   { status: 500, hasOthers: false },
   { status: 503, hasOthers: false },
 ])(
-  "only a permanent failure of the routing request marks an endpoint as a proxy or older node (status $status)",
+  "an endpoint counts as a proxy or an older node only if its routing request fails permanently (status $status)",
   async ({ status, hasOthers }) => {
     await manualClock();
     await using node = await FakeNode.open(() => ({ status, body: "" }));
@@ -29,7 +30,7 @@ test.each([
   },
 );
 
-test("the router caches the routes of 1,024 buckets, and clears the cache for the next one", async () => {
+test("the client caches routes for up to 1,024 buckets, and clears the cache when one more is added", async () => {
   const probe = vi.spyOn(Topology.prototype, "probe");
   probe.mockResolvedValue({ nodes: [], hasOthers: false });
   onTestFinished(() => probe.mockRestore());

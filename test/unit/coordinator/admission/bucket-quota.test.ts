@@ -9,7 +9,7 @@ test.each([
   { countedAfterMs: 500, verdicts: ["full", "full"] },
   { countedAfterMs: Infinity, verdicts: ["reserved", "timed-out"] },
 ])(
-  "if measuring a full bucket takes $countedAfterMs ms, two waiting writes get $verdicts",
+  "if measuring a bucket at its quota takes $countedAfterMs ms, the quota check returns $verdicts for two waiting writes",
   async ({ countedAfterMs, verdicts }) => {
     const cluster = VirtualCluster.stopped();
     const clock = cluster.time.clock();

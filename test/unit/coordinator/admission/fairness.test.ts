@@ -7,7 +7,7 @@ import { get, put } from "../batching/support.ts";
 import { BatchPacer } from "../../../../src/coordinator/admission/batch-pacer.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 
-test("a user's small batch finishes first although another user's batches have filled the queue", async () => {
+test("one user's small batch overtakes the large batches that another user has queued", async () => {
   const cluster = await VirtualCluster.open({ options: { operationsMax: 64 } });
   const ended: string[] = [];
   const batches = ["noisy", "noisy", "noisy", "quiet"].map(async (user) => {
@@ -21,7 +21,7 @@ test("a user's small batch finishes first although another user's batches have f
 });
 
 test.each(["get", "list"] as const)(
-  "rejects only the user who has used up the limit of 16 operations (%s)",
+  "when one user has all 16 allowed operations in flight, only that user's next %s is rejected",
   async (op) => {
     const cluster = await VirtualCluster.open({ options: { operationsMax: 16 } });
     const node = cluster.node(1);
@@ -31,6 +31,7 @@ test.each(["get", "list"] as const)(
         users.map((user) => (op === "get" ? node.get("k", { user }) : node.list({ user }))),
       ),
     );
+    // The noisy user's 16th and 17th operations, then the quiet user's.
     expect(results.slice(15).map(({ status }) => status)).toEqual([
       "fulfilled",
       "rejected",
@@ -39,10 +40,11 @@ test.each(["get", "list"] as const)(
   },
 );
 
-test("a heavy user is paced only within a second of a light user's operation", async () => {
+test("a heavy user's batches are throttled only for one second after a light user's operation", async () => {
   const { time } = VirtualCluster.stopped();
   const clock = time.clock();
   const pacer = new BatchPacer({ clock });
+  // A user with more than 512 batch items in flight is heavy.
   await pacer.track("heavy", 513, async () => {
     pacer.noteOperation("heavy", clock.now());
     expect(pacer.mustPace("heavy")).toBe(false);
@@ -53,11 +55,12 @@ test("a heavy user is paced only within a second of a light user's operation", a
   });
 });
 
+// A slice has 64 items. It waits up to 25 ms for the previous slice, and `waitMsMax` in total.
 test.each([
   { sliceMs: 2, starts: [0, 2, 4, 6] },
   { sliceMs: 500, starts: [0, 25, 50, 60] },
 ])(
-  "batch slices that take $sliceMs ms each start at $starts ms when the total wait is limited to 60 ms",
+  "a throttled batch starts its four slices at $starts ms if each takes $sliceMs ms",
   async ({ sliceMs, starts }) => {
     const cluster = VirtualCluster.stopped();
     const clock = cluster.time.clock();

@@ -13,11 +13,11 @@ function checkAfterRenewalAt(version: number): Promise<void> | undefined {
   return checkLease({ version: 1, outcome: "unknown", until: 0 }, modules);
 }
 
-test("the lease check passes if the configuration advanced by one version during a pause", async () => {
+test("an operation may finish after a process pause if the cluster configuration advanced by one version", async () => {
   await expect(checkAfterRenewalAt(2)).resolves.toBeUndefined();
 });
 
-test("the lease check fails with reason paused if the configuration advanced by two versions", async () => {
+test("an operation fails after a process pause if the cluster configuration advanced by two versions", async () => {
   await expect(checkAfterRenewalAt(3)).rejects.toMatchObject({
     code: "starting-or-draining",
     data: { reason: "paused", outcome: "unknown" },

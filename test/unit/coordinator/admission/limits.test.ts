@@ -16,6 +16,7 @@ describe("request deadlines", () => {
     "an operation finishes within its timeout of %i ms when two replicas are unresponsive",
     async (timeoutMs) => {
       const cluster = await VirtualCluster.open();
+      // `silence` drops all messages to and from these nodes without closing connections.
       cluster.silence([cluster.node(2), cluster.node(3)]);
       const startedAt = cluster.time.now();
       const ends: number[] = [];
@@ -52,6 +53,7 @@ describe("request deadlines", () => {
 
   test("responses that arrive after the deadline are ignored", async () => {
     const cluster = await VirtualCluster.open();
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = ({ leg }) => [leg === "response" ? 2 * TIMEOUT_MS : LATENCY_MS];
     const timeoutMs = TIMEOUT_MS;
     const read = failureOf(cluster.node(1).get("k", { timeoutMs }));
@@ -60,12 +62,14 @@ describe("request deadlines", () => {
     expect(readError.code).toBe("read-timeout");
     expect(writeError.code).toBe("write-unavailable");
     await cluster.time.advance(5_000);
+    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.stored("k")).toEqual([undefined, undefined, undefined]);
   });
 
   test("each replica request carries the remaining time, including hedged requests and later rounds", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
@@ -73,6 +77,7 @@ describe("request deadlines", () => {
     cluster.requests.length = 0;
     const startedAt = cluster.time.now();
     await cluster.run(n1.put(key, "v", { timeoutMs: TIMEOUT_MS }));
+    // The timestamp query is hedged to n3 after 50 ms. A round trip takes 2 ms.
     expect(cluster.requests.map(({ kind, to, at }) => [kind, to, at - startedAt])).toEqual([
       ["timestamp", "n2", 0],
       ["timestamp", "n3", 50],
@@ -133,7 +138,7 @@ describe("request deadlines", () => {
     },
   );
 
-  test("a write fails at its deadline, unsent, if assigning its timestamp blocks on the coordinator's disk", async () => {
+  test("a write times out without being sent if the coordinator's disk hangs during timestamp assignment", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const nonReplica = cluster.node(4);
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
@@ -160,7 +165,7 @@ describe("request deadlines", () => {
   });
 });
 
-describe("operationsMax", () => {
+describe("the limit on concurrent operations (operationsMax)", () => {
   test("with a limit of 2, rejects and counts a third operation without sending any message", async () => {
     const cluster = await VirtualCluster.open({ options: { operationsMax: 2 } });
     const node = cluster.node(1);

@@ -16,6 +16,7 @@ async function openCluster(options = {}) {
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await cluster.run(n1.put("warm-up", "v"));
   await cluster.time.advance(100);
+  // `keyOf` picks a key whose replicas are these nodes, in this order.
   return { cluster, n1, n2, n3, key: cluster.keyOf(n1, n2, n3) };
 }
 
@@ -55,6 +56,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
         durationMs: 503,
         result: "ok",
         slowReplicas: [n2.id, n3.id],
+        // "learn" is the timestamp query phase, and "met" means that a phase reached its quorum.
         phases: [
           { phase: "learn", ms: 2, end: "met", replicas: { n1: 0, n2: 2 } },
           {
@@ -83,6 +85,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
   test("logs a failed operation as a warning, with each replica's failure reason", async () => {
     const { cluster, n1, n2, n3, key } = await openCluster();
     cluster.cut([n1], [n2]);
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([n3]);
     await cluster.errorOf(n1.get(key, { timeoutMs: 200 }));
     const [line] = operationLines(n1);
@@ -103,7 +106,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     });
   });
 
-  test("lists the rounds of a read with a write-back in order", async () => {
+  test("lists the phases of a read with a read repair in order", async () => {
     const { cluster, n1, n2, n3, key } = await openCluster();
     cluster.cut([n1, n2], [n3]);
     await cluster.run(n2.put(key, "v"));
@@ -126,12 +129,13 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     expect(operationLines(n1)).toEqual([]);
   });
 
-  test("logs a failed siblings write twice: as coordinator and as sequencer", async () => {
+  test("logs a failed write to a siblings bucket twice: for the coordinator and for the replica that creates the version", async () => {
     const { cluster, n1, n2, n3, key } = await openCluster({ bucket: { mode: "siblings" } });
     cluster.silence([n2, n3]);
     await cluster.errorOf(n1.put(key, "v", { timeoutMs: 200 }));
     await cluster.time.advance(1_000);
     const fields = operationLines(n1).map((line) => line.fields);
+    // "mint" is the step in which one replica creates the new version.
     expect(new Set(fields.map(({ op }) => op))).toEqual(new Set(["mint", "write"]));
     expect(fields.find(({ op }) => op === "write")).toMatchObject({
       mode: "siblings",
@@ -156,6 +160,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
       expect.objectContaining({
         op: "mint",
         outcome: "not-applied",
+        // "turn" is the wait for the key's lock, which is abandoned after half of the timeout.
         phases: [{ phase: "turn", ms: 100 }],
       }),
     );

@@ -8,6 +8,7 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
+// The budget is 32 MiB, and one batch reserves at most 8 MiB of it.
 test.each([
   [1024 * 1024, 4],
   [1_000, 32],

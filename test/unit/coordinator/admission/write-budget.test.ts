@@ -34,7 +34,7 @@ function setUp(bytesPerMs: number) {
 
 describe("the byte budget for concurrent large writes", () => {
   test.each([4, 20, 200])(
-    "admits all 64 writes of 1 MiB at %i MiB/s, and each after the first 16 takes under 1 s",
+    "adapts to a disk speed of %i MiB/s: no write is rejected, and all but the first 16 take under 1 s",
     async (speed) => {
       const { time, put, tookMs, telemetry } = setUp((speed * MiB) / 1_000);
       await time.settled(Promise.all(Array.from({ length: 64 }, () => put())), {
@@ -69,6 +69,7 @@ describe("the byte budget for concurrent large writes", () => {
     );
     await time.settled(Promise.all(failures));
     const writes = Array.from({ length: 8 }, () => put());
+    // Two writes of 1 MiB fill the initial budget.
     expect(admittedTimeouts.length).toBe(2);
     await time.settled(Promise.all(writes));
   });
@@ -80,6 +81,7 @@ describe("the byte budget for concurrent large writes", () => {
     await time.settled(budget.run(batch, () => Promise.resolve()));
     const before = admittedTimeouts.length;
     const writes = Array.from({ length: 16 }, () => put());
+    // The slow writes shrank the budget to 1 MiB, and the batch added 4 MiB.
     expect(admittedTimeouts.length - before).toBe(5);
     await time.settled(Promise.all(writes), { withinMs: 40_000 });
   });

@@ -9,6 +9,8 @@ describe("a batch (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const names = Array.from({ length: 200 }, (_, i) => `k${i}`);
+    // `put(key, value, writeId)` builds a batch item. `summaryOf` reduces a result to the write id,
+    // the value read, or [error code, outcome].
     const items = names.map((name) => put(name, `value of ${name}`, `w-${name}`));
     const puts = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
     expect(puts.map(summaryOf)).toEqual(names.map((name) => `w-${name}`));
@@ -54,6 +56,7 @@ describe("a batch (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
     await cluster.run(node.put("warm-up", "v"));
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([cluster.node(2), cluster.node(3)]);
     const items = Array.from({ length: 100 }, (_, i) =>
       i % 2 === 0 ? get("k") : put(`k${i}`, "v"),
@@ -79,6 +82,7 @@ describe("a batch (N=3 R=W=2)", () => {
     const results = await cluster.run(node.operations.batch({ items, timeoutMs: undefined }));
     const read = results.filter(({ kind }) => kind === "read").length;
     expect(read).toBeGreaterThanOrEqual(8);
+    // Reads that are already in flight at the limit still complete.
     expect(read).toBeLessThanOrEqual(8 + 16);
     expect(results.slice(-10).map(summaryOf)).toEqual(
       Array.from({ length: 10 }, () => ["batch-too-large", "not-applied"]),

@@ -16,6 +16,7 @@ const GETS = KEYS.map(get);
 const WRITE_IDS = KEYS.map((key) => `w-${key}`);
 const VALUES = KEYS.map((key) => `v-${key}`);
 
+// Returns, for each item, its write id, the value read, or [error code, outcome].
 async function runBatch(
   cluster: VirtualCluster,
   items: readonly BatchItem[],
@@ -38,14 +39,15 @@ function itemsByPath({ telemetry }: VirtualNode): readonly number[] {
 }
 
 function dropWrites(cluster: VirtualCluster, to: readonly string[]): void {
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ leg, to: target, request }) =>
     leg === "request" && to.includes(target) && decodeRequest(request).request.kind === "write-many"
       ? []
       : [LATENCY_MS];
 }
 
-describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
-  test("64 puts take 3 messages, 64 gets 1 and 64 deletes 3, and each key counts as a request", async () => {
+describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
+  test("needs 3 messages for 64 puts or deletes and 1 for 64 gets, but counts each key in the metrics", async () => {
     const cluster = await VirtualCluster.open();
     expect(await runBatch(cluster, PUTS)).toEqual(WRITE_IDS);
     expect(sentKinds(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
@@ -66,7 +68,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(telemetry.gauge("inflightRequests")).toBe(0);
   });
 
-  test("counts grouped increments and touches as writes, not as deletes", async () => {
+  test("counts increments and TTL updates (touches) as writes, not as deletes", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
     const increment = { kind: "increment", delta: 1, attempt: "first" } as const;
     for (const update of [increment, { kind: "touch" } as const, undefined]) {
@@ -82,7 +84,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
   });
 
   test.each(["siblings", "strong"] as const)(
-    "64 gets of a %s bucket take 1 message",
+    "needs 1 message for 64 gets from a %s bucket",
     async (mode) => {
       const cluster = await VirtualCluster.open({ bucket: { mode } });
       expect(await runBatch(cluster, PUTS)).toEqual(WRITE_IDS);
@@ -97,7 +99,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     },
   );
 
-  test("an expired value of a strong bucket is not returned", async () => {
+  test("does not return an expired value from a strong bucket", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
     await runBatch(cluster, [{ ...put("k", "v"), ttlSeconds: 1 }]);
     expect(await runBatch(cluster, [get("k")])).toEqual(["v"]);
@@ -105,23 +107,24 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(await runBatch(cluster, [get("k")])).toEqual([undefined]);
   });
 
-  test("each item keeps its own W, and the later of two puts of a key wins", async () => {
+  test("applies two puts of one key in order, and honours each item's own W", async () => {
     const cluster = await VirtualCluster.open();
     await runBatch(cluster, [put("k", "1", "z"), put("k", "2", "a")]);
+    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.stored("k")).toEqual(["2", "2", "2"]);
     cluster.cut([cluster.node(1)], [cluster.node(3)]);
     const items = [put("a", "v", "w-a"), { ...put("b", "v"), w: 3 }];
     expect(await runBatch(cluster, items)).toEqual(["w-a", ["write-unavailable", "not-applied"]]);
   });
 
-  test("a put is ordered after a version whose timestamp is a minute ahead", async () => {
+  test("overwrites a version whose timestamp is a minute in the future", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [0, 60_000, 0] });
     await cluster.run(cluster.node(2).put("k7", "old"));
     await runBatch(cluster, PUTS);
     expect(await runBatch(cluster, GETS)).toEqual(VALUES);
   });
 
-  test("only a stale key and a large value fall back to individual reads", async () => {
+  test("falls back to individual reads only for a stale key and a large value", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const large = "x".repeat(20_000);
@@ -141,10 +144,11 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(cluster.stored("stale")).toEqual(["new", "new", "new"]);
   });
 
-  test("only the corrupt key fails when one replica rejects it and another is unresponsive", async () => {
+  test("fails only the key with a corrupt record while one other replica is unresponsive", async () => {
     const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
     await cluster.run(cluster.node(1).put("bad", "v", { w: 3 }));
     cluster.node(1).corruptRecord("bad");
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([cluster.node(3)]);
     expect(await runBatch(cluster, [put("bad", "v2"), ...PUTS], { timeoutMs: 300 })).toEqual([
       ["write-unavailable", "not-applied"],
@@ -152,7 +156,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     ]);
   });
 
-  test("each key has its own outcome when the replicas' commit queues take only some", async () => {
+  test("fails only the writes that do not fit in the replicas' commit queues", async () => {
     const cluster = await VirtualCluster.open({ options: { commitQueueMax: 10 } });
     const results = await runBatch(cluster, PUTS);
     expect(results.slice(0, 10)).toEqual(WRITE_IDS.slice(0, 10));
@@ -165,15 +169,16 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     );
   });
 
-  test("keys that have their quorum succeed although others wait until the longest timeout", async () => {
+  test("reports success for the writes that reached a quorum when its other writes time out", async () => {
     const options = { commitQueueMax: 10, requestTimeoutMs: 300, requestTimeoutMaxMs: 300 };
     const cluster = await VirtualCluster.open({ options });
+    // n1 and n2 accept 10 writes and reject the rest, which then wait for n3 until the timeout.
     dropWrites(cluster, ["n3"]);
     const unknown = KEYS.slice(10).map(() => ["write-unknown", "unknown"]);
     expect(await runBatch(cluster, PUTS)).toEqual([...WRITE_IDS.slice(0, 10), ...unknown]);
   });
 
-  test("during a rebalance, two replicas are not a quorum for keys whose partition is moving", async () => {
+  test("needs more than two replicas for keys whose partition is being moved by a rebalance", async () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     const n4 = await cluster.join();
@@ -189,12 +194,13 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
       await runBatch(cluster, GETS, { timeoutMs: 200 }),
     ];
     expect(new Set(KEYS.map(isMoving)).size).toBe(2);
+    // Only a failed item is an array.
     expect(puts.map(Array.isArray)).toEqual(KEYS.map(isMoving));
     expect(gets.map(Array.isArray)).toEqual(KEYS.map(isMoving));
     expect(itemsByPath(n1)).toEqual([128, 0, 0]);
   });
 
-  test("with one acknowledgement and two silent replicas, every outcome is unknown", async () => {
+  test("fails every write with write-unknown if two replicas do not respond to the write message", async () => {
     const cluster = await VirtualCluster.open();
     dropWrites(cluster, ["n2", "n3"]);
     const results = await runBatch(cluster, PUTS, { timeoutMs: 300 });
@@ -202,7 +208,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(sentKinds(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
   });
 
-  test("a retried write that a replica already stores is never reported as not-applied", async () => {
+  test("reports a failed retry as unknown, not as not-applied, if a replica already stores the write", async () => {
     const cluster = await VirtualCluster.open();
     await runBatch(cluster, PUTS);
     cluster.deliveryPolicy = ({ leg, request }) =>
@@ -211,7 +217,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
   });
 
-  test("a replica that missed the message gets a hint for every key", async () => {
+  test("creates a hint for every key if a replica misses the write message", async () => {
     const cluster = await VirtualCluster.open({ options: { antiEntropyKeysPerSecond: 20 } });
     dropWrites(cluster, ["n3"]);
     expect(await runBatch(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITE_IDS);
@@ -219,7 +225,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect(cluster.node(1).telemetry.gauge("hints", "n3")).toBe(64);
   });
 
-  test("a peer without the key-groups feature gets one request per key", async () => {
+  test("sends one request per key to an older peer that lacks the key-groups feature", async () => {
     const cluster = await VirtualCluster.open();
     const older = cluster.node(3);
     older.handshakeOverrides = {
@@ -248,7 +254,7 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
     expect([...kindsTo("n3")]).toEqual(["digest"]);
   });
 
-  test("a batch larger than operationsMax does not overload its node", async () => {
+  test("succeeds with more items than the node's concurrency limit (operationsMax)", async () => {
     const cluster = await VirtualCluster.open({
       bucket: { mode: "strong" },
       options: { operationsMax: 20 },
@@ -257,10 +263,10 @@ describe("the keys of a batch that share replicas (N=3 R=W=2)", () => {
   });
 });
 
-describe("the keys of a batch on 7 nodes", () => {
+describe("a batch on 7 nodes (N=3)", () => {
   const open = (): Promise<VirtualCluster> => VirtualCluster.open({ nodes: 7 });
 
-  test("a coordinator-only node sends each member one message of each kind", async () => {
+  test("a coordinator-only node sends two messages per member for 64 puts, and likewise for 64 gets", async () => {
     const cluster = await open();
     const node = await cluster.coordinator();
     await cluster.run(node.put("warm-up", "v"));
@@ -272,16 +278,17 @@ describe("the keys of a batch on 7 nodes", () => {
     expect(itemsByPath(node)).toEqual([128, 0, 0]);
   });
 
-  test("the keys of a silent node are hedged together, and stay in their group", async () => {
+  test("if a node does not respond, its keys are requested from other replicas in batches", async () => {
     const cluster = await open();
     cluster.silence([cluster.node(2)]);
     expect(await runBatch(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITE_IDS);
+    // Timestamp queries to 6 peers and hedged ones to 5, then two waves of writes to 6.
     expect(sentKinds(cluster).length).toBeLessThanOrEqual(6 + 5 + 2 * 6);
     expect(await runBatch(cluster, GETS, { timeoutMs: 100 })).toEqual(VALUES);
     expect(itemsByPath(cluster.node(1))).toEqual([128, 0, 0]);
   });
 
-  test("the keys of a node that disconnects fall back to their own third replicas", async () => {
+  test("if a node disconnects during a read, each of its keys is read from another replica", async () => {
     const cluster = await open();
     await runBatch(cluster, PUTS);
     const reading = cluster.node(1).operations.batch({ items: GETS, timeoutMs: 20 });

@@ -16,12 +16,12 @@ function groupSizes(valueSizes: readonly number[]): readonly number[] {
   return new Planner().plan(items, CONFIG).writes.map(({ valueBytes }) => valueBytes);
 }
 
-test("a value at the size limit is grouped, and a larger one is not", () => {
+test("the batch planner groups a put with others only if its value is within the size limit", () => {
   expect(groupSizes([GROUPED_VALUE_BYTES_MAX])).toEqual([GROUPED_VALUE_BYTES_MAX]);
   expect(groupSizes([GROUPED_VALUE_BYTES_MAX + 1])).toEqual([]);
 });
 
-test("a group fills exactly to its byte limit, and the next byte starts a new group", () => {
+test("the batch planner fills a group of puts exactly to its byte limit, then starts a new group", () => {
   const fullGroup = Array.from({ length: 32 }, () => GROUP_BYTES_MAX / 32);
   expect(groupSizes([...fullGroup, 1])).toEqual([GROUP_BYTES_MAX, 1]);
 });

@@ -30,17 +30,19 @@ function slowDisks({ nodes, time }: VirtualCluster, ms: number): void {
 
 /** Each request for a value or its digest takes `ms` from now on. */
 function slowReads(cluster: VirtualCluster, ms: number): void {
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ leg, payload }) => {
     const kind = leg === "request" ? decodeRequest(payload).request.kind : undefined;
     return [kind === "read" || kind === "digest" ? ms : 1];
   };
 }
 
-test("a snapshot page waits only 1 s for a silent member (N=3 R=2)", async () => {
+test("a page of a change feed's initial snapshot waits only 1 s for an unresponsive member (N=3 R=2)", async () => {
   const cluster = await VirtualCluster.open();
   await enableChanges(cluster);
   await fill(cluster, 2, 10);
   const first = await cluster.run(cluster.node(1).changes({ limit: 1 }));
+  // `silence` drops all messages to and from these nodes without closing connections.
   cluster.silence([cluster.node(3)]);
   const startedAt = cluster.time.now();
   const next = await cluster.run(
@@ -50,7 +52,7 @@ test("a snapshot page waits only 1 s for a silent member (N=3 R=2)", async () =>
   expect(cluster.time.now() - startedAt).toBeLessThan(1_100);
 });
 
-test("a node that loses its configuration lease while it builds a page does not return it", async () => {
+test("a change feed request fails if the node loses its configuration lease while serving it", async () => {
   const cluster = await VirtualCluster.open();
   await enableChanges(cluster);
   await cluster.time.advance(1_000);
@@ -68,7 +70,7 @@ test("a node that loses its configuration lease while it builds a page does not 
   expect([isSuspended, code]).toEqual([true, "starting-or-draining"]);
 });
 
-test("changes=off deletes the bucket's log", async () => {
+test("turning off a bucket's change feed deletes its change log", async () => {
   const cluster = await VirtualCluster.open({ nodes: 1, bucket: { n: 1, r: 1, w: 1 } });
   await enableChanges(cluster);
   await fill(cluster, 3, 10);
@@ -85,7 +87,7 @@ test("changes=off deletes the bucket's log", async () => {
 });
 
 describe("the change feed with all nodes up", () => {
-  test("ends a snapshot with the page that has its last key", async () => {
+  test("ends the initial snapshot at its last key, without an extra empty page", async () => {
     const cluster = await VirtualCluster.open();
     await enableChanges(cluster);
     await fill(cluster, 2, 10);
@@ -106,7 +108,7 @@ describe("the change feed with all nodes up", () => {
     },
   );
 
-  test("queues 40 overlapping snapshots, which together take longer than one timeout", async () => {
+  test("serves 40 concurrent snapshot requests that together take longer than the request timeout", async () => {
     const cluster = await VirtualCluster.open();
     await enableChanges(cluster);
     await fill(cluster, 2, 10);
@@ -122,7 +124,7 @@ describe("the change feed with all nodes up", () => {
     expect(cluster.time.now() - startedAt).toBeGreaterThan(2_000);
   });
 
-  test("queues the reads of 40 subscribers that catch up with values, each read taking 600 ms", async () => {
+  test("serves 40 subscribers that catch up concurrently when each value takes 600 ms to read", async () => {
     const cluster = await VirtualCluster.open();
     await enableChanges(cluster);
     const { cursor: since } = await cluster.run(cluster.node(1).changes({ since: "now" }));
@@ -144,11 +146,12 @@ describe("the change feed with all nodes up", () => {
       const subscriber = new FeedSubscriber(cluster);
       await enableChanges(cluster);
       await cluster.time.advance(1_000);
+      // `follow` polls the given nodes until the subscriber has caught up.
       if (source === "change log") await subscriber.follow([cluster.node(1)]);
       return subscriber;
     }
 
-    test("delivers all of 60 values of 50 kB once, although each read takes 900 ms", async () => {
+    test("delivers each of 60 large values exactly once when reads are slow (900 ms)", async () => {
       const cluster = await VirtualCluster.open();
       const subscriber = await subscribe(cluster);
       const keys = await fill(cluster, 60, 50_000);
@@ -161,6 +164,7 @@ describe("the change feed with all nodes up", () => {
     test("limits each page to 2 MiB when five members each hold a value of 1 MiB (N=1)", async () => {
       const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 1, r: 1, w: 1 } });
       const subscriber = await subscribe(cluster);
+      // `keyOf` picks a key whose replicas are these nodes, in this order.
       const keys = cluster.nodes.map((node) => cluster.keyOf(node));
       for (const key of keys) await cluster.run(cluster.node(1).put(key, "x".repeat(2 ** 20)));
       const sizes: number[] = [];

@@ -15,10 +15,10 @@ import {
 
 async function open(
   options: VirtualClusterOptions = {},
-): Promise<{ cluster: VirtualCluster; copy: FeedSubscriber }> {
+): Promise<{ cluster: VirtualCluster; subscriber: FeedSubscriber }> {
   const cluster = await VirtualCluster.open(options);
   await switchChanges(cluster, "on");
-  return { cluster, copy: new FeedSubscriber(cluster) };
+  return { cluster, subscriber: new FeedSubscriber(cluster) };
 }
 
 async function switchChanges(
@@ -40,7 +40,7 @@ function keysOf({ changes }: ChangesResult): readonly (string | undefined)[] {
 
 describe("a change feed subscriber (N=3 R=W=2)", () => {
   test("receives an initial snapshot, then each changed key once", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     for (const key of ["a", "b", "c"]) await cluster.run(n1.put(key, `${key}1`));
     await subscriber.follow([n2]);
@@ -59,7 +59,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("does not receive keys that were deleted before it subscribed", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);
     for (const key of ["gone", "here"]) await cluster.run(n1.put(key, "v"));
     await cluster.run(n1.delete("gone"));
@@ -68,9 +68,9 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test.each(["lww", "siblings", "strong"] as const)(
-    "resumes from the start cursor after an interrupted first page, and sees a later delete (%s)",
+    "can restart a half-processed first page from startCursor, and still sees a later delete (%s)",
     async (mode) => {
-      const { cluster, copy: subscriber } = await open({ bucket: { mode } });
+      const { cluster, subscriber } = await open({ bucket: { mode } });
       const n1 = cluster.node(1);
       const { context } = await cluster.run(n1.put("a", "v"));
       await cluster.run(n1.put("b", "v"));
@@ -83,7 +83,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     },
   );
 
-  test("gets a start cursor with the first page only, even if the bucket begins with a tombstone", async () => {
+  test("gets a startCursor with the first page only, in a bucket whose first key is deleted", async () => {
     const { cluster } = await open();
     const n1 = cluster.node(1);
     await cluster.run(n1.delete("a"));
@@ -96,7 +96,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("receives every key with a page size of 1 and a different node for each page", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const keys = Array.from({ length: 20 }, (_, at) => `key-${at + 10}`);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, key));
     await subscriber.follow(cluster.nodes, { limit: 1 });
@@ -107,7 +107,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("receives only keys with its prefix, and is not woken by other keys", async () => {
-    const { cluster, copy: subscriber } = await open({ nodes: 5 });
+    const { cluster, subscriber } = await open({ nodes: 5 });
     const n1 = cluster.node(1);
     for (const key of ["a/1", "b/1"]) await cluster.run(n1.put(key, "v"));
     await subscriber.follow([n1], { prefix: "b/" });
@@ -124,7 +124,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("gets an empty page after waitMs if nothing changes", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     await subscriber.follow([cluster.node(1)]);
     const startedAt = cluster.time.now();
     const result = await cluster.run(
@@ -136,7 +136,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 
   test("shares log reads with identical subscribers, so all 600 waiting requests are served", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);
     await subscriber.follow([n1]);
     const { cursor: since } = subscriber;
@@ -153,11 +153,12 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     const logRequests = cluster.requests.filter(
       ({ from, kind }) => from === n1.id && kind === "log",
     );
+    // 2 peers × (1 shared read + 100 distinct ones), plus some slack.
     expect(logRequests.length).toBeLessThan(2 * (1 + 100) + 20);
   });
 
   test("receives only later changes when it subscribes with since=now", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("before", "v"));
     subscriber.cursor = "now";
@@ -191,9 +192,9 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   );
 
   test.each([false, true])(
-    "receives a prematurely expired value once the fast clocks are corrected (restarts: %s)",
+    "receives a value that fast clocks had expired early, once the clocks are corrected (restarts: %s)",
     async (restarts) => {
-      const { cluster, copy: subscriber } = await open();
+      const { cluster, subscriber } = await open();
       const [n1, n2] = [cluster.node(1), cluster.node(2)];
       await cluster.run(n1.put("short", "v", { ttlSeconds: 60 }));
       for (const node of cluster.nodes) node.wallOffsetMs += 100_000;
@@ -217,7 +218,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   );
 
   test("receives all siblings, and then the value that replaces them", async () => {
-    const { cluster, copy: subscriber } = await open({
+    const { cluster, subscriber } = await open({
       bucket: { mode: "siblings", blindWrites: "sibling" },
     });
     await cluster.run(cluster.node(1).put("k", "a"));
@@ -232,13 +233,14 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
   });
 });
 
-test("the feed agrees with a read after the proposer's messages are lost during a strong write", async () => {
-  const { cluster, copy: subscriber } = await open({ bucket: { mode: "strong" } });
+test("the change feed and a read return the same value after a write to a strong bucket loses its messages", async () => {
+  const { cluster, subscriber } = await open({ bucket: { mode: "strong" } });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await cluster.run(n1.put("k", "old"));
   await subscriber.follow([n2]);
   // Drop all of n1's messages, so that its write cannot reach another replica.
   const { deliveryPolicy } = cluster;
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = (message) => (message.from === n1.id ? [] : deliveryPolicy(message));
   const writeId = parseWriteId("lost-write");
   void n1.put("k", "lost", { writeId }).catch(() => {});
@@ -252,7 +254,7 @@ test("the feed agrees with a read after the proposer's messages are lost during 
 
 describe("a change feed cursor", () => {
   test("is rejected with cursor-invalid if it is malformed or belongs to another bucket or prefix", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const other = parseBucketName("other");
     await cluster.run(
       cluster
@@ -275,7 +277,7 @@ describe("a change feed cursor", () => {
   });
 
   test("fails with changes-off while the feed is off, and with cursor-too-old once it is back on", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("a", "v"));
     await subscriber.follow([n1]);
@@ -293,7 +295,7 @@ test.each([
   { second: "milk", shown: 1 },
   { second: "eggs", shown: 2 },
 ])(
-  "writing milk and $second under one write id yields $shown sibling(s) in both the feed and a read",
+  "the change feed and a read both show $shown sibling(s) after 'milk' and $second are written with one write id",
   async ({ second, shown }) => {
     const { cluster } = await open({ bucket: { mode: "siblings", r: 1, w: 1 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];

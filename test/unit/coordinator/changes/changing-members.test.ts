@@ -22,7 +22,7 @@ const FAST_ANTI_ENTROPY = {
 async function open(
   properties: Readonly<Record<string, unknown>> = {},
   options: VirtualClusterOptions = {},
-): Promise<{ cluster: VirtualCluster; copy: FeedSubscriber }> {
+): Promise<{ cluster: VirtualCluster; subscriber: FeedSubscriber }> {
   const cluster = await VirtualCluster.open({ options: FAST_ANTI_ENTROPY, ...options });
   const change = {
     kind: "put",
@@ -31,7 +31,7 @@ async function open(
     expect: "any",
   } as const;
   await cluster.run(cluster.node(1).change(change));
-  return { cluster, copy: new FeedSubscriber(cluster) };
+  return { cluster, subscriber: new FeedSubscriber(cluster) };
 }
 
 /** Restarts the node with an empty disk and waits for its resync. */
@@ -49,9 +49,10 @@ async function writeAll(cluster: VirtualCluster, value: string): Promise<void> {
 
 describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
   test("while a member is dead, and after it has come back", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await writeAll(cluster, "1");
+    // `follow` polls the given nodes until the subscriber has caught up.
     await subscriber.follow([n1]);
     n3.kill();
     await writeAll(cluster, "2");
@@ -69,7 +70,7 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
   test.each(["lww", "siblings", "strong"] as const)(
     "when each member's disk is replaced in turn, with limited redelivery (%s)",
     async (mode) => {
-      const { cluster, copy: subscriber } = await open({}, { bucket: { mode } });
+      const { cluster, subscriber } = await open({}, { bucket: { mode } });
       await writeAll(cluster, "1");
       await subscriber.follow(cluster.nodes);
       let value = 1;
@@ -93,12 +94,13 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
         const expected = mode === "lww" ? [deleted, "often"] : [...new Set(delivered)];
         expect(delivered.toSorted()).toEqual(expected.toSorted());
       }
+      // Three keys were deleted, and "often" was added.
       expect(subscriber.values.size).toBe(KEYS.length - 3 + 1);
     },
   );
 
   test("when members join and leave", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     await writeAll(cluster, "1");
     await subscriber.follow([cluster.node(1)]);
     const n4 = await cluster.join();
@@ -119,7 +121,7 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
   });
 
   test("when all nodes restart after a clean stop or a crash", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     await writeAll(cluster, "1");
     await subscriber.follow([cluster.node(1)]);
     const { length } = subscriber.deliveredKeys;
@@ -150,7 +152,7 @@ describe("tombstones in a bucket with a change feed (deletesKeptSeconds=3600)", 
   }
 
   test("are still delivered to a subscriber that was disconnected for 30 minutes", async () => {
-    const { cluster, copy: subscriber } = await open(
+    const { cluster, subscriber } = await open(
       { deletesKeptSeconds: 3_600 },
       { bucket: { mode: "siblings" } },
     );
@@ -165,7 +167,7 @@ describe("tombstones in a bucket with a change feed (deletesKeptSeconds=3600)", 
   });
 
   test("are garbage-collected after an hour, and a subscriber that missed them gets cursor-too-old", async () => {
-    const { cluster, copy: subscriber } = await open({ deletesKeptSeconds: 3_600 });
+    const { cluster, subscriber } = await open({ deletesKeptSeconds: 3_600 });
     await writeAll(cluster, "1");
     await cluster.time.advance(10_000);
     await subscriber.follow([cluster.node(1)]);

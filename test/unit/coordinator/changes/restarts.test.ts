@@ -11,11 +11,11 @@ const KEYS = ["a", "b", "c"];
 const OTHER = parseBucketName("other");
 
 /** The keys are older than the feed, so only a snapshot can replace a lost log position. */
-async function open(): Promise<{ cluster: VirtualCluster; copy: FeedSubscriber }> {
+async function open(): Promise<{ cluster: VirtualCluster; subscriber: FeedSubscriber }> {
   const cluster = await VirtualCluster.open();
   for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v", { w: 3 }));
   await setChanges(cluster, DEFAULT_BUCKET, "on");
-  return { cluster, copy: new FeedSubscriber(cluster) };
+  return { cluster, subscriber: new FeedSubscriber(cluster) };
 }
 
 async function setChanges(
@@ -39,7 +39,7 @@ async function restartN2(cluster: VirtualCluster): Promise<void> {
   await startN2(cluster);
 }
 
-describe("a subscriber keeps its log position on a restarted member (N=3 R=W=2)", () => {
+describe("a change feed subscriber resumes without a new snapshot after a member restarts (N=3 R=W=2)", () => {
   async function expectOnlyNewChange(
     cluster: VirtualCluster,
     subscriber: FeedSubscriber,
@@ -47,19 +47,20 @@ describe("a subscriber keeps its log position on a restarted member (N=3 R=W=2)"
     const { length } = subscriber.deliveredKeys;
     cluster.node(3).kill();
     await cluster.run(cluster.node(1).put("new", "v"));
+    // `follow` polls the given nodes until the subscriber has caught up.
     await subscriber.follow([cluster.node(1)]);
     expect(subscriber.deliveredKeys.slice(length)).toEqual(["new"]);
   }
 
   test("if the member's log is empty", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     await subscriber.follow([cluster.node(1)]);
     await restartN2(cluster);
     await expectOnlyNewChange(cluster, subscriber);
   });
 
   test("if the member's last log entry belonged to a feed that has been turned off", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     await setChanges(cluster, OTHER, "on");
     for (const bucket of [DEFAULT_BUCKET, OTHER])
       await cluster.run(cluster.node(1).put("a", "v", { bucket, w: 3 }));
@@ -70,7 +71,7 @@ describe("a subscriber keeps its log position on a restarted member (N=3 R=W=2)"
   });
 
   test("if the member lost its last log entry in a power failure", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     for (const durability of ["sync", "async"] as const)
       await cluster.run(cluster.node(1).put("new", durability, { durability, w: 3 }));
     await subscriber.follow([cluster.node(1)]);
@@ -80,7 +81,7 @@ describe("a subscriber keeps its log position on a restarted member (N=3 R=W=2)"
   });
 
   test("if the member restarted 6 times while the subscriber was disconnected", async () => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     await subscriber.follow([cluster.node(1)]);
     for (let restarts = 0; restarts < 6; restarts++) {
       await cluster.run(cluster.node(1).put("new", "v", { w: 3 }));
@@ -95,14 +96,16 @@ test.each([
   { phase: "its snapshot", limit: 1, fault: "dead" },
   { phase: "the logs", limit: 10, fault: "hanging" },
 ])(
-  "a subscriber that read $phase while n2 was down waits only 60 s for a $fault n3, and blocks no other subscriber",
+  "a change feed subscriber whose cursor depends on a $fault member resumes after 60 s, and blocks no other subscriber (reading $phase)",
   async ({ limit, fault }) => {
-    const { cluster, copy: subscriber } = await open();
+    const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);
+    // n2 is down during the first page, so the cursor has positions for n1 and n3 only.
     await cluster.run(cluster.node(2).stop());
     subscriber.take(await cluster.run(n1.changes({ limit, withValues: true })));
     await startN2(cluster);
     if (fault === "dead") cluster.node(3).kill();
+    // `silence` drops all messages to and from these nodes without closing connections.
     else cluster.silence([cluster.node(3)]);
     await cluster.run(n1.delete("a"));
     const other = new FeedSubscriber(cluster);

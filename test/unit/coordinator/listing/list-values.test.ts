@@ -59,6 +59,7 @@ describe("a listing with values (N=3 R=W=2)", () => {
     );
     expect(found.flat()).toEqual(sizes);
     expect(found.map((page) => page.reduce((sum, size) => sum + size, 0))).toEqual([
+      // KiB per page. One more value would bring the second page to 4,097 KiB.
       3_749,
       4_097 - 1_024,
       2_053,
@@ -66,7 +67,7 @@ describe("a listing with values (N=3 R=W=2)", () => {
   });
 });
 
-describe("small values in an lww bucket (N=3 R=W=2)", () => {
+describe("in a listing of a last-write-wins bucket, small values (N=3 R=W=2)", () => {
   const keys = Array.from({ length: 900 }, (_, i) => `key-${String(i).padStart(3, "0")}`);
   const fill = (cluster: VirtualCluster) =>
     cluster.run(Promise.all(keys.map((key) => cluster.node(1).put(key, "old", { w: 3 }))));
@@ -81,16 +82,18 @@ describe("small values in an lww bucket (N=3 R=W=2)", () => {
     expect(cluster.requests.filter(({ kind }) => /^(read|digest)/.test(kind))).toEqual([]);
   });
 
-  test("are read and repaired if the replicas list different ones", async () => {
+  test("are read separately and repaired if the replicas disagree", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(Promise.all(["a", "b", "c"].map((key) => n1.put(key, "old", { w: 3 }))));
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([n1]);
     await cluster.run(n2.put("b", "new"));
     cluster.unsilence([n1]);
     cluster.silence([n3]);
     const page = await cluster.run(n1.list({ withValues: true }));
     expect(entriesOf(page).map(([, value]) => value)).toEqual(["old", "new", "old"]);
+    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.stored("b")).toEqual(["new", "new", "new"]);
   });
 
@@ -108,7 +111,7 @@ describe("small values in an lww bucket (N=3 R=W=2)", () => {
     );
   });
 
-  test("are not requested from a member of release 0.5.0", async () => {
+  test("are not requested inline from a member that runs release 0.5.0", async () => {
     const cluster = VirtualCluster.stopped();
     const n3 = cluster.node(3);
     n3.handshakeOverrides = {

@@ -152,6 +152,7 @@ describe("a listing with stale or failed replicas (N=3 R=W=2)", () => {
   test("fails with 504 at its deadline if both peers are unresponsive", async () => {
     const cluster = await VirtualCluster.open();
     await putAll(cluster);
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([cluster.node(2), cluster.node(3)]);
     const from = cluster.time.now();
     const error = await cluster.errorOf(cluster.node(1).list({ timeoutMs: 250 }));
@@ -198,16 +199,19 @@ describe("listing cost and limits", () => {
     expect(cluster.requests.filter(({ kind }) => kind === "list")).toHaveLength(1);
   });
 
-  test.each([3, 5])("with %i members, pages of 10 read no large value", async (nodes) => {
-    const cluster = await VirtualCluster.open({ nodes, options: { recordCacheBytes: 0 } });
-    const value = "x".repeat(80_000);
-    await cluster.run(Promise.all(KEYS.map((key) => cluster.node(1).put(key, value))));
-    for (const { disk } of cluster.nodes) disk.read.mostBytes = 0;
-    const pages = await pagesOf(cluster, [cluster.node(1)], { limit: 10 });
-    expect(pages.flatMap(keysOf)).toEqual(KEYS);
-    const most = cluster.nodes.map(({ disk }) => disk.read.mostBytes);
-    expect(Math.max(...most)).toBeLessThan(value.length);
-  });
+  test.each([3, 5])(
+    "listing keys on %i members does not read their large values from disk",
+    async (nodes) => {
+      const cluster = await VirtualCluster.open({ nodes, options: { recordCacheBytes: 0 } });
+      const value = "x".repeat(80_000);
+      await cluster.run(Promise.all(KEYS.map((key) => cluster.node(1).put(key, value))));
+      for (const { disk } of cluster.nodes) disk.read.mostBytes = 0;
+      const pages = await pagesOf(cluster, [cluster.node(1)], { limit: 10 });
+      expect(pages.flatMap(keysOf)).toEqual(KEYS);
+      const most = cluster.nodes.map(({ disk }) => disk.read.mostBytes);
+      expect(Math.max(...most)).toBeLessThan(value.length);
+    },
+  );
 
   test("a page of maximum-length keys ends at 256 KiB, and the next page has the rest", async () => {
     const cluster = await VirtualCluster.open();
@@ -244,6 +248,7 @@ describe("a listing in which replicas differ", () => {
     const remaining = [...KEYS.filter((key) => key !== "key-007"), "late"];
     expect(keysOf(await cluster.run(n3.list()))).toEqual(remaining);
     const [first, second, ...further] = cluster.requests.flatMap(({ list }) => list ?? []);
+    // The first request asks for all live keys (`aliveAt`), and the second names specific keys.
     expect([first?.aliveAt === undefined, first?.keys]).toEqual([false, undefined]);
     expect(second?.keys?.map(utf8Text)).toEqual(["key-007", "late"]);
     expect(further).toEqual([]);

@@ -104,13 +104,14 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     expect(error.code).toBe("cursor-invalid");
   });
 
-  test("fills the pages of listings and feed snapshots from one large partition key, on 5 nodes", async () => {
+  test("returns full listing and change feed pages when all keys share one partition key (5 nodes)", async () => {
     const cluster = await open({ changes: "on" }, { nodes: 5 });
     await putAll(cluster, itemsOf(150));
     const node = cluster.node(1);
     expect((await cluster.run(node.list({ bucket, limit: 140 }))).keys).toHaveLength(140);
     expect((await cluster.run(node.changes({ bucket, limit: 140 }))).changes).toHaveLength(140);
     const subscriber = new FeedSubscriber(cluster);
+    // `follow` polls the given nodes until the subscriber has caught up.
     await subscriber.follow(cluster.nodes, { bucket });
     await putAll(cluster, ["user/4/100"], "new");
     await cluster.run(node.delete("user/4/101", { bucket }));
@@ -138,7 +139,7 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     ]);
   });
 
-  test("is cleaned up after a handoff without retries, although a partition has more keys than the commit queue holds", async () => {
+  test("does not overflow the commit queue when nodes delete the partitions that they handed off", async () => {
     const cluster = await open({}, { options: { commitQueueMax: 2 } });
     for (let at = 0; at < 24; at++) await putAll(cluster, [`user/${at % 4}/${at}`]);
     await cluster.join();
@@ -150,7 +151,7 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     ).toEqual([0, 0, 0]);
   });
 
-  test("needs a finalised upgrade, and cannot be made from an existing bucket", () => {
+  test("cannot be created before the upgrade to 0.7.0 is finalised, or by changing an existing bucket", () => {
     const { clusterConfig } = VirtualCluster.stopped();
     const change = {
       kind: "put",
