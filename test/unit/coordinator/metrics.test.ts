@@ -8,11 +8,13 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
     const { telemetry } = cluster.node(1);
     await cluster.run(cluster.node(1).put("k", "v"));
     await cluster.run(cluster.node(1).get("k"));
+    // "learn" is the timestamp query phase, and "met" means that a round reached its quorum.
     for (const round of ["learn", "write", "read"]) {
       const times = telemetry.observations("roundDuration", round, "met");
       expect(times).toHaveLength(1);
       expect(times[0]).toBeGreaterThanOrEqual((2 * LATENCY_MS) / 1_000);
     }
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([cluster.node(2), cluster.node(3)]);
     await cluster.errorOf(cluster.node(1).get("k", { timeoutMs: 300 }));
     expect(telemetry.observations("roundDuration", "read", "deadline")).toEqual([0.3]);
@@ -23,10 +25,12 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = ({ from, leg }) => [
       leg === "response" && from === n3.id ? 40 : LATENCY_MS,
     ];
     const before = n1.telemetry.observations("replicaDuration", "n3", "write").length;
+    // `keyOf` picks a key whose replicas are these nodes, in this order.
     await cluster.run(n1.put(cluster.keyOf(n1, n2, n3), "v"));
     await cluster.time.advance(100);
     const { telemetry } = n1;
@@ -111,6 +115,7 @@ describe("node state metrics", () => {
     const all = layout.partitionCount;
     const gauge = (state: string) => node.telemetry.gauge("partitions", state);
     await cluster.time.advance(1_000);
+    // `showState` refreshes the gauges.
     node.showState();
     expect([gauge("ok"), gauge("degraded"), gauge("no-quorum")]).toEqual([all, 0, 0]);
     const lists = Array.from({ length: all }, (_, p) => layout.preferenceList(p, 3));

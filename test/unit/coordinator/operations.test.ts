@@ -91,6 +91,7 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
   test("concurrent writes to one key through all nodes converge on the highest timestamp", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [0, 30, -30] });
     const delays = cluster.rng.fork("delays");
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = () => [delays.below(40)];
     const writes = Array.from({ length: 30 }, (_, i) =>
       cluster.node((i % 3) + 1).put("k", `value ${i}`),
@@ -104,6 +105,7 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
     expect(onN3).toEqual(onN1);
     const newest = timestamps.toSorted((a, b) => b - a)[0];
     expect(cluster.node(1).record("k")?.version.timestamp).toBe(newest);
+    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.stored("k")[0]).toBe(
       `value ${timestamps.findIndex((timestamp) => timestamp === newest)}`,
     );
@@ -135,6 +137,7 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
 describe("a coordinator outside the preference list (5 nodes, N=3)", () => {
   test("serves puts, gets and deletes without storing the key itself", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
+    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
     const [n4, n5] = [cluster.node(4), cluster.node(5)];
     for (const nonReplica of [n4, n5]) {
@@ -202,7 +205,7 @@ describe("timestamp assignment for lww writes", () => {
     }
   });
 
-  test("clocks 60 s apart: a delete through the slow node hides a value of the fast one", async () => {
+  test("a delete through a node with a slow clock supersedes an earlier put through a node with a fast clock", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [60_000, 0, -60_000] });
     await cluster.run(cluster.node(1).put("k", "fast"));
     await cluster.run(cluster.node(3).delete("k"));
@@ -210,12 +213,13 @@ describe("timestamp assignment for lww writes", () => {
     expect(version).toMatchObject({ content: undefined });
   });
 
-  test("a timestamp ahead of the coordinator's clock does not affect other keys", async () => {
+  test("overwriting a key that has a future timestamp does not advance the timestamps of other keys", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [60_000, 0, 0] });
     const fast = await cluster.run(cluster.node(1).put("k", "fast"));
     const above = await cluster.run(cluster.node(2).put("k", "above"));
     const other = await cluster.run(cluster.node(2).put("other", "own clock"));
     expect(above.version.timestamp).toBe(fast.version.timestamp + 1);
+    // A timestamp has 2,048 ticks per millisecond.
     expect(other.version.timestamp).toBeLessThan(fast.version.timestamp - 59_000 * 2048);
   });
 
@@ -244,7 +248,7 @@ describe("eventual consistency at R=W=1", () => {
 });
 
 test.each(["lww", "siblings"] as const)(
-  "a write at W=3 is newer than an acknowledged one at W=1 that two replicas have yet to get (R=3, %s)",
+  "a W=3 write supersedes an earlier W=1 write that has reached only one replica (R=3, %s)",
   async (mode) => {
     const cluster = await VirtualCluster.open({
       bucket: { mode, r: 3, w: 1 },

@@ -33,6 +33,7 @@ test("put passes the bucket's limits to the callback that receives the value, th
     return { content: CONTENT, timeoutMs: limits.timeoutMs };
   };
   await cluster.run(cluster.node(1).operations.put(REQUEST, receive));
+  // `refused` is the outcome to report on a rejection: unknown, because REQUEST is a retry.
   expect(seen).toEqual([{ bytesMax: 1024 * 1024, timeoutMs: 500, refused: "unknown" }]);
   expect(valueOf(await cluster.run(cluster.node(2).get("k")))).toBe("v");
 });

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 
 describe("stopping and starting", () => {
-  test("a cleanly restarted node keeps its actor id and assigns higher timestamps than before", async () => {
+  test("a cleanly restarted node keeps its writer (actor) id and assigns higher timestamps than before", async () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
     const { actor } = node;
@@ -21,7 +21,7 @@ describe("stopping and starting", () => {
   });
 
   test.each(["kill", "losePower"] as const)(
-    "a crashed node (%s) restarts with a new actor id and assigns higher timestamps than before",
+    "a crashed node (%s) restarts with a new writer (actor) id and assigns higher timestamps than before",
     async (crash) => {
       const cluster = await VirtualCluster.open();
       const node = cluster.node(1);
@@ -44,6 +44,7 @@ describe("stopping and starting", () => {
   test("writes in flight complete and stay readable when a replica stops", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyOf(n1, n2, n3);
     const writes = Array.from({ length: 10 }, (_, i) => n1.put(`${key}-${i}`, "v"));
     await cluster.time.advance(3 * LATENCY_MS);
@@ -60,10 +61,12 @@ describe("stopping and starting", () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
     await cluster.run(node.idle());
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = () => [100];
     const write = node.put("k", "v");
     let idle = 0;
     for (const each of [node.idle(), node.idle()]) void each.then(() => (idle += 1));
+    // The write takes 400 ms: two round trips at 100 ms per message.
     await cluster.time.advance(399);
     expect(idle).toBe(0);
     await cluster.run(write);
@@ -93,6 +96,7 @@ describe("power loss", () => {
     const before = syncs();
     await cluster.run(cluster.node(1).put("k", "v", { durability: "async" }));
     await cluster.time.advance(20);
+    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
     expect(syncs()).toBe(before);
     for (const node of cluster.nodes) node.losePower();
@@ -149,7 +153,7 @@ describe("disk failure", () => {
     expect(valueOf(await cluster.run(n3.get(key)))).toBe("v");
   });
 
-  test("a node rejects writes after a disk error, and gets a new actor id even after a clean restart", async () => {
+  test("after a disk error, a node rejects writes and takes a new writer (actor) id at its next start", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const { actor } = n2;
@@ -165,7 +169,7 @@ describe("disk failure", () => {
     expect(n2.storageErrors).toHaveLength(1);
   });
 
-  test("a coordinator that cannot persist its timestamp lease still writes to the other replicas", async () => {
+  test("a coordinator whose own disk fails every write still writes to the other replicas", async () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
     node.disk.fail("batch", { times: Number.POSITIVE_INFINITY });

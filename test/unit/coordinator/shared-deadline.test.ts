@@ -46,7 +46,7 @@ const OPERATIONS: Readonly<Record<string, (operations: Operations) => Promise<un
 };
 
 test.each(Object.keys(OPERATIONS))(
-  "all waits of a %s operation share one deadline",
+  "a %s operation uses one deadline while it waits for the cluster configuration and then for its lease",
   async (name) => {
     const cluster = await VirtualCluster.open();
     const clock = cluster.time.clock();

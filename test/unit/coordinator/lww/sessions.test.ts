@@ -18,6 +18,7 @@ async function openWithStaleReplica(
 ): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await VirtualCluster.open(opts);
   const n3 = cluster.node(3).id;
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ leg, to }) => {
     const kind = cluster.requests.at(-1)?.kind;
     return leg === "request" && to === n3 && kind === "write" ? [] : [LATENCY_MS];
@@ -128,6 +129,7 @@ describe("a session of reads at R=1", () => {
     await cluster.run(n3.start());
     await cluster.untilConnected();
     await cluster.untilInSync();
+    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.stored(key)).toEqual(["v", "v", "old"]);
     expect(valueOf(await cluster.run(n3.get(key, { r: "one", session })))).toBe("v");
   });
@@ -152,7 +154,7 @@ describe("a session of reads at R=1", () => {
 });
 
 describe("a write in a session", () => {
-  test("is ordered after the session's acknowledged or indeterminate write on an isolated node with a fast clock", async () => {
+  test("gets a higher timestamp than the session's previous write, which only an unreachable node with a fast clock stores", async () => {
     for (const [w, outcome] of [
       ["one", "acknowledged"],
       ["quorum", "indeterminate"],

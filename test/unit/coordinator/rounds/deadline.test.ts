@@ -3,7 +3,7 @@ import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
-describe("racing a deadline", () => {
+describe("Deadline.race", () => {
   test("returns the promise's result or 'deadline', whichever comes first", async () => {
     const time = new VirtualTime({ drain });
     const deadline = new Deadline(time.clock(), 10);

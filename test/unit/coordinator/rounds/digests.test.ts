@@ -14,9 +14,11 @@ async function openWithStaleN1(): Promise<{
   n1: VirtualNode;
 }> {
   const cluster = await VirtualCluster.open();
+  // `keyOf` picks a key whose replicas are these nodes, in this order.
   const key = cluster.keyOf(...cluster.nodes);
   await cluster.run(cluster.node(2).put(key, "old", { w: 3 }));
   const n1 = cluster.node(1);
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ leg, to }) =>
     leg === "request" && cluster.requests.at(-1)?.kind === "write" && to === n1.id
       ? []
@@ -83,6 +85,7 @@ describe("digest reads (N=3)", () => {
   test("distinguish a tombstone from a value with the same timestamp, and return the tombstone", async () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
+    // Both have the timestamp 5.
     const [value, tombstone] = [writeOf("k", "v", 5), writeOf("k", undefined, 5)];
     // A coordinator never assigns one timestamp twice, so the records go straight to disk.
     for (const node of cluster.nodes) {

@@ -8,10 +8,11 @@ import { ReplicaHarness } from "../../node/support.ts";
 
 const NODE = parseNodeId("n1");
 
+// A `GroupRound` sends the keys of a batch to their replicas and waits for each key's quorum.
 test.each([
   { cause: "its deadline has already passed", elapsedMs: 200, expected: "deadline" },
   { cause: "its only replica rejects it synchronously", elapsedMs: 0, expected: "unreachable" },
-])("a group round ends at once if $cause", async ({ elapsedMs, expected }) => {
+])("a batched quorum request ends immediately if $cause", async ({ elapsedMs, expected }) => {
   const { replica, telemetry, time } = await ReplicaHarness.open();
   const clock = time.clock();
   const replicas: Replicas = {

@@ -27,6 +27,7 @@ async function openWarmedUp(
 
 /** Delays the node's responses, briefly enough that it does not become suspect. */
 function delayResponsesOf(cluster: VirtualCluster, node: string, forMs: number): void {
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ from, leg }) => [
     from === node && leg === "response" ? forMs : LATENCY_MS,
   ];
@@ -80,7 +81,7 @@ describe("a read with a slow replica", () => {
     ]);
   });
 
-  test("keeps a short hedge delay although forwarded writes, which wait for disks, are slow", async () => {
+  test("keeps a short hedge delay after slow forwarded writes", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4, bucket: { mode: "siblings" } });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
@@ -88,6 +89,7 @@ describe("a read with a slow replica", () => {
     for (let i = 0; i < 100; i++) await cluster.run(n4.get(key));
     for (const node of cluster.nodes) node.disk.pause = () => sleep(node.clock, 20);
     for (let i = 0; i < 64; i++) await cluster.run(n4.put(key, "value"));
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([n1]);
     cluster.requests.length = 0;
     const startedAt = cluster.time.now();
@@ -111,7 +113,7 @@ describe("a read with a slow replica", () => {
     expect(reader.telemetry.count("spareRequests", "read")).toBe(hedgeCount);
   });
 
-  test("hedges beyond the budget within 50 ms of the replica becoming suspect", async () => {
+  test("ignores the hedge budget within 50 ms of the failure detector suspecting the replica", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 20);
     for (let i = 0; i < 12; i++) await cluster.run(reader.get(key));
@@ -121,6 +123,7 @@ describe("a read with a slow replica", () => {
     await cluster.run(Promise.all(reads));
     expect(reader.telemetry.count("suspicions", "n2")).toBe(1);
     const suspectAt = cluster.time.now() - startedAt;
+    // The failure detector suspects a peer after 300 ms without a response, at the earliest.
     expect(suspectAt).toBeLessThan(300 + 50 + HEDGE_DELAY_MAX_MS + 2 * LATENCY_MS);
   });
 
@@ -136,7 +139,7 @@ describe("a read with a slow replica", () => {
     }
   });
 
-  test("respects the budget if all replicas are slow, so disks at 60% load recover from a 1.5 s stall", async () => {
+  test("stays within the hedge budget if all disks stall for 1.5 s, so that latency recovers afterwards", async () => {
     const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
     const { nodes, time } = cluster;
     const readMs = 20;
@@ -149,6 +152,7 @@ describe("a read with a slow replica", () => {
         return sleep(clock, freeAt - time.now());
       };
     }
+    // Keeps each disk 60% busy.
     const everyMs = readMs / 0.6;
     const reads: Promise<unknown>[] = [];
     for (const end = time.now() + 8_000; time.now() < end; await time.advance(everyMs)) {
@@ -171,7 +175,7 @@ describe("a read with a slow replica", () => {
   });
 });
 
-describe("a round with unresponsive replicas (N=5 R=W=3)", () => {
+describe("a quorum request with unresponsive replicas (N=5 R=W=3)", () => {
   test("sends only one hedged request for one unresponsive replica", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 5, r: 3, w: 3 } });
     const [n1, n2, n3, n4, n5] = cluster.nodes;

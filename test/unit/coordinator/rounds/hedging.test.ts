@@ -43,7 +43,7 @@ describe("the hedge delay", () => {
 });
 
 describe("the hedge budget", () => {
-  test("starts at 10, grows by 1 per 20 rounds, and is capped at 10", () => {
+  test("starts at its maximum of 10 hedged requests, and regains 1 per 20 quorum requests", () => {
     const hedging = new Hedging(OPTIONS);
     const takeAll = (): number => {
       let taken = 0;

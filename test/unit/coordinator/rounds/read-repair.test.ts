@@ -15,11 +15,13 @@ async function openDiverged(
   opts: VirtualClusterOptions & { readonly holders: readonly number[]; readonly n: number },
 ): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await VirtualCluster.open({ nodes: opts.n, ...opts });
+  // `keyOf` picks a key whose replicas are these nodes, in this order.
   const key = cluster.keyOf(...cluster.nodes);
   await cluster.run(cluster.node(1).put(key, "old", { w: "all" }));
   const missing = new Set(
     cluster.nodes.filter((_, i) => !opts.holders.includes(i + 1)).map(({ id }) => id),
   );
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ leg, to }) => {
     const write = leg === "request" && cluster.requests.at(-1)?.kind === "write";
     return write && missing.has(to) ? [] : [LATENCY_MS];
@@ -32,6 +34,7 @@ async function openDiverged(
 }
 
 function holders(cluster: VirtualCluster, key: string): readonly string[] {
+  // `stored` lists the value on each node's disk, in node order.
   return cluster.nodes.filter((_, i) => cluster.stored(key)[i] === "new").map(({ id }) => id);
 }
 
@@ -130,6 +133,7 @@ describe("replicas that differ", () => {
     expect(valueOf(await cluster.run(cluster.node(2).get(key)))).toBe("new");
   });
 
+  // needed = max(R, W, N - R + 1), so that every later read overlaps a replica with the result.
   test.each([
     { n: 5, r: 2, w: 2, needed: 4 },
     { n: 5, r: 3, w: 3, needed: 3 },
@@ -191,6 +195,7 @@ describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () 
   test("fails with 504 read-unconfirmed at the deadline if two replicas are unresponsive", async () => {
     const { cluster, key } = await openDiverged({ n: 5, holders: [1], bucket });
     const reader = cluster.node(2);
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([cluster.node(4), cluster.node(5)]);
     const startedAt = cluster.time.now();
     const error = await cluster.errorOf(reader.get(key, { timeoutMs: TIMEOUT_MS }));

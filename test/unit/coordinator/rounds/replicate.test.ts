@@ -24,7 +24,7 @@ const [SELF = parseNodeId("n1")] = IDS;
 const NOT_SENT = { kind: "refused", reason: "not-sent" } as const;
 
 /** The peers come first in the replica order, and requests to them fail immediately. */
-test("the sequencer writes a new version to its own replica first, even if all peers fail", async () => {
+test("the replica that creates a version stores it locally first, so it has a copy when all peers fail", async () => {
   const clock = new VirtualTime({ drain }).clock();
   const key = addressOf("k");
   const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };

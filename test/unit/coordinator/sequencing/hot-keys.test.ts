@@ -28,7 +28,7 @@ async function throughputWith(clients: number, timeoutMs: number): Promise<numbe
   return within;
 }
 
-describe("an overloaded strong key", () => {
+describe("a hot key in a strong bucket", () => {
   test("keeps more than half of its throughput when clients increase from 10 to 150", async () => {
     const [few, many] = [await throughputWith(10, 100), await throughputWith(150, 100)];
     expect(few).toBeGreaterThan(50);

@@ -16,7 +16,7 @@ function open(): { time: VirtualTime; locks: KeyLocks } {
   return { time, locks: new KeyLocks(time.clock()) };
 }
 
-test("grants a key's lock to one caller at a time in FIFO order, without blocking other keys", async () => {
+test("a key's lock is granted to one caller at a time in FIFO order, without blocking other keys", async () => {
   const { time, locks } = open();
   const order: string[] = [];
   const work = async (name: string, key = KEY): Promise<void> => {
@@ -32,7 +32,7 @@ test("grants a key's lock to one caller at a time in FIFO order, without blockin
   expect(await locks.take(addressOf("other"), LONG_WAIT)).toBeDefined();
 });
 
-test("skips a waiter that has timed out when the lock is released", async () => {
+test("a released key lock skips a waiter that has timed out", async () => {
   const { time, locks } = open();
   const releaseFirst = await locks.take(KEY, LONG_WAIT);
   const second = Promise.resolve(locks.take(KEY, { halfAt: 100, until: 100 }));
@@ -43,7 +43,7 @@ test("skips a waiter that has timed out when the lock is released", async () => 
   expect(await time.settled(third)).toBeDefined();
 });
 
-test("a waiter gives up once one holder has kept the lock for half of the waiter's timeout, or for 2 s", async () => {
+test("a waiter for a stuck key lock gives up after half of its timeout, or after 2 s at most", async () => {
   const { time, locks } = open();
   const release = await locks.take(KEY, LONG_WAIT);
   const shortWaiter = Promise.resolve(locks.take(KEY, { halfAt: 300, until: 600 }));
@@ -57,7 +57,7 @@ test("a waiter gives up once one holder has kept the lock for half of the waiter
   expect(await locks.take(KEY, LONG_WAIT)).toBeDefined();
 });
 
-test("a waiter uses its full timeout as long as the queue makes progress", async () => {
+test("a waiter for a key lock uses its full timeout as long as the queue makes progress", async () => {
   const { time, locks } = open();
   const waitLimits = { halfAt: 500, until: 1_000 };
   const served = Array.from({ length: 6 }, async () => {

@@ -69,8 +69,8 @@ async function threeReplicas() {
   return { cluster, repair };
 }
 
-describe("a strong key repair requested by a node whose configuration has a different N", () => {
-  test("caps the requested W at the number of replicas", async () => {
+describe("the write quorum for repairing a key in a strong bucket at a peer's request", () => {
+  test("is capped at the number of replicas", async () => {
     const { repair } = await threeReplicas();
     expect(await repair(5)).toMatchObject({ kind: "unmet", acked: 3 });
   });
@@ -78,15 +78,16 @@ describe("a strong key repair requested by a node whose configuration has a diff
   test.each([
     { requested: 3, what: "the requested W if that exceeds a majority", needed: 3 },
     { requested: USUAL_W, what: "the proposer's majority if no W is requested", needed: 2 },
-  ])("needs $what", async ({ requested, needed }) => {
+  ])("is $what", async ({ requested, needed }) => {
     const { cluster, repair } = await threeReplicas();
+    // Hang enough disks to leave the repair one acknowledgement short.
     for (const { disk } of cluster.nodes.slice(needed - 1)) {
       disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
     }
     expect(await repair(requested)).toMatchObject({ kind: "failed", error: { data: { needed } } });
   });
 
-  test("needs a majority even if the request has W=1", async () => {
+  test("is a majority if the peer requests W=1", async () => {
     const { cluster, repair } = await threeReplicas();
     for (const { disk } of [cluster.node(2), cluster.node(3)]) {
       disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());

@@ -4,8 +4,8 @@
 import { describe, expect, test } from "vitest";
 import { ActorTrust } from "../../../../src/coordinator/siblings/actor-trust.ts";
 
-describe("ActorTrust", () => {
-  test("renews the actor id only after trust is lost, and once for all waiters", async () => {
+describe("a node's id in version vectors (ActorTrust)", () => {
+  test("is replaced only after possible data loss, and only once for concurrent callers", async () => {
     let renewals = 0;
     const trust = new ActorTrust(async () => {
       renewals += 1;
@@ -18,7 +18,7 @@ describe("ActorTrust", () => {
     expect([trust.isTrusted, renewals]).toEqual([true, 1]);
   });
 
-  test("renews again before resolving if trust is lost during a renewal", async () => {
+  test("is replaced again if more data may have been lost during the replacement", async () => {
     let renewals = 0;
     const trust = new ActorTrust(async () => {
       renewals += 1;
@@ -29,7 +29,7 @@ describe("ActorTrust", () => {
     expect(renewals).toBe(2);
   });
 
-  test("stays untrusted if the new actor id cannot be stored", async () => {
+  test("stays untrusted if its replacement cannot be stored", async () => {
     const trust = new ActorTrust(() => Promise.reject(new Error("the disk is full")));
     trust.lose();
     await expect(trust.restored()).rejects.toThrow("the disk is full");

@@ -17,7 +17,7 @@ import type { Replicas } from "../../../../src/ports/replicas.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
-test("dropExpired does not hang past its deadline if a replica never responds", async () => {
+test("removing expired siblings stops at the deadline if a replica never responds", async () => {
   const time = new VirtualTime({ drain });
   const key = recordKey(parseBucketName("carts"), parseKey(utf8("k")));
   const actor = parseActorId("1".repeat(24));

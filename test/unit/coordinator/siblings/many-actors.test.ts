@@ -13,7 +13,7 @@ test.each([
   ["is at the limit", CONTEXT_ACTORS_MAX],
   ["exceeds the limit, as after a merge of diverged replicas", CONTEXT_ACTORS_MAX + 20],
 ])(
-  "a write by a new actor fails with context-too-large if the key's actor count %s",
+  "a write from a new writer fails with context-too-large if the size of the key's version vector %s",
   async (_who, count) => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" } });
     const entries = Array.from({ length: count }, (_, i) => ({

@@ -96,10 +96,11 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     expect(bytes.size).toBe(1);
   });
 
-  test("a write also replicates its sequencer's previous write, whose messages were lost", async () => {
+  test("a write also replicates the same node's previous write of the key, whose messages were lost", async () => {
     const cluster = await open({ bucket: { blindWrites: "sibling" } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     let lost = 0;
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = ({ leg }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" && (lost += 1) <= 2
         ? []
@@ -161,7 +162,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     expect(valuesOf(await cluster.run(n1.get("k")))).toEqual(["mine again", "theirs"]);
   });
 
-  test("the context returned by a write does not cover an unread sibling from the same sequencer", async () => {
+  test("the context returned by a write does not cover an unread sibling written through the same node", async () => {
     const cluster = await open({ bucket: { blindWrites: "sibling" } });
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "theirs"));
@@ -196,12 +197,14 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     expect([valueOf(left), valuesOf(left)]).toEqual(["stays", ["stays"]]);
   });
 
-  test("a non-replica coordinator forwards writes to a replica and adds no dot of its own", async () => {
+  test("a non-replica coordinator forwards writes to a replica and does not appear in the version vector", async () => {
     const cluster = await open({ nodes: 5 });
+    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
     for (let i = 0; i < 5; i++) await cluster.run(cluster.node(4).put(key, `v${i}`));
     const read = await cluster.run(cluster.node(5).get(key));
     expect(valuesOf(read)).toEqual(["v4"]);
+    // `siblings(key)` is the node's stored record, and its `entries` are the version vector.
     const actors = cluster
       .node(1)
       .siblings(key)
@@ -234,7 +237,7 @@ describe("writes without a context", () => {
     expect(await valuesAfterTwoPuts("sibling")).toEqual(["a", "b"]);
   });
 
-  test("are rejected with blindWrites=refuse, which accepts the context from reading an absent key", async () => {
+  test("are rejected with blindWrites=refuse, so creating a key needs the context from a read", async () => {
     const cluster = await open({ bucket: { blindWrites: "refuse" } });
     const n1 = cluster.node(1);
     expect((await cluster.errorOf(n1.put("k", "a"))).code).toBe("context-required");
@@ -245,7 +248,7 @@ describe("writes without a context", () => {
   });
 });
 
-describe("siblingsMax", () => {
+describe("the limit on siblings per key (siblingsMax)", () => {
   test("rejects a write that would exceed it and lists the siblings, but accepts a write that merges them", async () => {
     const cluster = await open({ bucket: { blindWrites: "sibling", siblingsMax: 3 } });
     const n1 = cluster.node(1);
@@ -292,7 +295,7 @@ describe("siblingsMax", () => {
     expect(n1.siblings("k")?.bytes.length).toBeLessThan(10_000);
   });
 
-  test("never rejects a delete, although one without a context removes no sibling", async () => {
+  test("does not apply to deletes, with or without a context", async () => {
     const cluster = await open({ bucket: { blindWrites: "sibling", siblingsMax: 2 } });
     const n1 = cluster.node(1);
     for (const value of ["a", "b"]) await cluster.run(n1.put("k", value));
@@ -318,7 +321,7 @@ describe("siblingsMax", () => {
   });
 });
 
-test("a forwarded write is never hedged, because a second sequencer could apply it again", async () => {
+test("a write forwarded to a replica is never hedged, because a second replica could apply it again", async () => {
   const cluster = await open({ nodes: 5 });
   const [n1, ...others] = cluster.nodes;
   if (n1 === undefined) throw new Error("expected five nodes");
@@ -330,42 +333,48 @@ test("a forwarded write is never hedged, because a second sequencer could apply 
   expect(cluster.requests.filter(({ kind }) => kind === "forward")).toHaveLength(1);
 });
 
-describe("a replica whose disk hangs", () => {
+describe("a replica with a hung disk", () => {
   const paths = [
     [1, "the same node"],
     [4, "a non-replica"],
   ] as const;
 
-  test.each(paths)("on reads does not block writes through n%i (%s)", async (number) => {
-    const cluster = await open({ nodes: 4 });
-    const [n1, via] = [cluster.node(1), cluster.node(number)];
-    const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
-    n1.disk.pause = (work) => (work === "getMany" ? new Promise(() => {}) : Promise.resolve());
-    for (let i = 0; i < 5; i++) await cluster.run(via.put(key, `v${i}`));
-    expect(valuesOf(await cluster.run(cluster.node(3).get(key)))).toEqual(["v4"]);
-  });
+  test.each(paths)(
+    "does not block writes through n%i (%s) if its disk reads hang",
+    async (number) => {
+      const cluster = await open({ nodes: 4 });
+      const [n1, via] = [cluster.node(1), cluster.node(number)];
+      const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
+      n1.disk.pause = (work) => (work === "getMany" ? new Promise(() => {}) : Promise.resolve());
+      for (let i = 0; i < 5; i++) await cluster.run(via.put(key, `v${i}`));
+      expect(valuesOf(await cluster.run(cluster.node(3).get(key)))).toEqual(["v4"]);
+    },
+  );
 
-  test.each(paths)("on writes delays only one of 20 writes through n%i (%s)", async (number) => {
-    const cluster = await open({ nodes: 4 });
-    const [n1, via] = [cluster.node(1), cluster.node(number)];
-    const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
-    await cluster.run(via.put(key, "before"));
-    await cluster.time.advance(100);
-    n1.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
-    const tookMs: number[] = [];
-    for (let i = 0; i < 20; i++) {
-      const startedAt = cluster.time.now();
-      await cluster.run(via.put(key, `v${i}`));
-      tookMs.push(cluster.time.now() - startedAt);
-    }
-    // One write waits for the key lock of the stuck write. Later writes see that it is stuck and do
-    // not wait.
-    expect(tookMs.filter((ms) => ms > 10 * LATENCY_MS)).toHaveLength(1);
-    expect(valuesOf(await cluster.run(cluster.node(3).get(key)))).toEqual(["v19"]);
-  });
+  test.each(paths)(
+    "delays only one of 20 writes through n%i (%s) if its disk writes hang",
+    async (number) => {
+      const cluster = await open({ nodes: 4 });
+      const [n1, via] = [cluster.node(1), cluster.node(number)];
+      const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
+      await cluster.run(via.put(key, "before"));
+      await cluster.time.advance(100);
+      n1.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
+      const tookMs: number[] = [];
+      for (let i = 0; i < 20; i++) {
+        const startedAt = cluster.time.now();
+        await cluster.run(via.put(key, `v${i}`));
+        tookMs.push(cluster.time.now() - startedAt);
+      }
+      // One write waits for the key lock of the stuck write. Later writes see that it is stuck and do
+      // not wait.
+      expect(tookMs.filter((ms) => ms > 10 * LATENCY_MS)).toHaveLength(1);
+      expect(valuesOf(await cluster.run(cluster.node(3).get(key)))).toEqual(["v19"]);
+    },
+  );
 });
 
-test("writes to a hot key queue at one sequencer when disks are slow, instead of failing over", async () => {
+test("writes to a hot key queue at one replica when disks are slow, instead of failing over", async () => {
   const cluster = await open();
   for (const { clock, disk } of cluster.nodes) {
     disk.pause = (work) => (work === "sync" ? sleep(clock, 100) : Promise.resolve());
@@ -398,7 +407,7 @@ describe("a retry with the same write id", () => {
     expect(error.code).toBe("write-id-reused");
   });
 
-  test("fails over to the next sequencer if the local record is corrupt", async () => {
+  test("fails over to the next replica if the local record is corrupt", async () => {
     const cluster = await open({ options: { recordCacheBytes: 0 } });
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "first"));
@@ -431,7 +440,7 @@ describe("a retry with the same write id", () => {
     expect(valuesOf(await cluster.run(n2.get("k", { r: 3 })))).toEqual(["mine", "theirs"]);
   });
 
-  test("reads as one version if both attempts were stored, with a context that covers both dots", async () => {
+  test("reads as one value if both attempts were stored, and the next write replaces both", async () => {
     const cluster = await open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     await cluster.run(Promise.all([n1.put("k", "v", { writeId }), n2.put("k", "v", retry)]));
@@ -453,7 +462,7 @@ test("concurrent writes of different values with the same write id both succeed 
   expect(valuesOf(await cluster.run(n3.get("k")))).toEqual(["mine", "theirs"]);
 });
 
-describe("a sequencer's actor id", () => {
+describe("a node's id in version vectors (actor id)", () => {
   test("changes after a power loss, so later writes are not hidden by versions that the node lost", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
@@ -469,7 +478,7 @@ describe("a sequencer's actor id", () => {
     expect(valuesOf(await cluster.run(n3.get("k")))).toEqual(["second"]);
   });
 
-  test("changes after the local disk fails to store a version that was sent to other replicas", async () => {
+  test("changes if the node replicates a write but fails to store it locally", async () => {
     const cluster = await open({ options: { recordCacheBytes: 0 } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     await cluster.run(n1.put("k", "first"));
@@ -489,6 +498,7 @@ describe("a sequencer's actor id", () => {
     expect([storedValues(n1), storedValues(n2)]).toEqual([["first"], ["second"]]);
     await cluster.run(n1.put("k", "third"));
     expect(valuesOf(await cluster.run(n2.get("k")))).toEqual(["third"]);
+    // Only n1 wrote, so the two version vector entries are its old and new ids.
     expect(n2.siblings("k")?.entries).toHaveLength(2);
   });
 
@@ -524,7 +534,7 @@ describe("a sequencer's actor id", () => {
     expect(cluster.node(2).siblings("hot-key")?.entries.length).toBeLessThanOrEqual(3);
   });
 
-  test("changes after a corrupt record is repaired; until then, writes go to another sequencer", async () => {
+  test("changes after the node's corrupt record is repaired; until then, it forwards writes to another replica", async () => {
     const cluster = await open({ options: { recordCacheBytes: 0 } });
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     await cluster.run(n1.put("k", "first"));
@@ -540,6 +550,7 @@ describe("a sequencer's actor id", () => {
     // The repair begins when every write that the node had acknowledged has ended.
     await cluster.time.advance(40_000);
     await cluster.run(n1.put("k", "third"));
+    // n1's old id, the replica that took over, and n1's new id.
     expect(n3.siblings("k")?.entries).toHaveLength(3);
     expect(valuesOf(await cluster.run(n3.get("k")))).toEqual(["third"]);
   });

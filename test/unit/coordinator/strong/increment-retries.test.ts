@@ -25,10 +25,12 @@ const FAST_GC = {
 };
 
 async function open(opts: VirtualClusterOptions = {}) {
+  // `openCounters` opens a cluster with a strong bucket, in which n1 is the proposer for `key`.
   const opened = await openCounters({ windowMax: 4, ...opts });
   const { cluster, key, n2 } = opened;
   return {
     ...opened,
+    // Sends an increment, by default with write id "x". Returns the new count or the error code.
     send: (increment: Partial<Increment>, request = WRITE_X) =>
       cluster.run(incrementOutcome(n2.increment(key, increment, request))),
     addOtherIncrements: async (count: number) => {
@@ -38,7 +40,7 @@ async function open(opts: VirtualClusterOptions = {}) {
   };
 }
 
-describe("a retried increment (N=3, a window of 4)", () => {
+describe("a retried increment (N=3, deduplication window of 4 write ids)", () => {
   test("returns its first result after a PUT, a touch, a DELETE and a failover", async () => {
     const { cluster, key, n1, n2, addOtherIncrements, value } = await open();
     const first = await cluster.run(n1.increment(key, {}, WRITE_X));
@@ -67,7 +69,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     expect([await send({ max: 1 }), await send({ ...RETRY, max: 1 })]).toEqual([1, 1]);
   });
 
-  test("that is rejected has an unknown outcome, because its first attempt may still arrive", async () => {
+  test("has an unknown outcome if it is rejected, because its first attempt may still arrive", async () => {
     const { cluster, key, n2 } = await open();
     const error = await cluster.errorOf(n2.increment(key, { ...RETRY, max: 0 }, WRITE_X));
     expect([error.code, error.outcome, error.data.value]).toEqual(["counter-limit", "unknown", 0]);
@@ -75,6 +77,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
 
   test("is rejected if its write id may have been evicted from the window", async () => {
     const { cluster, key, n2, send, addOtherIncrements, value } = await open();
+    // `after` is the timestamp of a version that the client saw before its first attempt.
     const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
     await send({});
     await addOtherIncrements(4);
@@ -84,7 +87,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     expect(await value()).toBe("6");
   });
 
-  test("is applied if the window reaches back to a version that the client saw before its first attempt", async () => {
+  test("is applied if the window covers every increment since its first attempt and lacks its write id", async () => {
     const { cluster, key, n2, send, addOtherIncrements } = await open();
     await addOtherIncrements(10);
     const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
@@ -92,7 +95,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     expect(await send({ ...RETRY, after })).toBe(16);
   });
 
-  test("is remembered beyond the window so that a delayed first attempt is recognised, for up to 4 retries", async () => {
+  test("is not counted again when its first attempt arrives late; up to 4 such retries are remembered", async () => {
     const { send, addOtherIncrements, value } = await open();
     for (const id of ["x", "b", "c", "d"]) await send(RETRY, { writeId: writeIdOf(id) });
     expect(await send(RETRY, { writeId: writeIdOf("e") })).toBe("increment-unknown");
@@ -111,7 +114,7 @@ describe("a retried increment (N=3, a window of 4)", () => {
     );
   });
 
-  test("is recognised by replicas that resynced or joined since", async () => {
+  test("is still deduplicated after replicas are resynced or added", async () => {
     const { cluster, key, n1, n2, n3, send } = await open();
     await send({});
     await cluster.run(n1.put(key, "x".repeat(20_000)));
@@ -133,8 +136,8 @@ describe("a retried increment (N=3, a window of 4)", () => {
   });
 });
 
-describe("write-id window entries (forgetAfterMs = 5 s)", () => {
-  test("age out, after which retries are applied again and the next write drops the window", async () => {
+describe("the write ids that a counter keeps for deduplication (forgetAfterMs = 5 s)", () => {
+  test("expire, after which an unrecognised retry is applied and the next write removes them", async () => {
     const { cluster, key, n1, send, addOtherIncrements } = await open(FAST_GC);
     await addOtherIncrements(10);
     expect(await send(RETRY)).toBe("increment-unknown");
@@ -146,7 +149,7 @@ describe("write-id window entries (forgetAfterMs = 5 s)", () => {
     expect(n1.register(key)?.window).toBeUndefined();
   });
 
-  test("do not age when all clocks jump forward", async () => {
+  test("do not expire early when all clocks jump forward", async () => {
     const { cluster, send, addOtherIncrements } = await open(FAST_GC);
     await send({});
     await cluster.time.advance(1_000);
@@ -159,7 +162,8 @@ describe("write-id window entries (forgetAfterMs = 5 s)", () => {
   });
 });
 
-describe("a combined proposal that another proposer commits (N=3, a window of 4)", () => {
+describe("a Paxos proposal with several increments that another node finishes committing (N=3)", () => {
+  // Columns: later increments, results of the proposal's two increments, final counter value.
   test.each([
     [1, [2, 3], "4"],
     [3, ["increment-unknown", 3], "6"],
@@ -176,6 +180,7 @@ describe("a combined proposal that another proposer commits (N=3, a window of 4)
     const late = new Promise<void>((resolve) => {
       deliver = resolve;
     });
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = ({ leg, from, to, request }) => {
       const sent = request.length === 0 ? undefined : decodeRequest(request).request;
       const isBatch = sent?.kind === "accept" && valueOf(sent.record) === "3";

@@ -8,6 +8,7 @@ const MAX = Number.MAX_SAFE_INTEGER;
 
 describe("an increment (N=3)", () => {
   test("counts from 0, returns the result and stores it as decimal text", async () => {
+    // `openCounters` opens a cluster with a strong bucket, in which n1 is the proposer for `key`.
     const { cluster, key, n1, n2, n3 } = await openCounters();
     expect((await cluster.run(n1.increment(key))).counter).toBe(1);
     const last = await cluster.run(n2.increment(key, { delta: -8 }));
@@ -34,13 +35,16 @@ describe("an increment (N=3)", () => {
     [`${MAX}`, {}, "counter-overflow", MAX],
     [`-${MAX}`, { delta: -MAX }, "counter-overflow", -MAX],
     ["1.5", {}, "not-a-counter", undefined],
-  ])("of %s by %j fails with %s and changes nothing", async (stored, increment, code, value) => {
-    const { cluster, key, n1, n2 } = await openCounters();
-    await cluster.run(n1.put(key, stored));
-    const error = await cluster.errorOf(n2.increment(key, increment));
-    expect([error.code, error.outcome, error.data.value]).toEqual([code, "not-applied", value]);
-    expect(valueOf(await cluster.run(n2.get(key)))).toBe(stored);
-  });
+  ])(
+    "of the value %s with options %j fails with %s and changes nothing",
+    async (stored, increment, code, value) => {
+      const { cluster, key, n1, n2 } = await openCounters();
+      await cluster.run(n1.put(key, stored));
+      const error = await cluster.errorOf(n2.increment(key, increment));
+      expect([error.code, error.outcome, error.data.value]).toEqual([code, "not-applied", value]);
+      expect(valueOf(await cluster.run(n2.get(key)))).toBe(stored);
+    },
+  );
 
   test("sets a TTL only at creation, so that a rate limit's window ends on time", async () => {
     const { cluster, key, n2 } = await openCounters();
@@ -60,7 +64,7 @@ describe("an increment (N=3)", () => {
     expect(next.expiresAt).toBeGreaterThan((expiresAt ?? 0) + 10_000);
   });
 
-  test("that finds the counter expired and is rejected leaves a tombstone", async () => {
+  test("replaces an expired counter with a tombstone, even if the increment is rejected", async () => {
     const { cluster, key, n1 } = await openCounters();
     await cluster.run(n1.increment(key, {}, { ttlSeconds: 1 }));
     for (const node of cluster.nodes) node.wallOffsetMs = 2_000;
@@ -89,7 +93,7 @@ describe("an increment (N=3)", () => {
     ]);
   });
 
-  test("is still deduplicated after a 1 MiB put on a counter with a full write-id window", async () => {
+  test("is still deduplicated after a 1 MiB put overwrites a heavily used counter", async () => {
     const { cluster, key, n1, n2 } = await openCounters();
     const writeId = writeIdOf("last");
     for (let i = 0; i < 11; i++) {
@@ -107,7 +111,7 @@ describe("an increment (N=3)", () => {
 });
 
 describe("increments that wait for the key's lock (N=3)", () => {
-  test("share one proposal, and each gets a result and a timestamp of its own", async () => {
+  test("share one Paxos proposal, but each gets its own result and timestamp", async () => {
     const { cluster, key, n1 } = await openCounters();
     await cluster.run(n1.increment(key));
     cluster.requests.length = 0;
@@ -115,6 +119,7 @@ describe("increments that wait for the key's lock (N=3)", () => {
     expect(all.map(({ counter }) => counter)).toEqual(all.map((_, i) => i + 2));
     const timestamps = all.map(({ version }) => version.timestamp);
     expect(timestamps).toEqual([...new Set(timestamps)].toSorted((a, b) => a - b));
+    // Each proposal sends an accept request to both peers.
     const proposals = cluster.requests.filter(({ kind }) => kind === "accept").length / 2;
     expect(proposals).toBeLessThanOrEqual(2);
   });
@@ -138,6 +143,7 @@ describe("increments that wait for the key's lock (N=3)", () => {
     ["a later one", [2_000, 30, 2_000]],
   ])("still succeed when %s times out without being applied", async (_, timeouts) => {
     const { cluster, key, n1 } = await openCounters();
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = () => [20];
     const lockHolder = n1.put(key, "0");
     await cluster.time.advance(1);

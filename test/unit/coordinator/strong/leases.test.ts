@@ -85,7 +85,7 @@ function expectBetween(ms: number, minMs: number, maxMs = minMs + 3 * POLL_MS): 
   expect(ms).toBeLessThanOrEqual(maxMs);
 }
 
-describe("a lock with a TTL of 5 s expires after 5 s", () => {
+describe("a lock with a TTL of 5 s", () => {
   describe.each([-HOUR_MS, -2_000, 2_000, HOUR_MS])("if all clocks step by %i ms", (stepMs) => {
     async function lockThenStepClocks(): Promise<Scenario> {
       const scenario = await Scenario.open(-stepMs);
@@ -95,11 +95,14 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
       return scenario;
     }
 
-    test.each(["waiter", "reader", "listing"] as const)("as observed by a %s", async (observer) => {
-      expectBetween(await (await lockThenStepClocks()).msUntilExpiry(observer), LEASE_MS);
-    });
+    test.each(["waiter", "reader", "listing"] as const)(
+      "expires on time for a %s",
+      async (observer) => {
+        expectBetween(await (await lockThenStepClocks()).msUntilExpiry(observer), LEASE_MS);
+      },
+    );
 
-    test("as observed by a write that is queued for the lock", async () => {
+    test("passes to a queued write on time", async () => {
       const scenario = await lockThenStepClocks();
       const { cluster, key } = scenario;
       await cluster.time.advance(1_000);
@@ -108,19 +111,19 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
       expectBetween(scenario.elapsedMs, LEASE_MS);
     });
 
-    test("and its proposer dies", async () => {
+    test("expires on time after its Paxos proposer dies", async () => {
       const scenario = await lockThenStepClocks();
       scenario.cluster.node(1).kill();
       expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
     });
 
-    test("and its proposer restarts", async () => {
+    test("expires on time after its Paxos proposer restarts", async () => {
       const scenario = await lockThenStepClocks();
       await scenario.restart([scenario.cluster.node(1)]);
       expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
     });
 
-    test("or, if all nodes restart, at most 5 s after the restart", async () => {
+    test("expires at most 5 s after a restart of all nodes, and never early", async () => {
       const scenario = await lockThenStepClocks();
       await scenario.restart(scenario.cluster.nodes);
       const latestMs = scenario.elapsedMs + LEASE_MS + 2 * POLL_MS;
@@ -128,10 +131,11 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     });
   });
 
-  test("if clocks jump ahead and the next proposer has missed the write", async () => {
+  test("expires on time after a clock jump and a failover to a replica that missed the write", async () => {
     const scenario = await Scenario.open();
     const { cluster } = scenario;
     await cluster.time.advance(2 * LEASE_MS);
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([cluster.node(2)]);
     await scenario.start();
     cluster.node(1).kill();
@@ -140,7 +144,7 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
-  test("if clocks differ by almost the allowed offset", async () => {
+  test("expires on time if clocks differ by almost the allowed offset", async () => {
     const scenario = await Scenario.open();
     await scenario.start();
     scenario.cluster.node(1).kill();
@@ -148,7 +152,7 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
-  test("and stays expired when fast clocks are corrected afterwards", async () => {
+  test("stays expired when fast clocks are corrected afterwards", async () => {
     const scenario = await Scenario.open(HOUR_MS);
     await scenario.start();
     await scenario.cluster.time.advance(2 * LEASE_MS);
@@ -157,28 +161,31 @@ describe("a lock with a TTL of 5 s expires after 5 s", () => {
     expectBetween(await scenario.msUntilExpiry("reader"), 2 * LEASE_MS + 1_000);
   });
 
-  test("and disappears from listings without being read", async () => {
+  test("disappears from listings on time without being read", async () => {
     const scenario = await Scenario.open(HOUR_MS);
     await scenario.start();
     scenario.setClocks(0);
     expectBetween(await scenario.msUntilExpiry("listing"), LEASE_MS);
   });
 
-  test.each(["with", "without"])("counted from a touch %s If-Match", async (how) => {
-    const scenario = await Scenario.open();
-    const { cluster, key } = scenario;
-    const { version } = await scenario.start();
-    await cluster.time.advance(3_000);
-    const condition = how === "with" ? { ifMatch: [etagOf(version)] } : undefined;
-    await cluster.run(
-      cluster.node(3).delete(key, { ...ONE_TIME_TOKEN, condition, update: { kind: "touch" } }),
-    );
-    scenario.setClocks(HOUR_MS);
-    expectBetween(await scenario.msUntilExpiry("waiter"), 3_000 + LEASE_MS);
-  });
+  test.each(["with", "without"])(
+    "expires 5 s after it is renewed by a touch %s If-Match",
+    async (how) => {
+      const scenario = await Scenario.open();
+      const { cluster, key } = scenario;
+      const { version } = await scenario.start();
+      await cluster.time.advance(3_000);
+      const condition = how === "with" ? { ifMatch: [etagOf(version)] } : undefined;
+      await cluster.run(
+        cluster.node(3).delete(key, { ...ONE_TIME_TOKEN, condition, update: { kind: "touch" } }),
+      );
+      scenario.setClocks(HOUR_MS);
+      expectBetween(await scenario.msUntilExpiry("waiter"), 3_000 + LEASE_MS);
+    },
+  );
 });
 
-describe("a write is an exclusive lease", () => {
+describe("a write with a TTL is treated as a lock, which a clock jump cannot expire,", () => {
   const content = {
     value: EMPTY_BYTES,
     contentType: "text/plain; lease=5",
@@ -195,7 +202,7 @@ describe("a write is an exclusive lease", () => {
     expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
-  test("if it replaces one with If-Match", async () => {
+  test("if it replaces a lock using If-Match", async () => {
     const scenario = await Scenario.open();
     const { version } = await scenario.start();
     await scenario.start({ ...ONE_TIME_TOKEN, condition: { ifMatch: [etagOf(version)] } });
@@ -222,7 +229,7 @@ describe("after a restart of all nodes", () => {
     expect(await isGoneAfterRestart(scenario)).toEqual([true, true]);
   });
 
-  test("a lock that expired without being read after an earlier restart stays expired", async () => {
+  test("a lock that expired unread between two restarts stays expired", async () => {
     const scenario = await Scenario.open();
     await scenario.start();
     await scenario.restart(scenario.cluster.nodes);
@@ -233,12 +240,15 @@ describe("after a restart of all nodes", () => {
   test.each([
     ["a lock that was held is live", LOCK, false],
     ["a one-time token is gone", ONE_TIME_TOKEN, true],
-  ])("%s an hour later, for listings and reads alike", async (_, request, isGone) => {
-    const scenario = await Scenario.open();
-    await scenario.start(request);
-    scenario.setClocks(HOUR_MS);
-    expect(await isGoneAfterRestart(scenario)).toEqual([isGone, isGone]);
-  });
+  ])(
+    "listings and reads agree that %s when the clocks have moved an hour ahead",
+    async (_, request, isGone) => {
+      const scenario = await Scenario.open();
+      await scenario.start(request);
+      scenario.setClocks(HOUR_MS);
+      expect(await isGoneAfterRestart(scenario)).toEqual([isGone, isGone]);
+    },
+  );
 });
 
 test("a replica that resyncs a lock after losing its disk does not expire it early", async () => {
@@ -282,7 +292,7 @@ describe.each([
   });
 });
 
-test("two proposals of one write with the same timestamp start different leases", () => {
+test("one write gets different lease ids when it is proposed with different Paxos ballots", () => {
   const actor = parseActorId("a".repeat(24));
   const version = { timestamp: 9 as HlcTimestamp, writeId: parseWriteId("w") };
   const [first, second] = [1, 2].map((timestamp) =>

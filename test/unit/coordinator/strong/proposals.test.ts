@@ -295,7 +295,7 @@ function preemptAfterOneAccept(fixture: ProposerFixture): void {
   );
 }
 
-describe("a proposer", () => {
+describe("a Paxos proposer", () => {
   test("does not build on its local replica's state if that replica missed the last proposal", async () => {
     const fixture = new ProposerFixture();
     // A competitor has promises from n2 and n3. This node's clock is behind, and its retry with a
@@ -321,6 +321,7 @@ describe("a proposer", () => {
       await fixture.put(id);
       return rounds.length - fixture.beforePhase.length;
     };
+    // 2 phases are prepare and accept; 1 is accept only.
     expect([await phasesOfPut("first"), await phasesOfPut("second")]).toEqual([2, 1]);
     fixture.configVersion = 2;
     expect([await phasesOfPut("third"), await phasesOfPut("fourth")]).toEqual([2, 1]);
@@ -349,7 +350,7 @@ describe("a proposer", () => {
   });
 });
 
-describe("a write that is preempted after one replica accepted it", () => {
+describe("a write that is preempted by a higher Paxos ballot after one replica accepted it", () => {
   test("fails with write-unknown if the proposer's disk then fails", async () => {
     const fixture = new ProposerFixture();
     preemptAfterOneAccept(fixture);

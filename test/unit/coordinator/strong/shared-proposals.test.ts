@@ -47,6 +47,7 @@ function requestCounts(
 }
 
 function dropMessages(cluster: VirtualCluster, lost: "request" | "response", kind: string): void {
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ leg, request }) =>
     leg === lost && decodeRequest(request).request.kind === kind ? [] : [LATENCY_MS];
 }
@@ -56,21 +57,22 @@ function etagIn(result: BatchResult): string | undefined {
   return result.result.version && etagOf(result.result.version);
 }
 
-describe("operations that wait for one strong key (N=3)", () => {
-  test("32 puts take 4 proposals, and get ascending fencing tokens", async () => {
+describe("operations queued for one key of a strong bucket (N=3)", () => {
+  test("32 puts are combined into 4 Paxos proposals, and get ascending fencing tokens", async () => {
     const cluster = await open();
     const results = await runBatch(
       cluster,
       KEYS.map((id) => put("k", id, id)),
     );
     expect(results.map(summaryOf)).toEqual(KEYS);
+    // Each proposal sends an accept request to both peers.
     expect(requestCounts(cluster, "accept")).toEqual([4 * 2]);
     const tokens = results.map((it) => (it.kind === "write" ? (it.result.fencingToken ?? 0) : 0));
     expect(tokens).toEqual([...new Set(tokens)].toSorted((a, b) => a - b));
     expect(await outcomes(cluster, [get("k")])).toEqual(["k31"]);
   });
 
-  test("a condition sees earlier writes in the same proposal, and reports the ETag that it was checked against", async () => {
+  test("a conditional put fails against an earlier put in the same Paxos proposal, and reports that put's ETag", async () => {
     const cluster = await open();
     const results = await runBatch(cluster, [
       { ...put("k", "a", "a"), ...IF_ABSENT },
@@ -83,8 +85,9 @@ describe("operations that wait for one strong key (N=3)", () => {
     expect(found).toBe(created);
   });
 
-  test("a duplicate write id is detected within one proposal, even if that proposal evicts it from the recent ids", async () => {
+  test("a write is deduplicated against both earlier writes and writes in the same Paxos proposal", async () => {
     const cluster = await open();
+    // Fill the key's list of 16 recent write ids, so that the next proposal evicts "k0".
     await runBatch(
       cluster,
       KEYS.slice(0, 16).map((id) => put("k", id, id)),
@@ -100,7 +103,7 @@ describe("operations that wait for one strong key (N=3)", () => {
     expect(await outcomes(cluster, [get("k")])).toEqual(["b"]);
   });
 
-  test("every write of a proposal that a replica may have accepted has an unknown outcome", async () => {
+  test("all writes in a Paxos proposal fail with write-unknown if the accept responses are lost", async () => {
     const cluster = await open();
     dropMessages(cluster, "response", "accept");
     const proposer = proposerOf(cluster, "k");
@@ -126,16 +129,18 @@ describe("operations that wait for one strong key (N=3)", () => {
   });
 });
 
-describe("the strong writes of one batch (N=3)", () => {
-  test("32 keys take one forward per proposer, and one message per proposer, replica and phase", async () => {
+describe("a batch of writes to a strong bucket (N=3)", () => {
+  test("32 keys share messages: one to each Paxos proposer, which sends one per replica and phase", async () => {
     const cluster = await open();
     const kinds = ["forward-many", "vote-many", "forward", "promise", "accept"];
     expect(await outcomes(cluster, PUTS)).toEqual(KEYS);
+    // n1 forwards to 2 other proposers. Votes: 3 proposers × 2 peers × 2 phases.
     expect(requestCounts(cluster, ...kinds)).toEqual([2, 12, 0, 0, 0]);
     await runBatch(
       cluster,
       KEYS.map((key) => put(key, key)),
     );
+    // The second batch skips the prepare phase.
     expect(requestCounts(cluster, ...kinds)).toEqual([2, 6, 0, 0, 0]);
     expect(await outcomes(cluster, KEYS.map(get))).toEqual(KEYS);
   });
@@ -155,7 +160,7 @@ describe("the strong writes of one batch (N=3)", () => {
     expect(new Set(kinds)).toEqual(new Set(["forward", "promise", "accept"]));
   });
 
-  test("a lost response makes only that proposer's writes unknown, and they go to no other replica", async () => {
+  test("if a proposer's response is lost, only its writes fail with write-unknown, and they are not resent", async () => {
     const cluster = await open();
     dropMessages(cluster, "response", "forward-many");
     expect(await outcomes(cluster, PUTS)).toEqual(
@@ -164,7 +169,7 @@ describe("the strong writes of one batch (N=3)", () => {
     expect(requestCounts(cluster, "forward")).toEqual([0]);
   });
 
-  test("a key that is stuck at its proposer does not fail the other keys of the message", async () => {
+  test("a key whose Paxos round hangs does not fail the other keys sent to the same proposer", async () => {
     const cluster = await open();
     const [stuck = "", ...rest] = KEYS.filter(
       (key) => proposerOf(cluster, key) === cluster.node(2),

@@ -27,10 +27,11 @@ function kindOf({ leg, payload }: Message): PeerRequest["kind"] | undefined {
 
 describe("a replica of a strong bucket that lost its disk (N=3)", () => {
   test.each(["has not heard of", "has promised"])(
-    "keeps reads consistent after losing its promise for an in-flight ballot that its resync source %s",
+    "keeps reads consistent after it resyncs from a peer that %s an in-flight Paxos ballot",
     async (source) => {
       const cluster = await open({ options: { requestTimeoutMs: 200, requestTimeoutMaxMs: 500 } });
       const [slow, other, wiped] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+      // `keyOf` picks a key with its replicas in this order, so the first is the proposer.
       const key = cluster.keyOf(slow, other, wiped);
       cluster.cut([other], [slow]);
       await cluster.run(other.put(key, "old"));
@@ -75,11 +76,12 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
   );
 });
 
-describe("a read that needs a proposal", () => {
+describe("a strong read that needs a Paxos round", () => {
   test("succeeds when disks are too full to accept writes", async () => {
     const cluster = await open({ options: { diskFreeBytesMin: MiB } });
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "expiring", { ttlSeconds: 1 }));
+    // Leave one byte less than diskFreeBytesMin.
     for (const { disk } of cluster.nodes) disk.capacityBytes -= disk.freeBytes - (MiB - 1);
     await cluster.time.advance(2_000);
     expect((await cluster.errorOf(n1.put("k", "new"))).outcome).toBe("not-applied");
@@ -110,6 +112,7 @@ describe("a read that needs a proposal", () => {
       kindOf(message) === "accept" && message.to === n2.id ? [] : [LATENCY_MS];
     await cluster.run(n1.put(key, "new"));
     cluster.deliveryPolicy = () => [LATENCY_MS];
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([n3]);
     const startedAt = cluster.time.now();
     expect(valueOf(await cluster.run(n2.get(key)))).toBe("new");

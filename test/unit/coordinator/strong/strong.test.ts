@@ -24,12 +24,16 @@ function ifMatch({ version }: ReadResult | WriteResult) {
   return { condition: { ifMatch: [etagOf(version)] } };
 }
 
-/** The kinds of the peer requests sent since the previous call. */
+/**
+ * The kinds of the peer requests sent since the previous call. "promise" and "accept" are the two
+ * Paxos phases, and each goes to both peers. "forward" passes a write to the proposer. "digest" is
+ * a quorum read, which needs one peer.
+ */
 function takeRequestKinds(cluster: VirtualCluster): readonly string[] {
   return cluster.requests.splice(0).map(({ kind }) => kind);
 }
 
-describe("a strong bucket (N=3)", () => {
+describe("a strong (linearizable) bucket (N=3)", () => {
   test("makes a put or delete through one node visible through every node", async () => {
     const cluster = await open();
     await cluster.run(cluster.node(1).put("k", "a"));
@@ -53,7 +57,7 @@ describe("a strong bucket (N=3)", () => {
         ),
     );
     const observed = await cluster.run(Promise.all(outcomes));
-    const winners = observed.filter((end) => end !== "condition-unmet");
+    const winners = observed.filter((outcome) => outcome !== "condition-unmet");
     expect(winners).toHaveLength(1);
     expect(valueOf(await cluster.run(cluster.node(1).get("lock")))).toBe(winners[0]);
   });
@@ -75,8 +79,9 @@ describe("a strong bucket (N=3)", () => {
     await cluster.run(n1.put("k", "e", IF_ABSENT));
   });
 
-  test("writes in one round with a stable proposer, plus one forward from any other node", async () => {
+  test("skips the Paxos prepare phase after a key's first write, whichever node receives the next", async () => {
     const cluster = await open();
+    // `keyOf` picks a key with its replicas in this order, so the first is the proposer.
     const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
     await cluster.run(cluster.node(1).put(key, "a"));
     expect(takeRequestKinds(cluster)).toEqual(["promise", "promise", "accept", "accept"]);
@@ -84,12 +89,13 @@ describe("a strong bucket (N=3)", () => {
     expect(takeRequestKinds(cluster)).toEqual(["accept", "accept"]);
     await cluster.run(cluster.node(3).put(key, "c"));
     expect(takeRequestKinds(cluster)).toEqual(["forward", "accept", "accept"]);
+    // Let the last replica store the write.
     await cluster.time.advance(10);
     await cluster.run(cluster.node(2).get(key));
     expect(takeRequestKinds(cluster)).toEqual(["digest"]);
   });
 
-  test("rejects an unmet condition with only a quorum read, and detects another proposer's newer write", async () => {
+  test("checks a failing condition with a quorum read instead of a Paxos round, and reports the latest ETag", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
@@ -104,10 +110,12 @@ describe("a strong bucket (N=3)", () => {
     }
     await cluster.run(n1.put(key, "d", ifMatch(second)));
     expect(takeRequestKinds(cluster)).toEqual(["accept", "accept"]);
+    // n1 misses a write during a network partition, but must still report that write's ETag.
     cluster.cut([n1], [n2, n3]);
     await cluster.run(n2.put(key, "e"));
     cluster.heal([n1], [n2, n3]);
     await cluster.untilConnected();
+    // Give the failure detectors time to see that the peers are back.
     await cluster.time.advance(3_000);
     const { data } = await cluster.errorOf(n1.put(key, "f", IF_ABSENT));
     expect(data.etag).toBe(etagOf((await cluster.run(n3.get(key))).version ?? second.version));
@@ -121,6 +129,7 @@ describe("a strong bucket (N=3)", () => {
     const written = await cluster.run(n1.put(key, "a"));
     await cluster.time.advance(10);
     takeRequestKinds(cluster);
+    // This special ETag never matches, and forces a Paxos round instead of a quorum read.
     const condition = { ifMatch: ['"none"'] };
     for (const [node, requests] of [
       [n1, ["accept", "accept"]],
@@ -139,11 +148,14 @@ describe("a strong bucket (N=3)", () => {
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       const key = cluster.keyOf(n1, n2, n3);
       await cluster.run(n1.put(key, "old"));
+      // A delivery policy returns [delay in ms] for each message, or [] to drop it.
       cluster.deliveryPolicy = ({ from, leg, to }) =>
         leg === "request" && from === n1.id && to !== n1.id ? [] : [LATENCY_MS];
       const error = await cluster.errorOf(n1.put(key, "new"));
       expect(error.outcome).toBe("unknown");
       cluster.deliveryPolicy = () => [LATENCY_MS];
+      // Let the cluster recover. Either value may win, but all later reads must agree with the
+      // first.
       await cluster.time.advance(3_000);
       const seen = valueOf(await cluster.run(cluster.node(reader).get(key)));
       for (const node of cluster.nodes) {
@@ -157,6 +169,7 @@ describe("a strong bucket (N=3)", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyOf(n1, n2, n3);
     await cluster.run(n1.put(key, "a"));
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([n3]);
     // Once n3 suspects both peers, it becomes a proposer, but its ballot reaches no other node.
     for (const value of ["lost", "alone"]) {
@@ -181,9 +194,9 @@ describe("a strong bucket (N=3)", () => {
       observed.push(valueOf({ version }));
       await cluster.time.advance(30);
     }
-    const end = observed.indexOf(undefined);
-    expect(end).toBeGreaterThan(0);
-    expect(observed.slice(end).every((value) => value === undefined)).toBe(true);
+    const firstExpired = observed.indexOf(undefined);
+    expect(firstExpired).toBeGreaterThan(0);
+    expect(observed.slice(firstExpired).every((value) => value === undefined)).toBe(true);
   });
 
   test("returns the original version for a retry of an applied conditional write", async () => {
@@ -197,7 +210,7 @@ describe("a strong bucket (N=3)", () => {
     });
   });
 
-  test("reports a retry with a stale ETag as not-applied, or as unknown after 16 more writes", async () => {
+  test("reports a retry with a stale ETag as not-applied, but as unknown once its write id could have been evicted", async () => {
     const cluster = await open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const first = await cluster.run(n1.put("k", "a"));
@@ -207,6 +220,7 @@ describe("a strong bucket (N=3)", () => {
       code: "condition-unmet",
       outcome: "not-applied",
     });
+    // A key remembers its last 16 write ids, so these writes would evict an applied first attempt.
     for (let i = 0; i < 16; i++) await cluster.run(n1.put("k", String(i)));
     expect((await cluster.errorOf(n2.put("k", "c", retry))).outcome).toBe("unknown");
   });
@@ -231,12 +245,13 @@ describe("a strong bucket (N=3)", () => {
     }
   });
 
-  test("makes explain predict only the result of a majority read", async () => {
+  test("has the explain diagnostic predict a read for R=2 (a majority) only", async () => {
     const cluster = await open();
     await cluster.run(cluster.node(1).put("k", "a"));
     await cluster.time.advance(10);
     const { reads, replicas } = await cluster.run(cluster.node(2).explain("k"));
     expect(reads?.map(({ r, results }) => [r, results.length, results[0]?.repairs])).toEqual([
+      // At R=2 there is one possible result, and it needs no read repair.
       [2, 1, false],
     ]);
     expect(replicas.every((replica) => replica.failure === undefined && replica.inSync)).toBe(true);

@@ -21,11 +21,13 @@ function touch(
   key: string,
   request: Partial<WriteRequest>,
 ): Promise<WriteResult> {
+  // The `delete` helper sends a write without a value, which `update` turns into a touch.
   return node.delete(key, { update: { kind: "touch" }, ...request });
 }
 
-describe("a touch", () => {
+describe("a touch (TTL update)", () => {
   test("keeps the value, changes the ETag and sets the new TTL, or removes the TTL if none is given", async () => {
+    // The bucket's default TTL is 2 s.
     const cluster = await open(2);
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const written = await cluster.run(n1.put("k", "a"));
@@ -62,14 +64,15 @@ describe("a touch", () => {
   describe.each([
     ["replaced", (node: VirtualNode) => node.put("k", "new"), "new"],
     ["deleted", (node: VirtualNode) => node.delete("k"), undefined],
-  ])("that is slow does not bring back a value that was %s meanwhile", (_, change, expected) => {
-    test.each(["forward", "accept"])("(its %s requests are delayed)", async (delayed) => {
+  ])("does not restore a value that was concurrently %s", (_, change, expected) => {
+    test.each(["forward", "accept"])("when its %s requests are delayed", async (delayed) => {
       const cluster = await open();
       const [proposer, other] = cluster
         .preferenceList("k")
         .map((id) => cluster.node(Number(id.slice(1))));
       if (proposer === undefined || other === undefined) throw new Error("expected two replicas");
       await cluster.run(proposer.put("k", "old"));
+      // A delivery policy returns [delay in ms] for each message, or [] to drop it.
       cluster.deliveryPolicy = ({ leg, payload }) =>
         leg === "request" && decodeRequest(payload).request.kind === delayed ? [300] : [LATENCY_MS];
       const slow = touch(other, "k", { ttlSeconds: 60 }).catch(() => undefined);
@@ -112,7 +115,7 @@ describe("a touch", () => {
   );
 });
 
-test("a strong delete reports whether it removed a value, except in a retry that finds its write id", async () => {
+test("a delete in a strong bucket reports whether it removed a value, but a deduplicated retry does not", async () => {
   const cluster = await open();
   const writeId = writeIdOf("once");
   const removed = async (number: number, request: Partial<WriteRequest> = {}) =>
