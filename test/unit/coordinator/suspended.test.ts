@@ -15,12 +15,13 @@ test.each([
   ["get", true, "ok"],
   ["get", false, { code: "starting-or-draining", outcome: "not-applied" }],
 ] as const)(
-  "a %s that spans a machine suspend succeeds only if the configuration lease is renewed (renewed: %s)",
+  "a %s interrupted by a machine suspend succeeds only if the node renews its configuration lease (renewed: %s)",
   async (kind, isLeaseRenewed, expected) => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "v"));
     const { deliveryPolicy } = cluster;
+    // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = (message) => {
       const isHeartbeat = decodeRequest(message.request).request.kind === "heartbeat";
       if (isHeartbeat) return isLeaseRenewed ? deliveryPolicy(message) : [];

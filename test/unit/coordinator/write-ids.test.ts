@@ -25,13 +25,14 @@ function recordedTimestamp(node: VirtualNode, key: string): number | undefined {
 /** Drops write requests to the given nodes. */
 function dropWritesTo(cluster: VirtualCluster, lost: readonly VirtualNode[]): void {
   const ids = new Set(lost.map(({ id }) => id));
+  // A delivery policy returns [delay in ms] for each message, or [] to drop it.
   cluster.deliveryPolicy = ({ leg, to }) =>
     leg === "request" && cluster.requests.at(-1)?.kind === "write" && ids.has(to)
       ? []
       : [LATENCY_MS];
 }
 
-describe("a retry of a write that reached W (N=3 R=W=2)", () => {
+describe("a retry of a write that reached its quorum (N=3 R=W=2)", () => {
   test("returns the original timestamp through another node, and writes nothing", async () => {
     const cluster = await VirtualCluster.open();
     const first = await cluster.run(cluster.node(1).put("k", "v", { writeId }));
@@ -56,7 +57,7 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
     }
   });
 
-  test("succeeds without removing a later value if the write is a delete", async () => {
+  test("does not remove a later value if it repeats a delete", async () => {
     const cluster = await VirtualCluster.open();
     await cluster.run(cluster.node(1).delete("k", { writeId }));
     await cluster.run(cluster.node(2).put("k", "recreated"));
@@ -114,6 +115,7 @@ describe("a retry of a write that reached W (N=3 R=W=2)", () => {
 describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W=2)", () => {
   test("replicates the version that one replica stored, instead of creating another", async () => {
     const cluster = await VirtualCluster.open();
+    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyOf(...cluster.nodes);
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     dropWritesTo(cluster, [n2, n3]);
@@ -152,7 +154,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
   });
 
   test.each(["lww", "siblings"] as const)(
-    "fails with write-unknown if all replicas reject it, even when marked as a first attempt (%s)",
+    "fails with write-unknown, not as not-applied, if overloaded replicas already store its write id (%s)",
     async (mode) => {
       const cluster = await VirtualCluster.open({
         bucket: { mode },
@@ -161,6 +163,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
       const n1 = cluster.node(1);
       await cluster.run(n1.put("k", "v", { writeId }));
       await cluster.time.advance(100);
+      // Overload every replica: one write hangs on the disk, and another fills the commit queue.
       for (const { disk } of cluster.nodes) {
         disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
       }
@@ -168,6 +171,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
         for (const node of cluster.nodes) void failureOf(node.put(`${other} of ${node.id}`, "v"));
         await cluster.time.advance(20);
       }
+      // The request has no `attempt: 2`, so only the stored write id shows that it is a retry.
       const error = await cluster.errorOf(n1.put("k", "v", { writeId, timeoutMs: 200 }));
       expect(error.message).toContain("n3 is overloaded");
       expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });

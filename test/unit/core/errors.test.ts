@@ -11,7 +11,7 @@ const STATUSES = [
   502, 503, 504, 507,
 ];
 
-describe("the error table", () => {
+describe("the error code definitions", () => {
   test.each(CODES)("%s has a title, a description and a documented status", (code) => {
     const { status, outcome, retry } = ERRORS[code];
     const { title, doc } = ERROR_DOCS[code];
@@ -50,7 +50,7 @@ describe("the error table", () => {
 });
 
 describe("KvError", () => {
-  test("takes status, outcome and retry from the table", () => {
+  test("takes its status, outcome and retry advice from the definition of its code", () => {
     for (const code of CODES) {
       const error = new KvError(code, "detail");
       expect(error.status).toBe(ERRORS[code].status ?? 500);
@@ -61,7 +61,7 @@ describe("KvError", () => {
     }
   });
 
-  test("an explicit outcome overrides the one in the table", () => {
+  test("lets an explicit outcome override the default for its code", () => {
     const error = new KvError("write-unavailable", "detail", { outcome: "unknown" });
     expect(error.outcome).toBe("unknown");
     expect(new KvError("write-unknown", "d", { outcome: "not-applied" }).outcome).toBe(
@@ -69,12 +69,12 @@ describe("KvError", () => {
     );
   });
 
-  test("is a 504 when the deadline ended the operation, else the table's 503", () => {
+  test("has status 504 instead of 503 if the operation timed out", () => {
     expect(new KvError("read-unconfirmed", "d", { atDeadline: true }).status).toBe(504);
     expect(new KvError("read-unconfirmed", "d", { atDeadline: false }).status).toBe(503);
   });
 
-  test("does not send its reason to peers", () => {
+  test("omits data.reason when it is serialised for a peer", () => {
     const error = new KvError("starting-or-draining", "d", {
       reason: "paused",
       outcome: "unknown",

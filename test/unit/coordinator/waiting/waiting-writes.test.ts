@@ -55,7 +55,7 @@ async function openWithHeldLock(options: VirtualClusterOptions = {}, ttlSeconds?
   return { cluster, n1, n2, n3, key, first, granted, acquire, enqueue, releaseLock };
 }
 
-describe("writes that wait for a key to have no value", () => {
+describe("writes that wait to acquire a key as a lock", () => {
   test("are served in arrival order with increasing fencing tokens, whichever node coordinates them", async () => {
     const { cluster, n1, n2, n3, first, granted, enqueue, releaseLock } = await openWithHeldLock();
     const c1 = await cluster.coordinator();
@@ -82,7 +82,7 @@ describe("writes that wait for a key to have no value", () => {
   });
 
   test.each([1, 100])(
-    "%i waiters send nothing while they wait, and a hand-over is one forwarded write and one accept round",
+    "%i waiters send no requests while waiting, and passing the lock on costs a single write",
     async (count) => {
       const { cluster, n1, n2, granted, enqueue, releaseLock } = await openWithHeldLock();
       await enqueue(Array.from({ length: count }, () => n2));
@@ -97,7 +97,7 @@ describe("writes that wait for a key to have no value", () => {
     },
   );
 
-  test("the first waiter gets the key when it expires, which a renewal postpones", async () => {
+  test("the first waiter gets the lock only when the holder's renewed TTL expires", async () => {
     const { cluster, n1, n2, n3, key, granted, enqueue } = await openWithHeldLock({}, 2);
     const {
       waiters: [waiter],
@@ -115,10 +115,12 @@ describe("writes that wait for a key to have no value", () => {
     await cluster.time.advance(2 * HANDOVER_MS);
     expect(granted).toEqual(["w0"]);
     const { waitedMs = 0 } = (await waiter) ?? {};
+    // The wait took about 3,010 ms, of which `waitedMs` reports a conservative 90%.
     expect(Math.abs(waitedMs - 0.9 * 3_010)).toBeLessThan(HANDOVER_MS);
   });
 
   test("waitedMs does not include a forward step of the wall clocks", async () => {
+    // `openCounters` opens a cluster with a strong bucket, in which n1 is the proposer for `key`.
     const { cluster, n1, n2, key } = await openCounters();
     await cluster.run(n1.put(key, "first"));
     const waiter = n2.put(key, "next", WAITING);
@@ -128,7 +130,7 @@ describe("writes that wait for a key to have no value", () => {
     expect((await cluster.run(waiter)).waitedMs).toBeLessThan(2_000);
   });
 
-  test("a release that another node proposes wakes the first waiter too", async () => {
+  test("the first waiter also gets the lock if a different Paxos proposer handles the release", async () => {
     const { cluster, n1, n2, n3, granted, enqueue, releaseLock } = await openWithHeldLock();
     await enqueue([n1]);
     cluster.cut([n3], [n1]);
@@ -139,7 +141,7 @@ describe("writes that wait for a key to have no value", () => {
     expect(granted).toEqual(["w0"]);
   });
 
-  test("a waiter that times out is refused, and keeps its place if it repeats its write id in time", async () => {
+  test("a waiter that times out keeps its queue position if it retries promptly with the same write id", async () => {
     const { cluster, n1, n2, n3, granted, acquire, enqueue, releaseLock } =
       await openWithHeldLock();
     const late = failureOf(acquire(n2, "late", { timeoutMs: 1_000 }));
@@ -156,7 +158,7 @@ describe("writes that wait for a key to have no value", () => {
     expect(granted).toEqual(["prompt", "w0", "late"]);
   });
 
-  test("a waiter whose client has left is not granted the key, and delays nobody", async () => {
+  test("a waiter whose client has disconnected is not granted the key, and delays nobody", async () => {
     const { cluster, n1, n2, n3, granted, acquire, enqueue, releaseLock } =
       await openWithHeldLock();
     let hasLeft = false;
@@ -202,6 +204,7 @@ describe("writes that wait for a key to have no value", () => {
       await enqueue([n2, n3, n2]);
       if (fault === "crashes") n1.kill();
       else if (fault === "stops") await cluster.run(n1.stop());
+      // `silence` drops all messages to and from these nodes without closing connections.
       else cluster.silence([n1]);
       await cluster.time.advance(2_000);
       for (let i = 1; i <= 3; i++) {
@@ -246,7 +249,7 @@ describe("writes that wait for a key to have no value", () => {
     expect(granted).toEqual(["w0"]);
   });
 
-  test("long waits take no admission slots, make no peer suspect, and do not stall the GC watermark", async () => {
+  test("long waits do not count towards operationsMax, trigger the failure detector or stall tombstone GC", async () => {
     const options = { operationsMax: 2, ...FAST_GC };
     const { cluster, n1, n2, key, enqueue } = await openWithHeldLock({ options });
     const watermark = (): number => n2.telemetry.gauge("gcWatermark") ?? 0;
@@ -258,6 +261,7 @@ describe("writes that wait for a key to have no value", () => {
       await cluster.time.advance(100);
       expect(n2.member(n1).state.kind).toBe("connected");
     }
+    // The gauge is in seconds, and 15 s have passed.
     expect(watermark() - before).toBeGreaterThan(12);
     expect(valueOf(await cluster.run(n2.get(key)))).toBe("first");
   });
@@ -272,7 +276,7 @@ describe("writes that wait for a key to have no value", () => {
   });
 });
 
-describe("a retry of a waiting write that was applied", () => {
+describe("a retry of a write that has already acquired a lock", () => {
   test("returns the original version immediately, without waitedMs, if it is still current", async () => {
     const { cluster, n1, n2, n3, acquire, enqueue, releaseLock } = await openWithHeldLock();
     const {
@@ -298,7 +302,7 @@ describe("a retry of a waiting write that was applied", () => {
   });
 });
 
-describe("a waiting write is refused", () => {
+describe("a write that asks to wait for a lock is rejected", () => {
   test.each([
     ["without If-None-Match: *", "v", { condition: undefined }, "parameter-invalid"],
     ["with If-Match", "v", { condition: { ifMatch: ["*"] } }, "parameter-invalid"],
@@ -310,7 +314,7 @@ describe("a waiting write is refused", () => {
   });
 
   test.each(["lww", "siblings"] as const)(
-    "in mode %s, with the command that creates a strong bucket",
+    "in mode %s, and the error shows how to create a strong bucket",
     async (mode) => {
       const cluster = await VirtualCluster.open({ bucket: { mode } });
       const error = await cluster.errorOf(cluster.node(1).put("k", "v", WAITING));

@@ -31,6 +31,7 @@ describe("a watch on a key (N=3 R=W=2)", () => {
       ["a", "b"],
     ] as const) {
       const watched = watch(n1, { known });
+      // A watch also polls about once a second. Write midway between two polls.
       await cluster.time.advance(5_500);
       await cluster.run(n2.put(KEY, value));
       const before = cluster.time.now();
@@ -64,6 +65,7 @@ describe("a watch on a key (N=3 R=W=2)", () => {
     await cluster.run(n1.put(KEY, "a"));
     const watched = watch(n1, { known: "a", timeoutMs: 3_000 });
     await cluster.time.advance(2_500);
+    // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence(cluster.nodes);
     expect(textOf(await cluster.run(watched))).toBe("a");
   });

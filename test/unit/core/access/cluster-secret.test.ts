@@ -8,7 +8,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 const N1 = parseNodeId("n1");
 const N2 = parseNodeId("n2");
 
-test("signs with the previous secret while any member has only that one", () => {
+test("during a secret rotation, a node signs with the previous secret while any member has only that one", () => {
   const secret = new ClusterSecret("new", "old");
   expect(secret.signer).toBe(0);
   secret.found(N1, 1);
@@ -20,7 +20,7 @@ test("signs with the previous secret while any member has only that one", () => 
   expect(secret.signer).toBe(0);
 });
 
-test("textsOr substitutes the caller's fallback for a missing secret", () => {
+test("ClusterSecret.textsOr replaces a missing secret with the given fallback", () => {
   expect(new ClusterSecret("new", undefined).textsOr("berlin")).toEqual(["new", "berlin"]);
   expect(new ClusterSecret(undefined).textsOr("")).toEqual([""]);
 });

@@ -21,7 +21,7 @@ test("a limit of 10 requests/s admits a batch of 59, then rejects requests for 5
 });
 
 test.each([0, -1, 1.5, "10", null])(
-  "a users file with the rate %j is rejected",
+  "a users file with requestsPerSecond set to %j is rejected",
   (requestsPerSecond) => {
     const text = JSON.stringify({ users: { shop: { role: "reader", requestsPerSecond } } });
     expect(() => parseUsers(text)).toThrow(

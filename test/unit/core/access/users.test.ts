@@ -112,6 +112,7 @@ describe("authorisation", () => {
 
   test("a role has the permissions of every lower role", () => {
     const table = users.map((user) => ROLES.map((role) => allowed(user, role, "carts")));
+    // Rows are the user's role and columns the required role: reader, writer, operator.
     expect(table).toEqual([
       [true, false, false],
       [true, true, false],

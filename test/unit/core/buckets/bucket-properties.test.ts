@@ -6,6 +6,7 @@ import {
   parseProperties,
 } from "../../../../src/core/buckets/bucket-properties.ts";
 
+// Here and below, the last argument (3) is the number of cluster members.
 const DEFAULTS = defaultBucketProperties(3);
 
 describe("bucket properties", () => {

@@ -73,7 +73,7 @@ describe("the token of a causal context", () => {
     expect(sorted(new ContextTokens(["new"]).parse(KEY, signed))).toEqual(sorted(seen));
   });
 
-  test("with any bit flipped is refused", () => {
+  test("is refused if any bit is flipped", () => {
     const token = fromBase64url(tokens.tokenOf(KEY, new Map([[actorOf(1), 5 as HlcTimestamp]])));
     if (token === undefined) throw new Error("the token is not base64url");
     for (const bit of bitsOf(token)) {
@@ -83,9 +83,12 @@ describe("the token of a causal context", () => {
     }
   });
 
-  test.each(["", "A", "AQ", "not base64url!", "a".repeat(4_097)])("'%s' is refused", (text) => {
-    expect(() => tokens.parse(KEY, text)).toThrow(CONTEXT_INVALID);
-  });
+  test.each(["", "A", "AQ", "not base64url!", "a".repeat(4_097)])(
+    "is refused if it is the malformed text '%s'",
+    (text) => {
+      expect(() => tokens.parse(KEY, text)).toThrow(CONTEXT_INVALID);
+    },
+  );
 
   test("is not even decoded if it exceeds 16 KiB", () => {
     expect(() => tokens.parse(KEY, "a".repeat(16_385))).toThrow("it exceeds 16 KiB");

@@ -61,49 +61,46 @@ const cursor: fc.Arbitrary<ChangeCursor> = fc.record({
   ),
 });
 
-describe.each(["0.5.0", "0.6.0"])(
-  "a change feed cursor in a cluster finalised at %s",
-  (release) => {
-    const scope = scopeOf(release);
+describe.each(["0.5.0", "0.6.0"])("a change feed cursor in the format of release %s", (release) => {
+  const scope = scopeOf(release);
 
-    test("round-trips through its text form", () => {
-      forAll([cursor], (original) => {
-        const { snapshot, ...rest } = parseCursor(scope, cursorText(scope, original));
-        const { snapshot: expected, ...expectedRest } = original;
-        expect(rest).toEqual(expectedRest);
-        const plain = (it: typeof snapshot): unknown =>
-          it && { ...it, after: it.after && [...it.after] };
-        expect(plain(snapshot)).toEqual(plain(expected));
-      });
+  test("round-trips through its text form", () => {
+    forAll([cursor], (original) => {
+      const { snapshot, ...rest } = parseCursor(scope, cursorText(scope, original));
+      const { snapshot: expected, ...expectedRest } = original;
+      expect(rest).toEqual(expectedRest);
+      const plain = (it: typeof snapshot): unknown =>
+        it && { ...it, after: it.after && [...it.after] };
+      expect(plain(snapshot)).toEqual(plain(expected));
     });
+  });
 
-    test("is rejected if one character is changed", () => {
-      forAll([cursor, fc.nat()], (original, random) => {
-        const text = cursorText(scope, original);
-        const at = random % (text.length - 1);
-        const changed = text.slice(0, at) + (text[at] === "A" ? "B" : "A") + text.slice(at + 1);
-        expect(() => parseCursor(scope, changed)).toThrow("was not issued for the change feed");
-      });
+  test("is rejected if one character is changed", () => {
+    forAll([cursor, fc.nat()], (original, random) => {
+      const text = cursorText(scope, original);
+      const at = random % (text.length - 1);
+      const changed = text.slice(0, at) + (text[at] === "A" ? "B" : "A") + text.slice(at + 1);
+      expect(() => parseCursor(scope, changed)).toThrow("was not issued for the change feed");
     });
+  });
 
-    test.each([
-      ["another bucket", { ...FEED, bucket: parseBucketName("user") }],
-      ["another prefix", { ...FEED, prefix: utf8("b/") }],
-      ["no prefix", { ...FEED, prefix: utf8("") }],
-    ])("is refused for %s", (_, followed) => {
-      const text = cursorText(scope, SIMPLE_CURSOR);
-      expect(() => parseCursor({ ...scope, followed }, text)).toThrow(
-        "was not issued for the change feed",
-      );
-    });
+  test.each([
+    ["another bucket", { ...FEED, bucket: parseBucketName("user") }],
+    ["another prefix", { ...FEED, prefix: utf8("b/") }],
+    ["no prefix", { ...FEED, prefix: utf8("") }],
+  ])("is refused for %s", (_, followed) => {
+    const text = cursorText(scope, SIMPLE_CURSOR);
+    expect(() => parseCursor({ ...scope, followed }, text)).toThrow(
+      "was not issued for the change feed",
+    );
+  });
 
-    test("drops the positions of members that have left", () => {
-      const members = new Map([N1, N2].map((id) => [id, POSITION]));
-      const text = cursorText(scope, { ...SIMPLE_CURSOR, members });
-      expect([...parseCursor({ ...scope, members: [N2] }, text).members.keys()]).toEqual([N2]);
-    });
-  },
-);
+  test("drops the positions of members that have left", () => {
+    const members = new Map([N1, N2].map((id) => [id, POSITION]));
+    const text = cursorText(scope, { ...SIMPLE_CURSOR, members });
+    expect([...parseCursor({ ...scope, members: [N2] }, text).members.keys()]).toEqual([N2]);
+  });
+});
 
 describe("checking that a cursor belongs to this cluster", () => {
   const otherDirectories = new Map([[N1, "2".repeat(16)]]);
@@ -136,7 +133,7 @@ test.each([
   { release: "0.5.0", members: 55, idLength: 31, lengthMax: 8_170 },
   { release: "0.5.0", members: 64, idLength: 24, lengthMax: 8_170 },
 ])(
-  "the longest request target has at most $lengthMax characters (finalised at $release, $members members, ids of $idLength characters)",
+  "a change feed URL has at most $lengthMax characters (release $release, $members members, ids of $idLength characters)",
   ({ lengthMax, ...cluster }) => {
     expect(longestChangesRequest(cluster).target.length).toBeLessThanOrEqual(lengthMax);
   },

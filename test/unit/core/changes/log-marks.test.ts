@@ -17,7 +17,7 @@ function randomTimestamps(seed: number, entries: number): readonly HlcTimestamp[
   );
 }
 
-test("resuming at the position returned for a timestamp skips no entry with a higher timestamp", () => {
+test("seeking to a timestamp in the change log's index skips no entry with a higher timestamp", () => {
   forAll(
     [fc.nat(), fc.integer({ min: 1, max: 5_000 }), fc.nat({ max: 60_000 })],
     (seed, entries, randomFence) => {
@@ -39,11 +39,12 @@ test("resuming at the position returned for a timestamp skips no entry with a hi
   );
 });
 
-test("a log of 300,000 entries keeps at most 256 marks, and locates a recent timestamp to within 1,024 entries", () => {
+test("the index of a 300,000-entry change log has at most 256 marks, and locates a recent timestamp to within 1,024 entries", () => {
   const timestamps = randomTimestamps(1, 300_000);
   const marks = new LogMarks([], NO_TIMESTAMP);
   for (const [at, timestamp] of timestamps.entries()) marks.add(at + 1, timestamp);
   expect(marks.all.length).toBeLessThanOrEqual(256);
+  // Timestamps grow by about 10 per entry, so this is near entry 290,000.
   const fence = 10 * 290_000;
   const first = timestamps.findIndex((timestamp) => timestamp > fence);
   expect(marks.before(fence as HlcTimestamp)).toBeGreaterThan(first - 1_024);

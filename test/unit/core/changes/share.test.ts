@@ -34,7 +34,7 @@ const responses = fc
   .array(response, { minLength: 1, maxLength: 5 })
   .map((all) => new Map(all.map((one, at) => [parseNodeId(`n${at}`), one])));
 
-test("a page respects its key limit, and never advances a log position past an omitted entry", () => {
+test("a change feed page respects its key limit, and its cursor never skips an omitted log entry", () => {
   forAll([responses, fc.integer({ min: 1, max: 30 })], (all, limit) => {
     const shares = sharesOf(all, limit);
     const names = [...shares.values()].flatMap(({ entries }) =>
@@ -51,7 +51,7 @@ test("a page respects its key limit, and never advances a log position past an o
   });
 });
 
-test("excluding a key truncates the share before that key, so a later read returns it", () => {
+test("if a key is left out of a change feed page, the log position stops before it, so a later page returns it", () => {
   forAll([response, fc.nat({ max: 19 })], ({ entries, through = 0, ended }, name) => {
     const share = { entries, through, ended };
     const truncated = without(share, new Set([`k${name}`]));

@@ -92,7 +92,7 @@ function sampleOf(name: OptionName): Sample {
   throw new Error(`SAMPLES needs a good and a bad text of '${name}'`);
 }
 
-describe("the option table", () => {
+describe("the definitions of a node's options", () => {
   test("each option has a unique flag and environment variable, derived from its name", () => {
     expect(new Set(OPTION_NAMES.map(flagOf)).size).toBe(OPTION_NAMES.length);
     expect(new Set(OPTION_NAMES.map(variableOf)).size).toBe(OPTION_NAMES.length);
@@ -351,7 +351,7 @@ describe("constraints between options", () => {
     expect(String(error)).not.toMatch(/"?old"?$/);
   });
 
-  test("with --secret-former none, options that require a secret are still rejected", () => {
+  test("options that require a secret are rejected while the node still accepts peers without one (--secret-former none)", () => {
     const rotating = { ...REQUIRED, secret: "s", secretFormer: "none" };
     expect(config({ flags: rotating }).secretFormer).toBe("none");
     for (const flags of [{ peerListen: "10.0.0.1:7180" }, { users: "u.json" }]) {

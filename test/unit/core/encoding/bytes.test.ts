@@ -129,13 +129,13 @@ describe("order and equality", () => {
     );
   });
 
-  test("parts are joined in order", () => {
+  test("concatBytes joins its parts in order", () => {
     forAll([fc.array(bytes())], (parts) =>
       expect([...concatBytes(parts)]).toEqual(parts.flatMap((part) => [...part])),
     );
   });
 
-  test("a copy is equal and shares no memory", () => {
+  test("copyBytes returns equal bytes that share no memory with the original", () => {
     forAll([bytes({ minLength: 1 })], (data) => {
       const before = [...data];
       const copy = copyBytes(data);

@@ -113,7 +113,7 @@ describe("ByteWriter", () => {
     });
   });
 
-  test("a length known only afterwards is patched in place", () => {
+  test("patchU32 overwrites an earlier field and leaves the other bytes unchanged", () => {
     forAll([fields, fields, fc.nat(0xffffffff)], (before, after, patchedValue) => {
       const writer = new ByteWriter(1);
       for (const field of before) field.write(writer);

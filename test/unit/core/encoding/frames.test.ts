@@ -142,7 +142,7 @@ describe("FrameSplitter", () => {
     expect(() => splitter.next()).toThrow(DecodeError);
   });
 
-  test("yields the preceding frame, then rejects a length of 2^32 - 1", () => {
+  test("yields a valid frame, then rejects a following header that declares 2^32 - 1 bytes", () => {
     const splitter = new FrameSplitter({ payloadBytesMax: PAYLOAD_BYTES_MAX });
     splitter.push(Uint8Array.from([...framed(body(7)), 255, 255, 255, 255, 0, 0, 0, 0]));
     expect(splitter.next()?.payload).toEqual(Uint8Array.of(7));
@@ -152,6 +152,7 @@ describe("FrameSplitter", () => {
 
   test("rejects a frame with any bit of its checksum or body flipped", () => {
     const frame = Uint8Array.from(framed(body(1, 2, 3)));
+    // Skip the 4-byte length field.
     for (let bit = 4 * 8; bit < frame.byteLength * 8; bit++) {
       const splitter = new FrameSplitter({ payloadBytesMax: PAYLOAD_BYTES_MAX });
       splitter.push(withBitFlipped(frame, bit));

@@ -92,7 +92,7 @@ describe("hash32", () => {
     expect(naiveHash32(utf8(text))).toBe(hash);
   });
 
-  test("agrees with the reference finaliser", () => {
+  test("equals CRC-32 followed by MurmurHash3's finaliser", () => {
     forAll([bytes()], (data) => expect(hash32(data)).toBe(naiveHash32(data)));
   });
 

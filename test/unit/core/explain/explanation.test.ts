@@ -161,7 +161,7 @@ function linesOf({ reads }: Explanation): readonly string[] | undefined {
     .toSorted();
 }
 
-describe("the forecast of read results", () => {
+describe("the explain diagnostic's prediction of read results", () => {
   test("matches brute-force enumeration for every R and every set of R replicas", () => {
     const inputs: [
       fc.Arbitrary<Map<NodeId, ReplicaResponse<ReadResponse>>>,
@@ -197,7 +197,7 @@ describe("the forecast of read results", () => {
   });
 });
 
-describe("siblings", () => {
+describe("the explain diagnostic in a siblings bucket", () => {
   const SIBLINGS = { ...defaultBucketProperties(3), mode: "siblings" } as const;
 
   function written(
@@ -261,7 +261,7 @@ describe("siblings", () => {
   });
 });
 
-describe("the per-replica report", () => {
+describe("the explain diagnostic's report on each replica", () => {
   test("compares each replica with the newest version, and gives the reason for each failure", () => {
     forAll(
       [anyResponses],
@@ -321,13 +321,14 @@ describe("the per-replica report", () => {
     ]);
   });
 
-  test("shows a replica with the newest version but fewer recent writes as equal, out of sync and due for repair", () => {
+  test("shows a replica as equal but needing repair if it has the newest version and lacks an older write id", () => {
     const both = [recordOf(write(2), write(6)), recordOf(write(6))];
     const { replicas, reads } = explain(inputOf(responsesWith(timestampOfMs(1), ...both)));
     expect(replicas.map((it) => it.failure === undefined && [it.relation, it.inSync])).toEqual([
       ["equal", true],
       ["equal", false],
     ]);
+    // Whether a read repairs, at R=1 and at R=2.
     expect(reads?.map(({ results }) => results.map(({ repairs }) => repairs))).toEqual([
       [false],
       [true],
