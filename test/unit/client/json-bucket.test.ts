@@ -72,7 +72,7 @@ test.for([[{ a: [1, null], b: undefined }], ["text"], [""], [0], [false]])(
 test.for([
   [undefined, "cannot represent undefined"],
   [null, "use delete()"],
-  [{ toJSON: () => null }, "use delete()"],
+  [{ toJSON: (): null => null }, "use delete()"],
   [{ score: NaN }, "the number NaN (at 'score')"],
   [[undefined], "undefined (at '0')"],
   [{ a: { b: new Map() } }, "type Map (at 'b')"],

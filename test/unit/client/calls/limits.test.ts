@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
 import { OperationOrder } from "../../../../src/client/adapters/operation-order.ts";
-import { IncrementHistory } from "../../../../src/client/calls/increment-history.ts";
-import type { EarlierAttempts } from "../../../../src/client/calls/increment-history.ts";
+import {
+  IncrementHistory,
+  type EarlierAttempts,
+} from "../../../../src/client/calls/increment-history.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 function increment(

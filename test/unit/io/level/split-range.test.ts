@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 import { compareBytes } from "../../../../src/core/encoding/bytes.ts";
-import { splitRange } from "../../../../src/node/io/level/split-range.ts";
-import type { KeyRange } from "../../../../src/node/io/level/split-range.ts";
+import { splitRange, type KeyRange } from "../../../../src/node/io/level/split-range.ts";
 
 /** Fails an endless bisection, which would block the event loop and so never time out. */
 const SIZE_QUERIES_MAX = 50_000;
