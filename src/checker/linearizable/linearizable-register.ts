@@ -10,7 +10,7 @@ import { observedBy } from "./subhistories.ts";
 import { linearize, STEPS_MAX, type SearchOptions } from "./wgl.ts";
 import { quoted, wording } from "../wording.ts";
 import { conflictsOf, emptyZone, widen, type Conflict, type Zone } from "../indexed/zones.ts";
-import { leads } from "../searches/read-order.ts";
+import { precedenceText } from "../searches/read-order.ts";
 
 /** A sentence names at most this many operations; the violation has all of them. */
 const NAMED_MAX = 6;
@@ -117,7 +117,7 @@ function noOrder(key: KeyHistory, { one, other }: Conflict, evidence: Evidence):
     conflictsOf([first, second]).length === 0
       ? unplaceable(operations)
       : `Neither ${quoted(one.version)} nor ${quoted(other.version)} can have been written first: ` +
-        `${leads(first, second)}, and ${leads(second, first)}.`,
+        `${precedenceText(first, second)}, and ${precedenceText(second, first)}.`,
   );
 }
 

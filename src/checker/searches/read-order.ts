@@ -89,7 +89,7 @@ function checkOrder({ key, byCall }: Reads, evidence: Evidence): void {
       [one.firstEnded, other.lastCalled, other.firstEnded, one.lastCalled],
       () =>
         `No order of ${quoted(one.version)} and ${quoted(other.version)} explains the gets: ` +
-        `${leads(one, other)}, and ${leads(other, one)}.`,
+        `${precedenceText(one, other)}, and ${precedenceText(other, one)}.`,
     );
   }
 }
@@ -101,7 +101,7 @@ function zoneOf({ id }: VersionHistory): Zone {
   return zone;
 }
 
-export function leads(one: Zone, other: Zone): string {
+export function precedenceText(one: Zone, other: Zone): string {
   if (one.firstEnded === undefined) return "an unwritten key comes before every write";
   return `${wording(one.firstEnded)} ended before ${wording(other.lastCalled)} was called`;
 }

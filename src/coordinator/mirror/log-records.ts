@@ -20,13 +20,13 @@ const STRAGGLER_MS = 1_000;
  * Like `readLogs`, but with full records, which it appends to `records`. It takes only key names from the logs, and many
  * at a time, so that a key is sent once although the replicas have logged it at different positions.
  *
- * @param complete the quorums of logs that contain every acknowledged write. Those of `plan` may be smaller.
+ * @param completeQuorums the quorums of logs that contain every acknowledged write. Those of `plan` may be smaller.
  * @throws KvError as a read does
  */
 export async function readLogRecords(
   cursor: ChangeCursor,
   plan: ChangesPlan,
-  complete: ChangesPlan["replicasOf"],
+  completeQuorums: ChangesPlan["replicasOf"],
   records: KeyedRecord[],
   modules: ChangesModules,
 ): Promise<PageAttempt> {
@@ -41,20 +41,20 @@ export async function readLogRecords(
   const silent = queried.filter((node) => !responses.has(node));
   const counts = countsIn(responses);
   if (partitionsMissed(replicasOf, counts).length > 0) return { page: undefined, queried, silent };
-  const missed = partitionsMissed(complete, counts);
+  const missed = partitionsMissed(completeQuorums, counts);
   const haveResponded = missed
-    .map(complete)
+    .map(completeQuorums)
     .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
   // A member that is in sync but cannot resume from the cursor rejoins it through a snapshot.
-  if (missed.length > 0 && haveResponded && (await areInSync(plan, complete, modules)))
+  if (missed.length > 0 && haveResponded && (await areInSync(plan, completeQuorums, modules)))
     return { page: undefined, queried, silent };
 
   const { done, unreadable } = await readEntries(responses, plan, records, modules);
   const ended = new Map([...counts].filter(([node]) => done.get(node)?.ended === true));
   const isAtEnd = partitionsMissed(replicasOf, ended).length === 0;
-  const isCurrent = isAtEnd && partitionsMissed(complete, ended).length === 0;
+  const isCurrent = isAtEnd && partitionsMissed(completeQuorums, ended).length === 0;
   const missing = missed.flatMap((partition) =>
-    complete(partition).list.filter((node) => counts.get(node)?.has(partition) !== true),
+    completeQuorums(partition).list.filter((node) => counts.get(node)?.has(partition) !== true),
   );
   if (!isCurrent) missing.push(...unreadable);
   const missingMembers = isAtEnd && missing.length > 0 ? [...new Set(missing)] : undefined;

@@ -103,6 +103,7 @@ describe("a one-way mirror between two clusters", () => {
       await sites.apply("b", { action: "resume" });
       await sites.caughtUp("b");
 
+      // Batches start at 16 records, and concurrent batches can share a commit.
       expect(largestCommit > 3 * 16).toBe(grows);
     },
   );

@@ -1,4 +1,5 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { Store } from "../../../../src/node/store/store.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { addressOf } from "../../../support/virtual/virtual-node.ts";
@@ -58,13 +59,11 @@ test("corrupt records do not block the cleanup of handed-off keys after a join",
       if (!cluster.replicaIdsOf(key).includes(node.id) && node.record(key)) node.corruptRecord(key);
     }
   }
-  const actors = new Set(cluster.nodes.map(({ actor }) => actor));
-  await cluster.time.runUntil(
-    () => {
-      for (const { actor } of cluster.nodes) actors.add(actor);
-      return cluster.nodes.every((it) => !it.isTransferring);
-    },
-    { withinMs: 120_000 },
-  );
-  expect(actors.size).toBeLessThanOrEqual(2 * cluster.nodes.length);
+  const renewActor = vi.spyOn(Store.prototype, "renewActor");
+  onTestFinished(() => renewActor.mockRestore());
+  await cluster.time.runUntil(() => cluster.nodes.every((it) => !it.isTransferring), {
+    withinMs: 120_000,
+  });
+  // Each new actor id enlarges version vectors, so a node must not take one for every corrupt record.
+  expect(renewActor.mock.calls.length).toBeLessThanOrEqual(cluster.nodes.length);
 });
