@@ -32,7 +32,7 @@ export const REFUSALS = [
 export type Refusal = (typeof REFUSALS)[number];
 
 /** Reasons for which a request's outcome on a replica is unknown. */
-export const DOUBTS = [
+export const UNKNOWN_REASONS = [
   "connection-lost",
   "deadline",
   "damaged-answer",
@@ -40,7 +40,7 @@ export const DOUBTS = [
   /** The record in the response is in the format of a newer release. */
   "newer-answer",
 ] as const;
-export type Doubt = (typeof DOUBTS)[number];
+export type UnknownReason = (typeof UNKNOWN_REASONS)[number];
 
 /** The text that follows the replica's name in error messages. Logs, metrics and peer messages use the bare reason. */
 const REASON_TEXTS: ReadonlyMap<string, string> = new Map(
@@ -64,7 +64,7 @@ const REASON_TEXTS: ReadonlyMap<string, string> = new Map(
     deadline: "did not respond in time",
     "damaged-answer": "sent an invalid response",
     "storage-error": "has a storage error",
-  } satisfies Record<Refusal | Doubt, string>),
+  } satisfies Record<Refusal | UnknownReason, string>),
 );
 
 /** @param reason may be one that only a newer node knows; it is then returned as it is */
@@ -76,7 +76,7 @@ export function reasonText(reason: string): string {
 export type ReplicaResponse<T> =
   | { readonly kind: "ok"; readonly value: T }
   | { readonly kind: "refused"; readonly reason: Refusal }
-  | { readonly kind: "unknown"; readonly reason: Doubt };
+  | { readonly kind: "unknown"; readonly reason: UnknownReason };
 
 export type Failure = Exclude<ReplicaResponse<never>, { readonly kind: "ok" }>;
 

@@ -1,4 +1,4 @@
-import type { Doubt } from "../core/response.ts";
+import type { UnknownReason } from "../core/response.ts";
 import type { Address } from "../core/address.ts";
 import type { ByteWriter } from "../core/encoding/codec.ts";
 import type { NodeInfo } from "../core/releases/features.ts";
@@ -12,7 +12,7 @@ export type Reply =
   | { readonly kind: "payload"; readonly payload: Uint8Array }
   /** `isBusy`: the peer is connected, but the send queue is full, or the request timed out in that queue. */
   | { readonly kind: "not-sent"; readonly isBusy?: true }
-  | { readonly kind: "unknown"; readonly reason: Doubt };
+  | { readonly kind: "unknown"; readonly reason: UnknownReason };
 
 export interface OutgoingRequest {
   /** The caller does not wait for the response after this time. */

@@ -11,7 +11,7 @@ import type { HttpApi } from "../../src/node/io/http/http-api.ts";
 import type { Operations, ReadResult } from "../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { needs } from "../support/needs.ts";
-import { openApi } from "../unit/io/http/api.ts";
+import { startApi } from "../unit/io/http/api.ts";
 import { issueCertificates } from "./support/certificates.ts";
 
 const HOST = "Host: n1\r\n";
@@ -83,7 +83,7 @@ afterEach(() => {
 
 async function open(transport: Omit<Transport, "name">, operations: Partial<Operations> = {}) {
   const telemetry = new RecordingTelemetry();
-  api = await openApi({
+  api = await startApi({
     options: { tlsOptional: transport.node === "both" ? "all" : "none" },
     operations: { ...OPERATIONS, ...operations },
     telemetry,

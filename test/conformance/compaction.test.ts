@@ -12,7 +12,7 @@ import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../unit/node/support.ts";
+import { storageKeyOf } from "../unit/node/support.ts";
 
 const MiB = 1024 * 1024;
 
@@ -20,7 +20,7 @@ test("LevelStorage reclaims the disk space of a key that was deleted just before
   const path = temporaryFolder();
   const time = new VirtualTime({ drain });
   const open = (): Promise<LevelStorage> => LevelStorage.open(path, {}, { clock: time.clock() });
-  const key = addressOf("k");
+  const key = storageKeyOf("k");
   const beforeRestart = await open();
   await beforeRestart.batch([{ key, value: randomBytes(8 * MiB) }], { sync: false });
   await beforeRestart.flush();

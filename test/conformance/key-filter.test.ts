@@ -10,10 +10,10 @@ import { KeyFilter } from "../../src/node/io/level/key-filter.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import type { StorageWrite } from "../../src/ports/storage.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
-import { addressOf, keysOfPartitionZero, writeOf } from "../unit/node/support.ts";
+import { storageKeyOf, keysOfPartitionZero, writeOf } from "../unit/node/support.ts";
 
 const NAMES = keysOfPartitionZero(400);
-const ABSENT_KEYS = NAMES.slice(300).map((name) => addressOf(name));
+const ABSENT_KEYS = NAMES.slice(300).map((name) => storageKeyOf(name));
 /** Random values keep LevelDB from compressing the blocks. */
 const STORED_ENTRIES = NAMES.slice(0, 300)
   .map((name) => writeOf(name, randomBytes(900).toString("base64")))

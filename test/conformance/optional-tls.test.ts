@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import type { HttpApi, HttpApiOptions } from "../../src/node/io/http/http-api.ts";
 import { send } from "../support/http/raw-http.ts";
 import { needs } from "../support/needs.ts";
-import { fetchFrom, openApi } from "../unit/io/http/api.ts";
+import { fetchFrom, startApi } from "../unit/io/http/api.ts";
 import { issueCertificates } from "./support/certificates.ts";
 
 describe.skipIf(!needs("openssl"))(
@@ -77,7 +77,7 @@ describe.skipIf(!needs("openssl"))(
 describe.skipIf(!needs("openssl"))("a client port where TLS is optional", () => {
   const openWith = async (options: Partial<HttpApiOptions>): Promise<HttpApi> => {
     const [certificates] = await issueCertificates("IP:127.0.0.1");
-    return openApi({ certificates, options: { tlsOptional: "clients", ...options } });
+    return startApi({ certificates, options: { tlsOptional: "clients", ...options } });
   };
   const BUCKETS = "/v1/buckets";
 

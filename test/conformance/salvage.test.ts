@@ -27,7 +27,7 @@ import { MemoryDisk } from "../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
 import { SeededRng } from "../../src/testing/seeded-rng.ts";
 import { putKeysOutOfOrder } from "../jepsen-like/nemesis/bit-rot.ts";
-import { addressOf, textOf, writeOf } from "../unit/node/support.ts";
+import { storageKeyOf, textOf, writeOf } from "../unit/node/support.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
 const LAYOUT = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3")).layout;
@@ -581,16 +581,16 @@ describe("salvage with key-value separation", () => {
         return { key, value: record.bytes };
       });
       await storage.batch(writes, { sync: true });
-      const gone = { key: addressOf("large-9"), value: undefined };
+      const gone = { key: storageKeyOf("large-9"), value: undefined };
       if (at === 2) await storage.batch([gone], { sync: true });
       await storage.close();
     }
   }
 
   async function found(storage: Storage): Promise<readonly (string | undefined)[]> {
-    const values = await storage.getMany(KEYS.map(addressOf));
+    const values = await storage.getMany(KEYS.map(storageKeyOf));
     return KEYS.map((name, i) => {
-      const record = values[i] && decodeRecord(addressOf(name), values[i]);
+      const record = values[i] && decodeRecord(storageKeyOf(name), values[i]);
       return record?.kind === "record" ? textOf(record) : record?.kind;
     });
   }
@@ -635,8 +635,8 @@ describe("salvage with key-value separation", () => {
       damage(disk);
       await salvageDatabase({ from: await disk.open(), to, isPart });
     }
-    const [bytes] = await to.getMany([addressOf("k")]);
-    const record = bytes && decodeRecord(addressOf("k"), bytes);
+    const [bytes] = await to.getMany([storageKeyOf("k")]);
+    const record = bytes && decodeRecord(storageKeyOf("k"), bytes);
     return record?.kind === "record" ? textOf(record) : record?.kind;
   }
 
@@ -681,7 +681,7 @@ describe("salvage with key-value separation", () => {
     await rm((await filesMatching(/\.ldb$/)).toSorted().at(-1) ?? "");
     const storage = await openStorage();
     expect(salvageReport()).toMatchObject({ kept: RECORD_COUNT + 1 });
-    expect(await storage.getMany([addressOf("k")])).toEqual([Buffer.from(value[1])]);
+    expect(await storage.getMany([storageKeyOf("k")])).toEqual([Buffer.from(value[1])]);
     await storage.close();
   });
 

@@ -25,7 +25,7 @@ import {
 import { MemoryDisk } from "../../src/testing/memory-storage.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
-import { addressOf, writeOf } from "../unit/node/support.ts";
+import { storageKeyOf, writeOf } from "../unit/node/support.ts";
 import { storageSuite } from "./storage.suite.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
@@ -133,8 +133,8 @@ async function openStorage(name = "db"): Promise<ValueSeparatingStorage> {
 /** For each key: its record's time in ms, the kind of error, or undefined if it is absent. */
 async function statesOf(storage: Storage, keys: readonly string[]): Promise<readonly unknown[]> {
   const states = keys.map(async (name) => {
-    const [bytes] = await storage.getMany([addressOf(name)]);
-    const record = bytes && decodeRecord(addressOf(name), bytes);
+    const [bytes] = await storage.getMany([storageKeyOf(name)]);
+    const record = bytes && decodeRecord(storageKeyOf(name), bytes);
     return record?.kind === "record" ? msOfTimestamp(record.timestamp) : record?.kind;
   });
   const settled = await Promise.allSettled(states);

@@ -4,7 +4,7 @@ import type { NodeId, WriteId } from "../../core/ids.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { TurnRequest } from "../../core/messages/turn.ts";
-import type { Doubt, Refusal } from "../../core/response.ts";
+import type { UnknownReason, Refusal } from "../../core/response.ts";
 import { isStillHeld } from "../../core/version/strong/condition.ts";
 import { awakeNow, sleep, type Clock, type Instant } from "../../ports/clock.ts";
 import type { WriteRequest, WriteResult } from "../../ports/operations.ts";
@@ -134,13 +134,13 @@ export class WaitingWrites {
     node: NodeId,
     waiter: Omit<TurnRequest, "action">,
     until: Instant,
-  ): Promise<Turn | Refusal | Doubt> {
+  ): Promise<Turn | Refusal | UnknownReason> {
     const { clock, sequencers } = this.#modules;
     const sequencer = sequencers.of(node);
     const pass = (): void =>
       sequencer.turn({ ...waiter, action: "pass" }, clock.now() + TURN_MS, () => {});
     return new Promise((resolve) => {
-      const finish = (end: Turn | Refusal | Doubt): void => {
+      const finish = (end: Turn | Refusal | UnknownReason): void => {
         this.#waits.delete(giveUp);
         timer.cancel();
         resolve(end);

@@ -1,4 +1,4 @@
-import { DOUBTS, REFUSALS, type ReplicaResponse, type Failure } from "../response.ts";
+import { UNKNOWN_REASONS, REFUSALS, type ReplicaResponse, type Failure } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { decodeContext, encodeContext, type CausalContext } from "../causal/causal-context.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
@@ -135,7 +135,7 @@ export function encodeFailure(writer: ByteWriter, response: Failure): void {
     writer.u8(REFUSALS.indexOf(response.reason));
   } else {
     writer.u8(RESPONSE_UNKNOWN);
-    writer.u8(DOUBTS.indexOf(response.reason));
+    writer.u8(UNKNOWN_REASONS.indexOf(response.reason));
   }
 }
 
@@ -261,7 +261,7 @@ export function decodeFailure(reader: ByteReader, kind: number): Failure {
     if (reason !== undefined) return finished(reader, { kind: "refused", reason });
   }
   if (kind === RESPONSE_UNKNOWN) {
-    const reason = DOUBTS[index];
+    const reason = UNKNOWN_REASONS[index];
     if (reason !== undefined) return finished(reader, { kind: "unknown", reason });
   }
   throw new DecodeError(`invalid response for this request: kind ${kind}, ${index}`);

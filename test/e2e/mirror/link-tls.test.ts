@@ -9,14 +9,14 @@ import { systemClock } from "../../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { openApi } from "../../unit/io/http/api.ts";
+import { startApi } from "../../unit/io/http/api.ts";
 
 test("a mirror connects to a cluster that requires mutual TLS only if it has both --mirror-ca and a client certificate", async () => {
   const testCa = CertificateAuthority.create(temporaryFolder(), "ca");
   const { cert: tlsCert, key: tlsKey } = testCa.issue("IP:127.0.0.1");
   const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };
   const certificates = await Certificates.open({ tlsCert, tlsKey, tlsCa: testCa.ca }, modules);
-  const api = await openApi({
+  const api = await startApi({
     certificates,
     options: { tlsClients: "verified" },
     mirrors: { serve: async (_, bytes) => bytes },

@@ -100,7 +100,7 @@ export const LATE: readonly Schedule[] = [
         (typeof cluster.nodes)[number],
         (typeof cluster.nodes)[number],
       ];
-      const key = cluster.keyOf(a, b, c);
+      const key = cluster.keyReplicatedOn(a, b, c);
       await cluster.run(stage.put(x, key, "older", { w: 3 }));
       // B writes it, so that X has no reason to suspect A.
       const writes = stage.hold({ kind: "write", leg: "request", from: b.id, to: a.id });

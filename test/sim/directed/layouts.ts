@@ -2,7 +2,7 @@ import { parseZone } from "../../../src/core/ids.ts";
 import { Layout, type Member } from "../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
-import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";
 
@@ -155,7 +155,7 @@ function keyMovingTo(
   const originalNodes = cluster.nodes.filter((node) => node !== joining);
   for (let i = 0; i < 1_000; i++) {
     const key = `key-${i}`;
-    const list = next.preferenceList(partitionOfRecordKey(addressOf(key)), originalNodes.length);
+    const list = next.preferenceList(partitionOfRecordKey(storageKeyOf(key)), originalNodes.length);
     const [leaving, ...others] = originalNodes.filter(({ id }) => !list.includes(id));
     const [one, two] = originalNodes.filter((node) => node !== leaving);
     if (leaving !== undefined && others.length === 0 && one && two) {

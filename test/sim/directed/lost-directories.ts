@@ -1,6 +1,6 @@
 import { salvageDatabase } from "../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
@@ -103,7 +103,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await stage.advance(10_000);
       a.kill();
       const damaged = a.disk;
-      damaged.rot(addressOf(key), new Uint8Array(50));
+      damaged.rot(storageKeyOf(key), new Uint8Array(50));
       a.disk = new MemoryDisk();
       const [from, to] = [await damaged.open(), await a.disk.open()];
       const { damaged: lost } = await cluster.run(salvageDatabase({ from, to }));
@@ -127,7 +127,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       await cluster.run(stage.put(c, key, "newer"));
       toA.drop();
       await stage.advance(100);
-      b.disk.rot(addressOf(key), new Uint8Array(50));
+      b.disk.rot(storageKeyOf(key), new Uint8Array(50));
       toB.release();
       await stage.advance(100);
       cluster.cut([c], [a, b]);

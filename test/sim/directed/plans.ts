@@ -3,7 +3,7 @@ import type { NodeId } from "../../../src/core/ids.ts";
 import { NO_PLAN, type PlanChange } from "../../../src/core/layout/plan.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import { additionOf, clusterConfigOf } from "../../../src/simulation/founders.ts";
-import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { openWithVoters } from "./cluster-config.ts";
 import type { MessageFilter } from "./hold.ts";
 import type { Schedule } from "./schedule.ts";
@@ -20,7 +20,7 @@ export const PLANS: readonly Schedule[] = [
     run: async () => {
       const stage = await openWithVoters({ bucket: { r: 3, w: 1 } });
       const { cluster, a, b, c } = stage;
-      const key = cluster.keyOf(b, c, a);
+      const key = cluster.keyReplicatedOn(b, c, a);
       const writes = stage.hold({ kind: "write", leg: "request", from: a.id });
       await cluster.run(stage.put(a, key, "1"));
       writes.drop();
@@ -183,7 +183,7 @@ function movingKey(
   for (let i = 0; i < 1_000; i++) {
     const key = `key-${i}`;
     const before = cluster.preferenceList(key);
-    const after = layout.preferenceList(partitionOfRecordKey(addressOf(key)), before.length);
+    const after = layout.preferenceList(partitionOfRecordKey(storageKeyOf(key)), before.length);
     const [reached, missed] = before.filter((id) => after.includes(id));
     const isMoving = after.includes(joining.id) && !before.includes(writer.id);
     if (isMoving && reached && missed) return { key, reached, missed };

@@ -23,7 +23,7 @@ async function raceConditionalWrites(
   await cluster.run(a.start());
   await cluster.untilConnected();
   await cluster.untilInSync();
-  const other = cluster.keyOf(a, c, b);
+  const other = cluster.keyReplicatedOn(a, c, b);
   // C persists its peers' positions now and will not do so again soon. That write would also fsync
   // its promise.
   await cluster.run(stage.put(a, other, "another"));

@@ -1,6 +1,6 @@
 import { writeIdOf, type VirtualClusterOptions } from "../../support/virtual/virtual-cluster.ts";
 import { metaKey } from "../../../src/node/store/meta.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valuesIn } from "./stage.ts";
 
@@ -90,7 +90,7 @@ export const SIBLINGS: readonly Schedule[] = [
       cluster.deliveryPolicy = (message) => {
         // By then A's own copy is on its way to the disk, where the record that it supersedes is read first.
         if (cluster.requests.at(-1)?.kind === "write")
-          a.disk.fail("getMany", { key: addressOf(key) });
+          a.disk.fail("getMany", { key: storageKeyOf(key) });
         return defaultPolicy(message);
       };
       const bob = await cluster.run(stage.put(a, key, "bob"));
@@ -115,7 +115,7 @@ export const SIBLINGS: readonly Schedule[] = [
       const full = { kind: "no-space" } as const;
       for (const node of [a, b]) {
         const first = `${key} first through ${node.id}`;
-        node.disk.fail("batch", { ...full, key: addressOf(first) });
+        node.disk.fail("batch", { ...full, key: storageKeyOf(first) });
         await cluster.run(stage.put(node, first, `${node.id} sequenced it`));
         await stage.advance(2_000);
       }

@@ -26,7 +26,7 @@ import {
   writeIdOf,
   type VirtualClusterOptions,
 } from "../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
 import { Hold, type MessageFilter } from "./hold.ts";
@@ -71,7 +71,7 @@ export class Stage {
   private constructor(cluster: VirtualCluster) {
     this.cluster = cluster;
     [this.a, this.b, this.c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    this.key = cluster.keyOf(this.a, this.b, this.c);
+    this.key = cluster.keyReplicatedOn(this.a, this.b, this.c);
     cluster.deliveryPolicy = (message) => {
       for (const hold of this.#holds) {
         const arrivals = hold.arrivalsOf(message);
@@ -275,8 +275,8 @@ export class Stage {
         if (!this.cluster.replicaIdsOf(key).includes(node.id)) continue;
         const state =
           this.cluster.collectedVersions.state(
-            addressOf(key),
-            fullRecordBytes(node.disk, addressOf(key)),
+            storageKeyOf(key),
+            fullRecordBytes(node.disk, storageKeyOf(key)),
           ) ?? STATES[this.#bucket.mode](node, key);
         if (state !== undefined) records.set(key, state);
       }

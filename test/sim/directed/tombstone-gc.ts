@@ -1,5 +1,5 @@
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
@@ -16,7 +16,7 @@ export async function deleteAndCollect(stage: Stage): Promise<void> {
   const { cluster, c, key } = stage;
   await cluster.run(stage.delete(c, key, { w: 3 }));
   const isCollected = (): boolean =>
-    cluster.nodes.every(({ disk }) => disk.get(addressOf(key)) === undefined);
+    cluster.nodes.every(({ disk }) => disk.get(storageKeyOf(key)) === undefined);
   await stage.until(isCollected, "Every replica garbage-collects the tombstone.");
 }
 
@@ -111,7 +111,7 @@ async function losePowerAfterWatermark(
   const stage = await Stage.open({ options: FAST_GC });
   const { cluster, a, b, c, key } = stage;
   await cluster.run(stage.put(b, key, "value", { w: 3 }));
-  const stored = (): string | undefined => a.disk.get(addressOf(key))?.join();
+  const stored = (): string | undefined => a.disk.get(storageKeyOf(key))?.join();
   const value = stored();
   await cluster.run(stage.delete(c, key, { w: 3, durability: "async" }));
   const deletedAt = a.clock.wallMs();

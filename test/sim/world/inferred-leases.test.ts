@@ -9,10 +9,10 @@ import { ballotOf } from "../../../src/core/version/strong/ballot.ts";
 import { leaseOf, type LeaseKind } from "../../../src/core/version/strong/lease.ts";
 import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
 import { identityOf } from "../../../src/harness/workload/identity.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import { InferredLeases } from "./inferred-leases.ts";
 
-const KEY = addressOf("k");
+const KEY = storageKeyOf("k");
 
 /** A lease of 2 s that n1 stored at time 0, and a read of it that ends at 10 s. */
 function storeLease(kind: LeaseKind) {

@@ -26,7 +26,7 @@ export async function openCounters({
   });
   await cluster.untilFinalised();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  return { cluster, n1, n2, n3, key: cluster.keyOf(n1, n2, n3) };
+  return { cluster, n1, n2, n3, key: cluster.keyReplicatedOn(n1, n2, n3) };
 }
 
 /** The result of an increment, or its error code. */

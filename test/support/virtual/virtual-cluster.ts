@@ -20,7 +20,7 @@ import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
 import { COORDINATOR } from "./coordinator-program.ts";
 import { CollectedVersions } from "./garbage-collected.ts";
-import { addressOf, VirtualNode, type MirrorLinkFactory } from "./virtual-node.ts";
+import { storageKeyOf, VirtualNode, type MirrorLinkFactory } from "./virtual-node.ts";
 import { fullRecordBytes } from "./full-bytes.ts";
 
 const immediate = setImmediate;
@@ -264,18 +264,18 @@ export class VirtualCluster {
   preferenceList(key: string): readonly NodeId[] {
     const { layout, buckets } = this.clusterConfig;
     const n = buckets.get(DEFAULT_BUCKET)?.n ?? 0;
-    return layout.preferenceList(partitionOfRecordKey(addressOf(key)), n);
+    return layout.preferenceList(partitionOfRecordKey(storageKeyOf(key)), n);
   }
 
   /** The replicas of a key in the current layout. */
   replicaIdsOf(key: string): readonly NodeId[] {
     const { layout, buckets } = this.node(1).clusterConfig;
     const n = buckets.get(DEFAULT_BUCKET)?.n ?? 0;
-    return layout.preferenceList(partitionOfRecordKey(addressOf(key)), n);
+    return layout.preferenceList(partitionOfRecordKey(storageKeyOf(key)), n);
   }
 
   /** A key with exactly this preference list. */
-  keyOf(...nodes: readonly VirtualNode[]): string {
+  keyReplicatedOn(...nodes: readonly VirtualNode[]): string {
     const wanted = nodes.map(({ id }) => id).join();
     for (let i = 0; i < 100_000; i++) {
       if (this.preferenceList(`key-${i}`).join() === wanted) return `key-${i}`;
@@ -284,7 +284,7 @@ export class VirtualCluster {
   }
 
   /** The value on each node's disk, in node order. */
-  stored(key: string): readonly (string | undefined)[] {
+  valuesOnDisk(key: string): readonly (string | undefined)[] {
     return this.nodes.map((node) => textOf(node.record(key)?.version.content?.value));
   }
 
@@ -294,7 +294,7 @@ export class VirtualCluster {
       const list = this.preferenceList(key);
       const [first, ...others] = this.nodes
         .filter(({ id }) => list.includes(id))
-        .map(({ disk }) => fullRecordBytes(disk, addressOf(key)));
+        .map(({ disk }) => fullRecordBytes(disk, storageKeyOf(key)));
       return !others.every((bytes) => first !== undefined && bytes && equalBytes(bytes, first));
     });
   }

@@ -284,7 +284,7 @@ export class VirtualNode extends Machine {
   }
 
   #record(key: string): KvRecord | undefined {
-    const address = addressOf(key);
+    const address = storageKeyOf(key);
     const bytes = fullRecordBytes(this.disk, address);
     if (bytes === undefined) return undefined;
     const record = decodeRecord(address, bytes);
@@ -294,7 +294,7 @@ export class VirtualNode extends Machine {
 
   /** Flips one bit of what this node stores for the key. */
   corruptRecord(key: string): void {
-    const address = addressOf(key);
+    const address = storageKeyOf(key);
     const corrupted = Uint8Array.from(this.disk.get(address) ?? EMPTY_BYTES);
     corrupted[20] = (corrupted[20] ?? 0) ^ 1;
     this.disk.rot(address, corrupted);
@@ -327,6 +327,6 @@ export class VirtualNode extends Machine {
 }
 
 /** The storage key of a key in the bucket `default`. */
-export function addressOf(key: string): ReturnType<typeof recordKey> {
+export function storageKeyOf(key: string): ReturnType<typeof recordKey> {
   return recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
 }

@@ -56,7 +56,7 @@ describe("a value with a TTL (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ options: { clockOffsetMaxMs: 500 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     // `keyOf` picks a key whose replicas are these nodes, in this order.
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "v", { ttlSeconds: 3_600 }));
     n1.clock.wallOffsetMs = DAY_MS;
     await cluster.time.advance(5_000);
@@ -72,7 +72,7 @@ describe("a value with a TTL (N=3 R=W=2)", () => {
   // The coordinator's clock is 400 ms behind; the other two are correct.
   test("expires as soon as the coordinator's clock or any responding replica's clock passes its expiry time", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [-400, 0, 0] });
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(cluster.node(2).put(key, "v", { ttlSeconds: 1 }));
     await cluster.time.advance(1_100);
     for (const node of cluster.nodes) expect((await cluster.run(node.get(key))).expired).toBe(true);

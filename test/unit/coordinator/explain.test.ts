@@ -9,7 +9,7 @@ import { msOfTimestamp } from "../../../src/core/hlc.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
 import type { ExplainResult } from "../../../src/ports/operations.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 
 const TIMEOUT_MS = 400;
 
@@ -20,7 +20,7 @@ const TIMEOUT_MS = 400;
 async function openCluster(options: Parameters<typeof VirtualCluster.open>[0] = {}) {
   const cluster = await VirtualCluster.open(options);
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  const key = cluster.keyOf(n1, n2, n3);
+  const key = cluster.keyReplicatedOn(n1, n2, n3);
   const explain = (node: VirtualNode): Promise<ExplainResult> => cluster.run(node.explain(key));
   return { cluster, n1, n2, n3, key, explain };
 }
@@ -127,7 +127,7 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((n) => cluster.node(n));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     cluster.cut([n4], [n1, n2, n3]);
     const result = await cluster.run(n4.explain(key));
     expect(result.replicas.map(statusOf)).toEqual(["not-sent", "not-sent", "not-sent"]);
@@ -147,7 +147,7 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
     cluster.heal([n2], [n1, n3]);
     await cluster.untilConnected();
     n3.kill();
-    n3.disk.rot(addressOf(key), utf8("garbage"));
+    n3.disk.rot(storageKeyOf(key), utf8("garbage"));
     await cluster.run(n3.start());
     await cluster.untilConnected();
     const result = await explain(n1);
@@ -165,7 +165,7 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
     await cluster.run(n1.put(key, "new", { w: 2 }));
     cluster.heal([n2], [n1, n3]);
     n3.kill();
-    if (fault === "corruption") n3.disk.rot(addressOf(key), utf8("garbage"));
+    if (fault === "corruption") n3.disk.rot(storageKeyOf(key), utf8("garbage"));
     await cluster.run(n3.start());
     await cluster.untilConnected();
     if (fault === "cut") cluster.cut([n3], [n1, n2]);
@@ -231,12 +231,12 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
     cluster.heal([n3], [n1, n2]);
     await cluster.untilConnected();
     // `stored` lists the value on each node's disk, in node order.
-    const before = cluster.stored(key);
+    const before = cluster.valuesOnDisk(key);
     cluster.requests.length = 0;
     await explain(n1);
     await cluster.time.advance(1_000);
     expect(cluster.requests.map(({ kind, to }) => `${kind} ${to}`)).toEqual(["read n2", "read n3"]);
-    expect(cluster.stored(key)).toEqual(before);
+    expect(cluster.valuesOnDisk(key)).toEqual(before);
   });
 
   test("works on a node that rejects reads with clock-unsafe", async () => {

@@ -1,5 +1,5 @@
 // `cluster.cut` breaks connections, so nodes know of the failure at once; `cluster.silence` drops
-// messages unnoticed. `cluster.keyOf` finds a key with the given preference list.
+// messages unnoticed. `cluster.keyReplicatedOn` finds a key with the given preference list.
 
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../src/core/encoding/bytes.ts";
@@ -11,7 +11,7 @@ import {
   VirtualCluster,
   writeIdOf,
 } from "../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 
 const HEDGE_DELAY_MS = 50;
 const TIMEOUT_MS = 400;
@@ -28,7 +28,7 @@ function dropWriteResponses(cluster: VirtualCluster): (message: Message) => read
 
 test("a quorum error gives the failure reason of each replica", async () => {
   const cluster = await VirtualCluster.open();
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   cluster.cut([cluster.node(1)], [cluster.node(2), cluster.node(3)]);
   const read = await cluster.errorOf(cluster.node(1).get(key));
   expect(read.message).toMatch(
@@ -44,7 +44,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
   test("a write with w=3 fails without being sent if a replica is known to be unreachable", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     cluster.cut([n3], [n1, n2]);
     cluster.requests.length = 0;
     const error = await cluster.errorOf(n1.put(key, "v", { w: 3 }));
@@ -52,7 +52,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
     expect(error.message).toContain("2 of 3 required replicas are connected (not n3)");
     expect(cluster.requests.filter(({ kind }) => kind === "write")).toEqual([]);
     // `stored` lists the value on each node's disk, in node order.
-    expect(cluster.stored(key)).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk(key)).toEqual([undefined, undefined, undefined]);
     // A retry cannot know whether the first attempt was applied.
     const again = await cluster.errorOf(n1.put(key, "v", { w: 3, attempt: 2 }));
     expect(again).toMatchObject({ code: "write-unknown", outcome: "unknown" });
@@ -79,7 +79,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
   test("a read sends a hedged request after spareDelayMs if a replica is unresponsive", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "value"));
     await cluster.time.advance(100);
     cluster.silence([n2]);
@@ -97,18 +97,18 @@ describe("one node of three down (N=3 R=W=2)", () => {
   test("an unresponsive replica delays a write by one hedge delay, in the timestamp query phase only", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     cluster.silence([n2]);
     const startedAt = cluster.time.now();
     await cluster.run(n1.put(key, "value"));
     expect(cluster.time.now() - startedAt).toBe(HEDGE_DELAY_MS + 4 * LATENCY_MS);
-    expect(cluster.stored(key)).toEqual(["value", undefined, "value"]);
+    expect(cluster.valuesOnDisk(key)).toEqual(["value", undefined, "value"]);
   });
 
   test("reads avoid a peer that has been unresponsive for peerSilenceMs", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     cluster.silence([n2]);
     await cluster.run(n1.get(key));
     await cluster.time.runUntil(() => !n1.isConnectedTo(n2));
@@ -126,10 +126,10 @@ describe("one node of three down (N=3 R=W=2)", () => {
       const options = fault === "overload" ? { readQueueMax: 1 } : {};
       const cluster = await VirtualCluster.open({ options });
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-      const key = cluster.keyOf(n1, n2, n3);
+      const key = cluster.keyReplicatedOn(n1, n2, n3);
       if (fault === "overload") {
         n2.disk.pause = () => new Promise(() => {});
-        void n2.get(cluster.keyOf(n2, n1, n3), { r: 1 });
+        void n2.get(cluster.keyReplicatedOn(n2, n1, n3), { r: 1 });
         await cluster.time.advance(0);
       } else {
         n2.disk.fail("getMany");
@@ -147,10 +147,10 @@ describe("one node of three down (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ options: { readQueueMax: 1 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     n1.disk.pause = () => new Promise(() => {});
-    void n1.get(cluster.keyOf(n1, n2, n3), { r: 1 });
+    void n1.get(cluster.keyReplicatedOn(n1, n2, n3), { r: 1 });
     await cluster.time.advance(0);
     const startedAt = cluster.time.now();
-    await cluster.run(n1.get(cluster.keyOf(n3, n2, n1)));
+    await cluster.run(n1.get(cluster.keyReplicatedOn(n3, n2, n1)));
     expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
   });
 
@@ -164,7 +164,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
     expect(n3.record("k")).toBeUndefined();
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("value");
     await cluster.time.advance(100);
-    expect(cluster.stored("k")).toEqual(["value", "value", "value"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["value", "value", "value"]);
   });
 });
 
@@ -253,7 +253,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
     expect(write).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     expect(cluster.time.now() - startedAt).toBe(TIMEOUT_MS);
     await cluster.time.advance(5_000);
-    expect(cluster.stored("k")).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk("k")).toEqual([undefined, undefined, undefined]);
   });
 
   test("a read fails with only one response, even for a key that was never written", async () => {
@@ -281,7 +281,7 @@ describe("a write without enough acknowledgements", () => {
     expect(error.data).toMatchObject({ needed: 2, acked: 1 });
     expect(error.data.writeId).toMatch(/^[A-Za-z0-9._:-]{16,64}$/);
     expect(cluster.time.now() - startedAt).toBe(TIMEOUT_MS);
-    expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
   });
 
   test("fails with write-unknown if the responses to a second attempt are lost", async () => {
@@ -318,14 +318,14 @@ describe("a write without enough acknowledgements", () => {
     const error = await cluster.errorOf(n1.put("k", "v"));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
     expect(cluster.time.now() - startedAt).toBeLessThan(HEDGE_DELAY_MS);
-    expect(cluster.stored("k")).toEqual(["v", undefined, undefined]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", undefined, undefined]);
   });
 
   test("fails as not-applied if all replicas become unreachable after the timestamp query", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const nonReplica = cluster.node(4);
     const replicas = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     // A node's first timestamp waits for its lease to reach the disk. Blocking the disk therefore
     // pauses the write after its timestamp query.
     let leaseWritten: () => void = () => {};
@@ -343,17 +343,17 @@ describe("a write without enough acknowledgements", () => {
     expect(cluster.requests.map(({ kind }) => kind)).toEqual(["timestamp", "timestamp"]);
     cluster.heal([nonReplica], replicas);
     await cluster.time.advance(5_000);
-    expect(cluster.stored(key)).toEqual([undefined, undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk(key)).toEqual([undefined, undefined, undefined, undefined]);
   });
 
   test("fails as not-applied if all replicas reject it because their commit queues are full", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4, options: { commitQueueMax: 1 } });
     const [n1, n2, n3, n4] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)];
     // On each replica, one write hangs in the disk and a second fills the queue.
-    const first = cluster.keyOf(n1, n2, n3);
-    const second = cluster.keyOf(n1, n3, n2);
-    const third = cluster.keyOf(n2, n1, n3);
-    await cluster.run(n4.put(cluster.keyOf(n4, n1, n2), "warm-up"));
+    const first = cluster.keyReplicatedOn(n1, n2, n3);
+    const second = cluster.keyReplicatedOn(n1, n3, n2);
+    const third = cluster.keyReplicatedOn(n2, n1, n3);
+    await cluster.run(n4.put(cluster.keyReplicatedOn(n4, n1, n2), "warm-up"));
     await cluster.time.advance(100);
     for (const { disk } of [n1, n2, n3]) {
       disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
@@ -370,7 +370,7 @@ describe("a write without enough acknowledgements", () => {
     for (const waiting of stuck) {
       expect(await cluster.run(waiting)).toMatchObject({ code: "write-unknown" });
     }
-    expect(cluster.stored(third)).toEqual([undefined, undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk(third)).toEqual([undefined, undefined, undefined, undefined]);
   });
 });
 
@@ -397,7 +397,7 @@ describe("corrupt records", () => {
     corruptRecord(cluster, 2, "k");
     expect((await cluster.run(n1.put("k", "newer", { w: 3 }))).quorum.acked).toBe(3);
     await cluster.time.advance(32_000);
-    expect(cluster.stored("k")).toEqual(["newer", "newer", "newer"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["newer", "newer", "newer"]);
   });
 });
 
@@ -410,7 +410,7 @@ function timestampResponses({ telemetry }: VirtualCluster["nodes"][number]): num
 /** Flips one bit of the node's stored record. */
 function corruptRecord(cluster: VirtualCluster, number: number, key: string): void {
   const { disk } = cluster.node(number);
-  const bytes = Uint8Array.from(disk.get(addressOf(key)) ?? EMPTY_BYTES);
+  const bytes = Uint8Array.from(disk.get(storageKeyOf(key)) ?? EMPTY_BYTES);
   bytes[20] = (bytes[20] ?? 0) ^ 1;
-  disk.overwrite(addressOf(key), bytes);
+  disk.overwrite(storageKeyOf(key), bytes);
 }

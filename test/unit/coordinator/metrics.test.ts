@@ -31,7 +31,7 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
     ];
     const before = n1.telemetry.observations("replicaDuration", "n3", "write").length;
     // `keyOf` picks a key whose replicas are these nodes, in this order.
-    await cluster.run(n1.put(cluster.keyOf(n1, n2, n3), "v"));
+    await cluster.run(n1.put(cluster.keyReplicatedOn(n1, n2, n3), "v"));
     await cluster.time.advance(100);
     const { telemetry } = n1;
     expect(telemetry.observations("replicaDuration", "n2", "write").at(-1)).toBe(0.002);
@@ -46,7 +46,7 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
     await cluster.run(n1.put("warm-up", "v"));
     const before = n1.telemetry.observations("replicaDuration", "n2", "write").length;
     cluster.cut([n1], [n2]);
-    await cluster.run(n1.put(cluster.keyOf(n1, n2, n3), "v"));
+    await cluster.run(n1.put(cluster.keyReplicatedOn(n1, n2, n3), "v"));
     expect(n1.telemetry.count("replicaAnswers", "n2", "write", "not-sent")).toBe(1);
     expect(n1.telemetry.observations("replicaDuration", "n2", "write")).toHaveLength(before);
   });
@@ -163,7 +163,7 @@ describe("node state metrics", () => {
   test("report the record cache's hits, misses and size", async () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
-    const key = cluster.keyOf(node, cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(node, cluster.node(2), cluster.node(3));
     await cluster.run(node.put(key, "v"));
     const hits = node.telemetry.count("cacheLookups", "hit");
     await cluster.run(node.get(key));

@@ -106,7 +106,7 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
     const newest = timestamps.toSorted((a, b) => b - a)[0];
     expect(cluster.node(1).record("k")?.version.timestamp).toBe(newest);
     // `stored` lists the value on each node's disk, in node order.
-    expect(cluster.stored("k")[0]).toBe(
+    expect(cluster.valuesOnDisk("k")[0]).toBe(
       `value ${timestamps.findIndex((timestamp) => timestamp === newest)}`,
     );
   });
@@ -138,13 +138,13 @@ describe("a coordinator outside the preference list (5 nodes, N=3)", () => {
   test("serves puts, gets and deletes without storing the key itself", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
     // `keyOf` picks a key whose replicas are these nodes, in this order.
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     const [n4, n5] = [cluster.node(4), cluster.node(5)];
     for (const nonReplica of [n4, n5]) {
       const value = `from ${nonReplica.id}`;
       await cluster.run(nonReplica.put(key, value));
       await cluster.time.advance(100);
-      expect(cluster.stored(key)).toEqual([value, value, value, undefined, undefined]);
+      expect(cluster.valuesOnDisk(key)).toEqual([value, value, value, undefined, undefined]);
       for (const node of cluster.nodes) {
         expect(valueOf(await cluster.run(node.get(key)))).toBe(value);
       }
@@ -156,7 +156,7 @@ describe("a coordinator outside the preference list (5 nodes, N=3)", () => {
 
   test("contacts only the key's replicas", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
-    const key = cluster.keyOf(cluster.node(2), cluster.node(3), cluster.node(1));
+    const key = cluster.keyReplicatedOn(cluster.node(2), cluster.node(3), cluster.node(1));
     await cluster.run(cluster.node(5).put(key, "value"));
     await cluster.run(cluster.node(4).get(key));
     const contacted = new Set(cluster.requests.map(({ to }) => to));
@@ -167,7 +167,7 @@ describe("a coordinator outside the preference list (5 nodes, N=3)", () => {
 describe("timestamp assignment for lww writes", () => {
   test("a write is sent only after a quorum has responded to the timestamp query", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     let responses = 0;
     let sent = 0;
     const responsesBeforeWrite: number[] = [];
@@ -255,7 +255,7 @@ test.each(["lww", "siblings"] as const)(
       wallOffsetsMs: [400, 0, 0],
     });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     cluster.deliveryPolicy = ({ leg, from }) => {
       const isWrite = leg === "request" && cluster.requests.at(-1)?.kind === "write";
       return [isWrite && from === n1.id ? 150 : LATENCY_MS];

@@ -45,7 +45,7 @@ describe("stopping and starting", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     // `keyOf` picks a key whose replicas are these nodes, in this order.
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     const writes = Array.from({ length: 10 }, (_, i) => n1.put(`${key}-${i}`, "v"));
     await cluster.time.advance(3 * LATENCY_MS);
     const stopped = n2.stop();
@@ -97,7 +97,7 @@ describe("power loss", () => {
     await cluster.run(cluster.node(1).put("k", "v", { durability: "async" }));
     await cluster.time.advance(20);
     // `stored` lists the value on each node's disk, in node order.
-    expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
     expect(syncs()).toBe(before);
     for (const node of cluster.nodes) node.losePower();
     for (const node of cluster.nodes) await cluster.run(node.start());
@@ -141,7 +141,7 @@ describe("disk failure", () => {
   test("a write fails with write-unknown if two disks fail, and may be visible after a restart", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     for (const { disk } of [n2, n3]) disk.fail("batch", { applied: true });
     const error = await cluster.errorOf(n1.put(key, "v"));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
@@ -175,6 +175,6 @@ describe("disk failure", () => {
     node.disk.fail("batch", { times: Number.POSITIVE_INFINITY });
     for (const value of ["v", "w"]) await cluster.run(node.put("k", value));
     expect(node.storageErrors).toHaveLength(1);
-    expect(cluster.stored("k")).toEqual([undefined, "w", "w"]);
+    expect(cluster.valuesOnDisk("k")).toEqual([undefined, "w", "w"]);
   });
 });

@@ -116,7 +116,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
   test("replicates the version that one replica stored, instead of creating another", async () => {
     const cluster = await VirtualCluster.open();
     // `keyOf` picks a key whose replicas are these nodes, in this order.
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     dropWritesTo(cluster, [n2, n3]);
     const error = await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));
@@ -131,7 +131,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
 
   test("gets a new timestamp if its timestamp query does not find the first attempt", async () => {
     const cluster = await VirtualCluster.open();
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     dropWritesTo(cluster, [n2, n3]);
     const error = await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));
@@ -143,7 +143,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
 
   test("fails with write-unknown if it finds the first attempt but cannot replicate it", async () => {
     const cluster = await VirtualCluster.open();
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     dropWritesTo(cluster, [n2, n3]);
     await cluster.errorOf(n1.put(key, "v", { writeId, timeoutMs: 200 }));

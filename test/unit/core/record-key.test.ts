@@ -229,7 +229,7 @@ describe("parseRecordKey", () => {
 });
 
 describe("in a bucket partitioned by the first two path segments of each key", () => {
-  const addressOf = (text: string, segments = 2) =>
+  const storageKeyOf = (text: string, segments = 2) =>
     recordKey(DEFAULT, parseKey(utf8(text)), segments);
 
   test.each([
@@ -240,7 +240,7 @@ describe("in a bucket partitioned by the first two path segments of each key", (
     ["user", "user"],
     ["//a", "/"],
   ])("%s has the partition key %s", (text, partitionKey) => {
-    const storageKey = addressOf(text);
+    const storageKey = storageKeyOf(text);
     expect(partitionOfRecordKey(storageKey)).toBe(
       // The byte after the bucket is the segment count. The hash's top byte is the partition.
       hash32(utf8(`default\u0002${partitionKey}`)) >>> 24,
@@ -249,11 +249,11 @@ describe("in a bucket partitioned by the first two path segments of each key", (
       storageKey,
       DEFAULT,
     ]);
-    expect(keyHash(storageKey)).toBe(keyHash(addressOf(text, 0)));
+    expect(keyHash(storageKey)).toBe(keyHash(storageKeyOf(text, 0)));
   });
 
   test("a record key is valid in exactly one partition", () => {
-    const storageKey = addressOf("user/42/orders/7");
+    const storageKey = storageKeyOf("user/42/orders/7");
     const valid = Array.from({ length: 256 }, (_, at) => at).filter((at) =>
       parseRecordKey(Uint8Array.from(storageKey).with(2, at)),
     );

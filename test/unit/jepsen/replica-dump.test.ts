@@ -13,7 +13,7 @@ import {
   type RegisterState,
 } from "../../../src/core/version/strong/strong-record.ts";
 import { dumpReplica, withoutAbsent } from "../../jepsen-like/harness/replica-dump.ts";
-import { ACTOR, addressOf, writeOf } from "../node/support.ts";
+import { ACTOR, storageKeyOf, writeOf } from "../node/support.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const IDS = ["n1", "n2", "n3", "n4", "n5"];
@@ -38,12 +38,12 @@ async function writeDatabase(id: string, record: KvRecord | undefined): Promise<
     valueEncoding: "buffer",
   });
   await level.open();
-  if (record !== undefined) await level.put(addressOf("k"), record.bytes);
+  if (record !== undefined) await level.put(storageKeyOf("k"), record.bytes);
   await level.close();
 }
 
 function replicasOf(key: string): readonly string[] {
-  return LAYOUT.preferenceList(partitionOfRecordKey(addressOf(key)), 3);
+  return LAYOUT.preferenceList(partitionOfRecordKey(storageKeyOf(key)), 3);
 }
 
 describe("the database dump of five nodes with N=3", () => {
@@ -73,7 +73,7 @@ describe("the dumped digest of a key's Paxos state", () => {
   async function digestsOf(...states: readonly RegisterState[]): Promise<readonly unknown[]> {
     const ids = replicasOf("k");
     for (const [i, state] of states.entries()) {
-      await writeDatabase(ids[i] ?? "", encodeStrong(addressOf("k"), state));
+      await writeDatabase(ids[i] ?? "", encodeStrong(storageKeyOf("k"), state));
     }
     const dumps = await Promise.all(
       ids.map((id) => dumpReplica(id, join(folder, id), DUMP_OPTIONS)),

@@ -51,7 +51,7 @@ test("a replica receives a write that it missed, even if the coordinator-only no
   await cluster.run(n3.start());
   await cluster.time.advance(10_000);
   // The value on each node's disk, in node order.
-  expect(cluster.stored("key")).toEqual(["value", "value", "value"]);
+  expect(cluster.valuesOnDisk("key")).toEqual(["value", "value", "value"]);
 });
 
 test("a coordinator-only node forwards a bucket change to a member and adopts the result", async () => {

@@ -5,7 +5,7 @@ import {
   valueOf,
   VirtualCluster,
 } from "../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 
 const CLIENTS = 8;
 
@@ -49,7 +49,7 @@ test("writes that are forwarded to a node during its graceful stop all succeed",
     cluster.deliveryPolicy = () => [latencyMs];
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "before"));
     const stopped = n1.stop().then(() => true);
     await cluster.time.advance(phaseMs);
@@ -70,7 +70,9 @@ test("a graceful stop does not wait for peers whose disks hang", async () => {
   for (const { disk } of [n2, n3]) {
     disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
   }
-  const writing = failureOf(n2.put(cluster.keyOf(n1, n2, n3), "v", { timeoutMs: 30_000 }));
+  const writing = failureOf(
+    n2.put(cluster.keyReplicatedOn(n1, n2, n3), "v", { timeoutMs: 30_000 }),
+  );
   await cluster.time.advance(100);
   const startedAt = cluster.time.now();
   await cluster.run(n1.stop());
@@ -84,8 +86,8 @@ test("if a node fails to store its own write during shutdown, its later writes k
     options: { recordCacheBytes: 0 },
   });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  const key = cluster.keyOf(n1, n2, n3);
-  const other = cluster.keyOf(n1, n3, n2);
+  const key = cluster.keyReplicatedOn(n1, n2, n3);
+  const other = cluster.keyReplicatedOn(n1, n3, n2);
   // Gives n1 a timestamp lease, without which another replica would sequence the writes.
   await cluster.run(n1.put(other, "before"));
   let resumeDisk: () => void = () => {};
@@ -98,7 +100,7 @@ test("if a node fails to store its own write during shutdown, its later writes k
   await cluster.run(n1.put(key, "old"));
   const stopped = n1.stop();
   await cluster.time.advance(2_000);
-  n1.disk.fail("getMany", { key: addressOf(key) });
+  n1.disk.fail("getMany", { key: storageKeyOf(key) });
   resumeDisk();
   await cluster.run(stopped);
   await cluster.run(n1.start());

@@ -149,7 +149,7 @@ export class ReplicaHarness {
     const responses: ReplicaResponse<"applied">[] = [];
     const deadline = this.time.now() + DEFAULT_TIMEOUT_MS;
     void this.store.commits
-      .maintain({ kind: "restore", key: addressOf(key), record, deadline })
+      .maintain({ kind: "restore", key: storageKeyOf(key), record, deadline })
       .then((response) => responses.push(response));
     return responses;
   }
@@ -179,7 +179,7 @@ export class ReplicaHarness {
 
   read(key: string, withinMs = DEFAULT_TIMEOUT_MS): ReplicaResponse<KvRecord | undefined>[] {
     const responses: ReplicaResponse<KvRecord | undefined>[] = [];
-    this.replica.read(addressOf(key), this.time.now() + withinMs, (response) =>
+    this.replica.read(storageKeyOf(key), this.time.now() + withinMs, (response) =>
       responses.push(
         response.kind === "ok" ? { kind: "ok", value: response.value.record } : response,
       ),
@@ -189,7 +189,7 @@ export class ReplicaHarness {
 
   queryTimestamp(key: string, withinMs = DEFAULT_TIMEOUT_MS): ReplicaResponse<number>[] {
     const responses: ReplicaResponse<number>[] = [];
-    const query = { key: addressOf(key), idHash: "0".repeat(16) as WriteIdHash };
+    const query = { key: storageKeyOf(key), idHash: "0".repeat(16) as WriteIdHash };
     this.replica.queryTimestamp(query, this.time.now() + withinMs, (response) =>
       responses.push(
         response.kind === "ok" ? { kind: "ok", value: response.value.newest } : response,
@@ -200,7 +200,7 @@ export class ReplicaHarness {
 
   digest(key: string): ReplicaResponse<Digest>[] {
     const responses: ReplicaResponse<Digest>[] = [];
-    this.replica.digest(addressOf(key), this.time.now() + DEFAULT_TIMEOUT_MS, (response) =>
+    this.replica.digest(storageKeyOf(key), this.time.now() + DEFAULT_TIMEOUT_MS, (response) =>
       responses.push(
         response.kind === "ok" ? { kind: "ok", value: response.value.digest } : response,
       ),
@@ -228,18 +228,18 @@ export class ReplicaHarness {
 
   /** The key's value on disk, bypassing the cache. */
   stored(key: string): string | undefined {
-    const bytes = fullRecordBytes(this.disk, addressOf(key));
+    const bytes = fullRecordBytes(this.disk, storageKeyOf(key));
     if (bytes === undefined) return undefined;
-    const record = decodeRecord(addressOf(key), bytes);
+    const record = decodeRecord(storageKeyOf(key), bytes);
     if (record.kind === "newer") return record.kind;
     return record.kind === "record" ? textOf(record) : record.reason;
   }
 
   /** Corrupts the stored record by flipping one bit. */
   corruptRecord(key: string): Uint8Array {
-    const bytes = Uint8Array.from(this.disk.get(addressOf(key)) ?? utf8("x".repeat(40)));
+    const bytes = Uint8Array.from(this.disk.get(storageKeyOf(key)) ?? utf8("x".repeat(40)));
     bytes[15] = (bytes[15] ?? 0) ^ 4;
-    this.disk.overwrite(addressOf(key), bytes);
+    this.disk.overwrite(storageKeyOf(key), bytes);
     return bytes;
   }
 
@@ -283,11 +283,11 @@ export function writeOf(
   };
   const identity = writeIdentity({ ...version, ttlSeconds: undefined });
   const recent = recentOf(version.timestamp, identity);
-  return { key: addressOf(key), record: encodeRecord(addressOf(key), version, recent) };
+  return { key: storageKeyOf(key), record: encodeRecord(storageKeyOf(key), version, recent) };
 }
 
 /** The storage key of a key in the default bucket. */
-export function addressOf(key: string): RecordKey {
+export function storageKeyOf(key: string): RecordKey {
   return recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
 }
 
@@ -304,7 +304,7 @@ export const unknown = (reason: string) => [{ kind: "unknown", reason }];
 export function keysOfPartitionZero(count: number): readonly string[] {
   const keys: string[] = [];
   for (let i = 0; keys.length < count; i++) {
-    if (partitionOfRecordKey(addressOf(`k${i}`)) === 0) keys.push(`k${i}`);
+    if (partitionOfRecordKey(storageKeyOf(`k${i}`)) === 0) keys.push(`k${i}`);
   }
   return keys;
 }

@@ -11,7 +11,7 @@ import type { Activity } from "../../../../src/ports/debug.ts";
 import { freePorts } from "../../../support/processes/free-ports.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
-import { openApi } from "../../io/http/api.ts";
+import { startApi } from "../../io/http/api.ts";
 
 /** A node's report, in which writes to n2 are slow. Reads and writes are histograms: ≤ 1 ms, ≤ 100 ms, and slower. */
 function activity(node: string, intervalMs: number): Activity {
@@ -62,7 +62,7 @@ test("in a 40-column terminal, kv top still shows p99 latencies and escapes cont
 
 test("kv top redraws a terminal but not a pipe, and Ctrl-C ends it with exit code 0", async () => {
   const diagnostics = new Diagnostics({});
-  const api = await openApi({ diagnostics });
+  const api = await startApi({ diagnostics });
   const measure = diagnostics.hotKeys.measure.bind(diagnostics.hotKeys);
   for (const terminal of [true, false]) {
     const interruption = new AbortController();

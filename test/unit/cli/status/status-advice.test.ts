@@ -12,7 +12,7 @@ import {
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
-import { openApi } from "../../io/http/api.ts";
+import { startApi } from "../../io/http/api.ts";
 
 /** Long enough for every configuration lease to expire. */
 const SETTLE_MS = 11_000;
@@ -107,7 +107,7 @@ test.each(SITUATIONS)(
 async function arrange({ dead = [], prepare, ...options }: Situation) {
   const cluster = await VirtualCluster.open(options);
   // A key whose replicas are the first N nodes, so n1 always has a copy.
-  const key = cluster.keyOf(...cluster.nodes.slice(0, options.bucket?.n ?? 3));
+  const key = cluster.keyReplicatedOn(...cluster.nodes.slice(0, options.bucket?.n ?? 3));
   await cluster.run(cluster.node(1).put(key, "value"));
   await prepare?.(cluster);
   for (const number of dead) cluster.node(number).kill();
@@ -131,7 +131,7 @@ function apiOf(cluster: VirtualCluster, { id, node }: VirtualNode): Promise<Http
   const config = { id, role: "member", clusterId: "c1", clockOffsetMaxMs: 500 } as Config;
   const access = () => ({ clients: "any", users: undefined });
   const view = liveView(config, { access, isDamaged: () => false, isDraining: () => false, node });
-  return openApi({
+  return startApi({
     view: { ...view, usage: (timeoutMs) => cluster.run(view.usage(timeoutMs)) },
     clusterConfig: () => node.clusterConfig,
     change: (change) => cluster.run(node.change(change)),

@@ -8,10 +8,10 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import type { NodeRoutes } from "../../../../src/core/node-routes.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { FakeNode, found, problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 const IDS = ["a", "b", "c"];
-const PARTITIONS_OF_KEY = [partitionOfRecordKey(addressOf("k"))];
+const PARTITIONS_OF_KEY = [partitionOfRecordKey(storageKeyOf("k"))];
 const POLL = { timeout: 30_000, interval: 1 };
 
 function json(body: unknown): Reply {

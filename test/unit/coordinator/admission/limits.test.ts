@@ -63,14 +63,14 @@ describe("request deadlines", () => {
     expect(writeError.code).toBe("write-unavailable");
     await cluster.time.advance(5_000);
     // `stored` lists the value on each node's disk, in node order.
-    expect(cluster.stored("k")).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk("k")).toEqual([undefined, undefined, undefined]);
   });
 
   test("each replica request carries the remaining time, including hedged requests and later rounds", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     // `keyOf` picks a key whose replicas are these nodes, in this order.
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
     cluster.silence([n2]);
@@ -106,7 +106,10 @@ describe("request deadlines", () => {
   test("a replica drops a queued write whose deadline has passed", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const [first, second] = [cluster.keyOf(n1, n2, n3), cluster.keyOf(n1, n3, n2)];
+    const [first, second] = [
+      cluster.keyReplicatedOn(n1, n2, n3),
+      cluster.keyReplicatedOn(n1, n3, n2),
+    ];
     await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
     let release: () => void = () => {};
@@ -141,7 +144,7 @@ describe("request deadlines", () => {
   test("a write times out without being sent if the coordinator's disk hangs during timestamp assignment", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const nonReplica = cluster.node(4);
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     nonReplica.disk.pause = () => new Promise((resolve) => cluster.time.after(10_000, resolve));
     const startedAt = cluster.time.now();
     const error = await cluster.errorOf(nonReplica.put(key, "v", { timeoutMs: 50 }));
@@ -149,13 +152,13 @@ describe("request deadlines", () => {
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     await cluster.time.advance(60_000);
     expect(cluster.requests.map(({ kind }) => kind)).toEqual(["timestamp", "timestamp"]);
-    expect(cluster.stored(key)).toEqual([undefined, undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk(key)).toEqual([undefined, undefined, undefined, undefined]);
   });
 
   test("a read times out without hedging if the hedge delay exceeds its timeout", async () => {
     const cluster = await VirtualCluster.open({ options: { spareDelayMs: 1_000 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     cluster.silence([n2]);
     const error = await cluster.errorOf(n1.get(key, { timeoutMs: TIMEOUT_MS }));
     expect(error.code).toBe("read-timeout");
@@ -216,7 +219,7 @@ describe("invalid requests are rejected before any message is sent", () => {
     expect(error).toMatchObject({ code: "parameter-invalid", outcome: "not-applied" });
     expect(error.message).toMatch(/^w must be a number of replicas from 1 to 3,/);
     expect(cluster.requests).toEqual([]);
-    expect(cluster.stored("k")).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk("k")).toEqual([undefined, undefined, undefined]);
   });
 
   test("rejects a read or write of a bucket that does not exist", async () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { keyHash, partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import type { LogLine } from "../../../../src/testing/recording-telemetry.ts";
 import { failureOf, LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const SLOW_THRESHOLD_MS = 500;
 
@@ -17,7 +17,7 @@ async function openCluster(options = {}) {
   await cluster.run(n1.put("warm-up", "v"));
   await cluster.time.advance(100);
   // `keyOf` picks a key whose replicas are these nodes, in this order.
-  return { cluster, n1, n2, n3, key: cluster.keyOf(n1, n2, n3) };
+  return { cluster, n1, n2, n3, key: cluster.keyReplicatedOn(n1, n2, n3) };
 }
 
 describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
@@ -48,8 +48,8 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
         op: "write",
         mode: "lww",
         bucket: "default",
-        partition: partitionOfRecordKey(addressOf(key)),
-        keyHash: keyHash(addressOf(key)),
+        partition: partitionOfRecordKey(storageKeyOf(key)),
+        keyHash: keyHash(storageKeyOf(key)),
         ...traced,
         traceId: "a",
         spanId: "b",
@@ -146,7 +146,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     });
     expect(fields.find(({ op }) => op === "mint")).toMatchObject({
       mode: "siblings",
-      keyHash: keyHash(addressOf(key)),
+      keyHash: keyHash(storageKeyOf(key)),
       phases: [{ phase: "learn", end: "deadline" }],
     });
   });

@@ -7,7 +7,7 @@ import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
 import type { BatchItem } from "../../../../src/ports/operations.ts";
 import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { get, put, summaryOf } from "./support.ts";
 
 const KEYS = Array.from({ length: 64 }, (_, i) => `k${i}`);
@@ -111,7 +111,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     await runBatch(cluster, [put("k", "1", "z"), put("k", "2", "a")]);
     // `stored` lists the value on each node's disk, in node order.
-    expect(cluster.stored("k")).toEqual(["2", "2", "2"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["2", "2", "2"]);
     cluster.cut([cluster.node(1)], [cluster.node(3)]);
     const items = [put("a", "v", "w-a"), { ...put("b", "v"), w: 3 }];
     expect(await runBatch(cluster, items)).toEqual(["w-a", ["write-unavailable", "not-applied"]]);
@@ -141,7 +141,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     ]);
     expect(itemsByPath(n1)).toEqual([64, 2, 0]);
     expect(n1.telemetry.count("requests", "read", "lww", "ok")).toBe(66);
-    expect(cluster.stored("stale")).toEqual(["new", "new", "new"]);
+    expect(cluster.valuesOnDisk("stale")).toEqual(["new", "new", "new"]);
   });
 
   test("fails only the key with a corrupt record while one other replica is unresponsive", async () => {
@@ -163,7 +163,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     expect(results.slice(10)).toEqual(
       KEYS.slice(10).map(() => ["write-unavailable", "not-applied"]),
     );
-    expect(cluster.stored("k10")).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk("k10")).toEqual([undefined, undefined, undefined]);
     expect(cluster.node(1).telemetry.count("requests", "write", "lww", "write-unavailable")).toBe(
       54,
     );
@@ -187,7 +187,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     const { layout, buckets } = n1.clusterConfig;
     const isMoving = (key: string): boolean =>
       [...buckets.values()].every(
-        (bucket) => layout.replicaSet(partitionOfRecordKey(addressOf(key)), bucket).extra > 0,
+        (bucket) => layout.replicaSet(partitionOfRecordKey(storageKeyOf(key)), bucket).extra > 0,
       );
     const [puts, gets] = [
       await runBatch(cluster, PUTS, { timeoutMs: 200 }),
@@ -307,7 +307,7 @@ describe("a batch on 7 nodes (N=3)", () => {
     expect(await runBatch(cluster, PUTS, { timeoutMs: 300 })).toEqual(
       KEYS.map((key) => (isLost(key) ? ["write-unavailable", "not-applied"] : `w-${key}`)),
     );
-    const stored = KEYS.filter(isLost).flatMap((key) => cluster.stored(key));
+    const stored = KEYS.filter(isLost).flatMap((key) => cluster.valuesOnDisk(key));
     expect(new Set(stored)).toEqual(new Set([undefined]));
     expect(await runBatch(cluster, GETS, { timeoutMs: 300 })).toEqual(
       KEYS.map((key) => (isLost(key) ? ["read-timeout", "not-applied"] : `v-${key}`)),

@@ -165,7 +165,7 @@ describe("the change feed with all nodes up", () => {
       const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 1, r: 1, w: 1 } });
       const subscriber = await subscribe(cluster);
       // `keyOf` picks a key whose replicas are these nodes, in this order.
-      const keys = cluster.nodes.map((node) => cluster.keyOf(node));
+      const keys = cluster.nodes.map((node) => cluster.keyReplicatedOn(node));
       for (const key of keys) await cluster.run(cluster.node(1).put(key, "x".repeat(2 ** 20)));
       const sizes: number[] = [];
       for (let pages = 0; pages < 3; pages++) {

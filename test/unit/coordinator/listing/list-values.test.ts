@@ -94,7 +94,7 @@ describe("in a listing of a last-write-wins bucket, small values (N=3 R=W=2)", (
     const page = await cluster.run(n1.list({ withValues: true }));
     expect(entriesOf(page).map(([, value]) => value)).toEqual(["old", "new", "old"]);
     // `stored` lists the value on each node's disk, in node order.
-    expect(cluster.stored("b")).toEqual(["new", "new", "new"]);
+    expect(cluster.valuesOnDisk("b")).toEqual(["new", "new", "new"]);
   });
 
   test("reflect writes made after the replicas prefetched the next page", async () => {

@@ -23,7 +23,7 @@ async function openWithStaleReplica(
     const kind = cluster.requests.at(-1)?.kind;
     return leg === "request" && to === n3 && kind === "write" ? [] : [LATENCY_MS];
   };
-  return { cluster, key: cluster.keyOf(...cluster.nodes) };
+  return { cluster, key: cluster.keyReplicatedOn(...cluster.nodes) };
 }
 
 describe("a session that reads through a replica that missed its writes (N=3 W=2)", () => {
@@ -95,7 +95,7 @@ describe("a session that reads through a replica that missed its writes (N=3 W=2
   test("keeps reading a siblings key after the replica that it first read from fails", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "v", { w: "all" }));
     const { session } = await cluster.run(n1.get(key, { r: "one", session: "new" }));
     n1.kill();
@@ -121,7 +121,7 @@ describe("a session of reads at R=1", () => {
   test("reads its write from other replicas after the local one lost it in a power failure", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(n1.put(key, "old", { w: "all" }));
     const written = n1.put(key, "v", { w: "all", durability: "async", session: "new" });
     const { session } = await cluster.run(written);
@@ -130,13 +130,13 @@ describe("a session of reads at R=1", () => {
     await cluster.untilConnected();
     await cluster.untilInSync();
     // `stored` lists the value on each node's disk, in node order.
-    expect(cluster.stored(key)).toEqual(["v", "v", "old"]);
+    expect(cluster.valuesOnDisk(key)).toEqual(["v", "v", "old"]);
     expect(valueOf(await cluster.run(n3.get(key, { r: "one", session })))).toBe("v");
   });
 
   test("keeps seeing a value as expired on a node whose clock is 400 ms behind", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [400, 0, 0] });
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(cluster.node(2).put(key, "v", { w: "all", ttlSeconds: 1 }));
     await cluster.time.advance(700);
     const expiredRead = await cluster.run(cluster.node(1).get(key, { r: "one", session: "new" }));
@@ -161,7 +161,7 @@ describe("a write in a session", () => {
     ] as const) {
       const cluster = await VirtualCluster.open({ wallOffsetsMs: [60_000, 0, 0] });
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-      const key = cluster.keyOf(n1, n2, n3);
+      const key = cluster.keyReplicatedOn(n1, n2, n3);
       cluster.deliveryPolicy = ({ leg }) =>
         leg === "request" && cluster.requests.at(-1)?.kind === "write" ? [] : [LATENCY_MS];
       const first = n1.put(key, "v", { w, session: "new", timeoutMs: 200 });
@@ -176,7 +176,9 @@ describe("a write in a session", () => {
       await cluster.time.advance(2_000);
       const { version } = await cluster.run(n2.put(key, "w", { w: "one", session }));
       // The fast clock affects other keys only if the first write's outcome is unknown.
-      const plain = await cluster.run(n2.put(cluster.keyOf(n1, n3, n2), "w", { session }));
+      const plain = await cluster.run(
+        n2.put(cluster.keyReplicatedOn(n1, n3, n2), "w", { session }),
+      );
       const isAbove = [version, plain.version].map((it) => it.timestamp > stamp);
       expect([outcome, ...isAbove]).toEqual([outcome, true, w !== "one"]);
     }
@@ -185,7 +187,7 @@ describe("a write in a session", () => {
   test("preserves monotonic reads when it is a retry of an older write", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     const writeId = writeIdOf("w-a");
     const old = await cluster.run(n1.put(key, "a", { w: "all", writeId, session: "new" }));
     cluster.deliveryPolicy = ({ leg, to }) => {
@@ -218,7 +220,7 @@ describe("a write in a session", () => {
 test("a session whose read overlapped a write still reads with one node down (readRepair=background)", async () => {
   const cluster = await VirtualCluster.open({ bucket: { readRepair: "background" } });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  const key = cluster.keyOf(n1, n2, n3);
+  const key = cluster.keyReplicatedOn(n1, n2, n3);
   await cluster.run(n1.put(key, "before"));
   // The write has reached n2 alone when the session reads.
   cluster.deliveryPolicy = ({ from, to }) => [from === n2.id && to !== n2.id ? 100 : LATENCY_MS];

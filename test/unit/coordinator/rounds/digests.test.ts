@@ -15,7 +15,7 @@ async function openWithStaleN1(): Promise<{
 }> {
   const cluster = await VirtualCluster.open();
   // `keyOf` picks a key whose replicas are these nodes, in this order.
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   await cluster.run(cluster.node(2).put(key, "old", { w: 3 }));
   const n1 = cluster.node(1);
   // A delivery policy returns [delay in ms] for each message, or [] to drop it.
@@ -33,7 +33,7 @@ async function openWithStaleN1(): Promise<{
 describe("digest reads (N=3)", () => {
   test("request only digests from peers that agree with the coordinator's local record", async () => {
     const cluster = await VirtualCluster.open();
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(cluster.node(1).put(key, "v", { w: 3 }));
     cluster.requests.length = 0;
     expect(valueOf(await cluster.run(cluster.node(1).get(key, { r: 3 })))).toBe("v");
@@ -42,7 +42,7 @@ describe("digest reads (N=3)", () => {
 
   test("fetch exactly one full record if the coordinator is not a replica", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     await cluster.run(cluster.node(4).put(key, "v", { w: 3 }));
     cluster.requests.length = 0;
     expect(valueOf(await cluster.run(cluster.node(4).get(key)))).toBe("v");
@@ -72,7 +72,7 @@ describe("digest reads (N=3)", () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((i) => cluster.node(i));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n4.put(key, "v", { w: 3 }));
     cluster.deliveryPolicy = ({ leg, to }) => [
       leg === "request" && to === n1.id ? 60_000 : LATENCY_MS,
@@ -100,7 +100,7 @@ describe("digest reads (N=3)", () => {
 
   test("return a newer tombstone instead of the coordinator's stale value", async () => {
     const cluster = await VirtualCluster.open();
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(cluster.node(1).put(key, "v", { w: 3 }));
     await cluster.time.advance(100);
     cluster.deliveryPolicy = ({ leg, to }) =>
@@ -117,7 +117,7 @@ describe("digest reads (N=3)", () => {
 describe("reads of a bucket that repairs in the background (N=3 R=W=2)", () => {
   test("return before the read repair, which completes later", async () => {
     const cluster = await VirtualCluster.open({ bucket: { readRepair: "background" } });
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     const n1 = cluster.node(1);
     await cluster.run(cluster.node(2).put(key, "old", { w: 3 }));
     cluster.deliveryPolicy = ({ leg, to }) =>

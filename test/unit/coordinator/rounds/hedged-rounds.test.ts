@@ -18,7 +18,7 @@ async function openWarmedUp(
 ): Promise<{ cluster: VirtualCluster; key: string; reader: VirtualNode }> {
   const cluster = await VirtualCluster.open({ options });
   const reader = cluster.node(1);
-  const key = cluster.keyOf(reader, cluster.node(2), cluster.node(3));
+  const key = cluster.keyReplicatedOn(reader, cluster.node(2), cluster.node(3));
   await cluster.run(reader.put(key, "value"));
   for (let i = 0; i < 100; i++) await cluster.run(reader.get(key));
   cluster.requests.length = 0;
@@ -85,7 +85,7 @@ describe("a read with a slow replica", () => {
     const cluster = await VirtualCluster.open({ nodes: 4, bucket: { mode: "siblings" } });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     for (let i = 0; i < 100; i++) await cluster.run(n4.get(key));
     for (const node of cluster.nodes) node.disk.pause = () => sleep(node.clock, 20);
     for (let i = 0; i < 64; i++) await cluster.run(n4.put(key, "value"));
@@ -180,7 +180,7 @@ describe("a quorum request with unresponsive replicas (N=5 R=W=3)", () => {
     const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 5, r: 3, w: 3 } });
     const [n1, n2, n3, n4, n5] = cluster.nodes;
     if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
-    const key = cluster.keyOf(n1, n2, n3, n4, n5);
+    const key = cluster.keyReplicatedOn(n1, n2, n3, n4, n5);
     cluster.silence([n2]);
     await cluster.run(n1.put(key, "v"));
     const queried = cluster.requests.filter(({ kind }) => kind === "timestamp").map(({ to }) => to);
@@ -192,7 +192,7 @@ describe("a quorum request with unresponsive replicas (N=5 R=W=3)", () => {
     const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 5, r: 3, w: 3 } });
     const [n1, n2, n3, n4, n5] = cluster.nodes;
     if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
-    const key = cluster.keyOf(n1, n2, n3, n4, n5);
+    const key = cluster.keyReplicatedOn(n1, n2, n3, n4, n5);
     await cluster.run(n1.put(key, "v"));
     cluster.silence([n2, n4]);
     cluster.requests.length = 0;
@@ -210,7 +210,7 @@ describe("a quorum request with unresponsive replicas (N=5 R=W=3)", () => {
     const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 5, r: 3, w: 3 } });
     const [n1, n2, n3, n4, n5] = cluster.nodes;
     if (!n1 || !n2 || !n3 || !n4 || !n5) throw new Error("expected five nodes");
-    const key = cluster.keyOf(n1, n2, n3, n4, n5);
+    const key = cluster.keyReplicatedOn(n1, n2, n3, n4, n5);
     cluster.silence([n2]);
     n4.disk.fail("getMany");
     const startedAt = cluster.time.now();

@@ -16,7 +16,7 @@ async function openDiverged(
 ): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await VirtualCluster.open({ nodes: opts.n, ...opts });
   // `keyOf` picks a key whose replicas are these nodes, in this order.
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   await cluster.run(cluster.node(1).put(key, "old", { w: "all" }));
   const missing = new Set(
     cluster.nodes.filter((_, i) => !opts.holders.includes(i + 1)).map(({ id }) => id),
@@ -35,7 +35,7 @@ async function openDiverged(
 
 function holders(cluster: VirtualCluster, key: string): readonly string[] {
   // `stored` lists the value on each node's disk, in node order.
-  return cluster.nodes.filter((_, i) => cluster.stored(key)[i] === "new").map(({ id }) => id);
+  return cluster.nodes.filter((_, i) => cluster.valuesOnDisk(key)[i] === "new").map(({ id }) => id);
 }
 
 function diskWriteCount(cluster: VirtualCluster): number {
@@ -108,7 +108,7 @@ describe("replicas that differ", () => {
 
   test("N=3 R=W=2: a tombstone is written back like a value", async () => {
     const cluster = await VirtualCluster.open();
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(cluster.node(1).put(key, "v"));
     await cluster.time.advance(100);
     cluster.deliveryPolicy = ({ leg, to }) => {
@@ -117,11 +117,11 @@ describe("replicas that differ", () => {
     };
     await cluster.run(cluster.node(1).delete(key));
     cluster.deliveryPolicy = () => [LATENCY_MS];
-    expect(cluster.stored(key)).toEqual([undefined, undefined, "v"]);
+    expect(cluster.valuesOnDisk(key)).toEqual([undefined, undefined, "v"]);
     const { version } = await cluster.run(cluster.node(3).get(key));
     expect(version).toMatchObject({ content: undefined });
     await cluster.time.advance(100);
-    expect(cluster.stored(key)).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk(key)).toEqual([undefined, undefined, undefined]);
     expect(cluster.node(3).record(key)).toBeDefined();
   });
 
@@ -169,7 +169,7 @@ describe("replicas that differ", () => {
     const [{ version }] = await cluster.run(Promise.all([read, write]));
     expect(version).toBeDefined();
     await cluster.time.advance(500);
-    expect(cluster.stored(key)).toEqual(["newer", "newer", "newer"]);
+    expect(cluster.valuesOnDisk(key)).toEqual(["newer", "newer", "newer"]);
   });
 });
 

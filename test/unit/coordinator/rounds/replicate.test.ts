@@ -16,7 +16,7 @@ import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 const IDS = ["n1", "n2", "n3"].map(parseNodeId);
 const [SELF = parseNodeId("n1")] = IDS;
@@ -26,7 +26,7 @@ const NOT_SENT = { kind: "refused", reason: "not-sent" } as const;
 /** The peers come first in the replica order, and requests to them fail immediately. */
 test("the replica that creates a version stores it locally first, so it has a copy when all peers fail", async () => {
   const clock = new VirtualTime({ drain }).clock();
-  const key = addressOf("k");
+  const key = storageKeyOf("k");
   const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
   const identity = writeIdentity({ writeId: parseWriteId("w"), content, ttlSeconds: undefined });
   const timestamp = timestampOfMs(1_700_000_000_000);

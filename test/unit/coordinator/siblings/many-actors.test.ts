@@ -7,7 +7,7 @@ import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId } from "../../../../src/core/ids.ts";
 import { encodeSiblings } from "../../../../src/core/version/siblings/siblings-record.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 test.each([
   ["is at the limit", CONTEXT_ACTORS_MAX],
@@ -21,8 +21,8 @@ test.each([
       discarded: 1 as HlcTimestamp,
       siblings: [],
     }));
-    const { bytes } = encodeSiblings(addressOf("k"), entries, EMPTY_BYTES);
-    for (const { disk } of cluster.nodes) disk.overwrite(addressOf("k"), bytes);
+    const { bytes } = encodeSiblings(storageKeyOf("k"), entries, EMPTY_BYTES);
+    for (const { disk } of cluster.nodes) disk.overwrite(storageKeyOf("k"), bytes);
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const { context } = await cluster.run(n1.get("k"));
     const error = await cluster.errorOf(n2.put("k", "v", { context }));

@@ -15,7 +15,7 @@ import {
   writeIdOf,
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 function open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {
   return VirtualCluster.open({ ...opts, bucket: { mode: "siblings", ...opts.bucket } });
@@ -200,7 +200,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
   test("a non-replica coordinator forwards writes to a replica and does not appear in the version vector", async () => {
     const cluster = await open({ nodes: 5 });
     // `keyOf` picks a key whose replicas are these nodes, in this order.
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     for (let i = 0; i < 5; i++) await cluster.run(cluster.node(4).put(key, `v${i}`));
     const read = await cluster.run(cluster.node(5).get(key));
     expect(valuesOf(read)).toEqual(["v4"]);
@@ -215,7 +215,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
 
   test("a non-replica coordinator skips a replica that is down when it forwards a write", async () => {
     const cluster = await open({ nodes: 5 });
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     cluster.node(1).kill();
     await cluster.run(cluster.node(4).put(key, "v"));
     expect(valuesOf(await cluster.run(cluster.node(5).get(key)))).toEqual(["v"]);
@@ -325,7 +325,7 @@ test("a write forwarded to a replica is never hedged, because a second replica c
   const cluster = await open({ nodes: 5 });
   const [n1, ...others] = cluster.nodes;
   if (n1 === undefined) throw new Error("expected five nodes");
-  const key = cluster.keyOf(...others.slice(0, 3));
+  const key = cluster.keyReplicatedOn(...others.slice(0, 3));
   cluster.deliveryPolicy = ({ leg, payload }) =>
     leg === "request" && decodeRequest(payload).request.kind === "forward" ? [] : [LATENCY_MS];
   const failure = await failureOf(cluster.run(n1.put(key, "v", { timeoutMs: 2_000 })));
@@ -344,7 +344,7 @@ describe("a replica with a hung disk", () => {
     async (number) => {
       const cluster = await open({ nodes: 4 });
       const [n1, via] = [cluster.node(1), cluster.node(number)];
-      const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
+      const key = cluster.keyReplicatedOn(n1, cluster.node(2), cluster.node(3));
       n1.disk.pause = (work) => (work === "getMany" ? new Promise(() => {}) : Promise.resolve());
       for (let i = 0; i < 5; i++) await cluster.run(via.put(key, `v${i}`));
       expect(valuesOf(await cluster.run(cluster.node(3).get(key)))).toEqual(["v4"]);
@@ -356,7 +356,7 @@ describe("a replica with a hung disk", () => {
     async (number) => {
       const cluster = await open({ nodes: 4 });
       const [n1, via] = [cluster.node(1), cluster.node(number)];
-      const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
+      const key = cluster.keyReplicatedOn(n1, cluster.node(2), cluster.node(3));
       await cluster.run(via.put(key, "before"));
       await cluster.time.advance(100);
       n1.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
@@ -485,7 +485,7 @@ describe("a node's id in version vectors (actor id)", () => {
     await cluster.time.advance(10);
     cluster.deliveryPolicy = ({ leg }) => {
       const isWrite = leg === "request" && cluster.requests.at(-1)?.kind === "write";
-      if (isWrite) n1.disk.fail("getMany", { key: addressOf("k") });
+      if (isWrite) n1.disk.fail("getMany", { key: storageKeyOf("k") });
       return [LATENCY_MS];
     };
     await cluster.run(n1.put("k", "second"));

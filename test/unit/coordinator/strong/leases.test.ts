@@ -29,7 +29,7 @@ class Scenario {
 
   private constructor(cluster: VirtualCluster) {
     this.cluster = cluster;
-    this.key = cluster.keyOf(...cluster.nodes);
+    this.key = cluster.keyReplicatedOn(...cluster.nodes);
   }
 
   static async open(offsetMs = 0): Promise<Scenario> {

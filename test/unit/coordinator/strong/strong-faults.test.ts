@@ -32,7 +32,7 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       const cluster = await open({ options: { requestTimeoutMs: 200, requestTimeoutMaxMs: 500 } });
       const [slow, other, wiped] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       // `keyOf` picks a key with its replicas in this order, so the first is the proposer.
-      const key = cluster.keyOf(slow, other, wiped);
+      const key = cluster.keyReplicatedOn(slow, other, wiped);
       cluster.cut([other], [slow]);
       await cluster.run(other.put(key, "old"));
 
@@ -91,7 +91,7 @@ describe("a strong read that needs a Paxos round", () => {
   test("fails over to the next replica when the proposer dies", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "expiring", { ttlSeconds: 1 }));
     await cluster.time.advance(2_000);
     cluster.deliveryPolicy = (message) => {
@@ -105,7 +105,7 @@ describe("a strong read that needs a Paxos round", () => {
   test("does not wait for an unresponsive replica when the other two disagree", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "old"));
     await cluster.time.advance(10);
     cluster.deliveryPolicy = (message) =>
@@ -124,7 +124,7 @@ describe("a strong read concurrent with writes (N=3)", () => {
   test("retries instead of starting a proposal when each replica has a different version", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "a"));
     await cluster.time.advance(10);
     let delaysMs = new Map([[n3.id, 50]]);
@@ -146,7 +146,7 @@ describe("a strong read concurrent with writes (N=3)", () => {
   test("skips its proposal if the replicas agree by the time it gets the key's lock", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "a"));
     n3.kill();
     await cluster.time.advance(2_000);
@@ -168,7 +168,7 @@ describe("a strong read concurrent with writes (N=3)", () => {
 
 test("a key keeps a single proposer under 40 concurrent writers if disks are fast", async () => {
   const cluster = await open();
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   for (const { clock, disk } of cluster.nodes) {
     disk.pause = (work) => (work === "sync" ? sleep(clock, 20) : Promise.resolve());
   }
@@ -185,7 +185,7 @@ test("a key keeps a single proposer under 40 concurrent writers if disks are fas
 test("a clock jump while a write waits for the key's lock does not expire a live value", async () => {
   const cluster = await open({ options: { clockOffsetMaxMs: 500 } });
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   await cluster.run(n1.put(key, "a", { ttlSeconds: 3_600 }));
   const written = n1.put(key, "b", { ttlSeconds: 3_600 });
   const waiting = failureOf(n1.put(key, "c", { condition: { ifMatch: ['"another"'] } }));
@@ -201,7 +201,7 @@ test("a clock jump while a write waits for the key's lock does not expire a live
 async function openWithRestartedProposer(): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await open({ options: { clockOffsetMaxMs: 500 } });
   const n1 = cluster.node(1);
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   await cluster.run(n1.put(key, "before"));
   await cluster.run(n1.stop());
   await cluster.run(n1.start());

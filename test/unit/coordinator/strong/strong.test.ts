@@ -82,7 +82,7 @@ describe("a strong (linearizable) bucket (N=3)", () => {
   test("skips the Paxos prepare phase after a key's first write, whichever node receives the next", async () => {
     const cluster = await open();
     // `keyOf` picks a key with its replicas in this order, so the first is the proposer.
-    const key = cluster.keyOf(cluster.node(1), cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     await cluster.run(cluster.node(1).put(key, "a"));
     expect(takeRequestKinds(cluster)).toEqual(["promise", "promise", "accept", "accept"]);
     await cluster.run(cluster.node(1).put(key, "b"));
@@ -98,7 +98,7 @@ describe("a strong (linearizable) bucket (N=3)", () => {
   test("checks a failing condition with a quorum read instead of a Paxos round, and reports the latest ETag", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     const first = await cluster.run(n1.put(key, "a"));
     const second = await cluster.run(n1.put(key, "b"));
     await cluster.time.advance(10);
@@ -125,7 +125,7 @@ describe("a strong (linearizable) bucket (N=3)", () => {
   test('re-proposes the current value unchanged on `If-Match: "none"`, even if the replicas agree', async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     const written = await cluster.run(n1.put(key, "a"));
     await cluster.time.advance(10);
     takeRequestKinds(cluster);
@@ -146,7 +146,7 @@ describe("a strong (linearizable) bucket (N=3)", () => {
     for (const reader of [1, 2, 3]) {
       const cluster = await open({ options: { requestTimeoutMs: 200 } });
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-      const key = cluster.keyOf(n1, n2, n3);
+      const key = cluster.keyReplicatedOn(n1, n2, n3);
       await cluster.run(n1.put(key, "old"));
       // A delivery policy returns [delay in ms] for each message, or [] to drop it.
       cluster.deliveryPolicy = ({ from, leg, to }) =>
@@ -167,7 +167,7 @@ describe("a strong (linearizable) bucket (N=3)", () => {
   test("brings a replica that promised a higher ballot back in sync within two writes", async () => {
     const cluster = await open({ options: { requestTimeoutMs: 200 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "a"));
     // `silence` drops all messages to and from these nodes without closing connections.
     cluster.silence([n3]);

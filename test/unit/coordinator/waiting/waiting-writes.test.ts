@@ -30,7 +30,7 @@ const HANDOVER_MS = 20;
 async function openWithHeldLock(options: VirtualClusterOptions = {}, ttlSeconds?: number) {
   const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, ...options });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  const key = cluster.keyOf(n1, n2, n3);
+  const key = cluster.keyReplicatedOn(n1, n2, n3);
   const first = await cluster.run(n1.put(key, "first", { ...IF_ABSENT, ttlSeconds }));
   const granted: string[] = [];
   /** Sends a request whose value and write id are `name`. */

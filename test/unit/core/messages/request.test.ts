@@ -28,7 +28,7 @@ import {
   encoded,
   requestBytes,
   plain,
-  decodedOr,
+  tryDecode,
   truncationsOf,
   readOf,
 } from "./support.ts";
@@ -96,13 +96,13 @@ describe("peer requests", () => {
   test("are rejected if truncated or followed by an extra byte", () => {
     forAll([message, fc.nat(255)], (sent, extraByte) => {
       const payload = requestBytes(sent);
-      // `decodedOr` returns undefined on a DecodeError.
+      // `tryDecode` returns undefined on a DecodeError.
       const accepted = truncationsOf(payload).filter((truncated) =>
-        decodedOr(() => decodeRequest(truncated)),
+        tryDecode(() => decodeRequest(truncated)),
       );
       expect(accepted).toEqual([]);
       expect(
-        decodedOr(() => decodeRequest(Uint8Array.from([...payload, extraByte]))),
+        tryDecode(() => decodeRequest(Uint8Array.from([...payload, extraByte]))),
       ).toBeUndefined();
     });
   });
@@ -121,7 +121,7 @@ describe("peer requests", () => {
     forAll(
       [fc.oneof(bytes({ maxLength: 80 }), almostValid)],
       (payload) => {
-        const decoded = decodedOr(() => decodeRequest(payload));
+        const decoded = tryDecode(() => decodeRequest(payload));
         const again = decoded === undefined ? payload : requestBytes(decoded);
         expect(hex(again)).toBe(hex(payload));
       },
@@ -137,7 +137,7 @@ describe("peer requests", () => {
         const sent = { envelope: header, request };
         const payload = requestBytes(sent);
         const decoded = bitsOf(payload).map((bit) =>
-          decodedOr(() => decodeRequest(withBitFlipped(payload, bit))),
+          tryDecode(() => decodeRequest(withBitFlipped(payload, bit))),
         );
         const ofEnvelope = decoded.splice(ENVELOPE.start * 8, ENVELOPE.byteLength * 8);
         expect(decoded.filter((it) => it !== undefined)).toEqual([]);
@@ -155,7 +155,7 @@ describe("peer requests", () => {
         const payload = requestBytes({ envelope: header, request });
         const flips = bitsOf(payload).map((bit) => withBitFlipped(payload, bit));
         const accepted = flips.flatMap((flipped) => {
-          const decoded = decodedOr(() => decodeRequest(flipped));
+          const decoded = tryDecode(() => decodeRequest(flipped));
           return decoded === undefined ? [] : [{ flipped, arrived: decoded }];
         });
         expect(accepted.length).toBeGreaterThanOrEqual(ENVELOPE.byteLength * 8);

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { DOUBTS, REFUSALS, type ReplicaResponse } from "../../../../src/core/response.ts";
+import { UNKNOWN_REASONS, REFUSALS, type ReplicaResponse } from "../../../../src/core/response.ts";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
 import {
   decodeDigestResponse,
@@ -17,7 +17,7 @@ import {
 import { digestOf } from "../../../../src/core/version/record.ts";
 import { bitsOf, bytes, recordKeys, timestamp, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
-import { u32, keyed, encoded, decodedOr, truncationsOf, readOf, FAILURES } from "./support.ts";
+import { u32, keyed, encoded, tryDecode, truncationsOf, readOf, FAILURES } from "./support.ts";
 
 describe("replica responses", () => {
   // `keyed` generates a key with a record. `readOf` wraps a record in a successful read response.
@@ -90,8 +90,8 @@ describe("replica responses", () => {
     forAll([keyed, recordKeys], ({ key, record }, other) => {
       fc.pre(hex(other) !== hex(key));
       const payload = encoded((w) => encodeReadResponse(w, readOf(record)));
-      // `decodedOr` returns undefined on a DecodeError.
-      expect(decodedOr(() => decodeReadResponse(payload, other))).toBeUndefined();
+      // `tryDecode` returns undefined on a DecodeError.
+      expect(tryDecode(() => decodeReadResponse(payload, other))).toBeUndefined();
     });
   });
 
@@ -107,7 +107,7 @@ describe("replica responses", () => {
           [absent, undefined],
         ] as const) {
           for (const bit of bitsOf(original)) {
-            const decoded = decodedOr(() => decodeReadResponse(withBitFlipped(original, bit), key));
+            const decoded = tryDecode(() => decodeReadResponse(withBitFlipped(original, bit), key));
             if (decoded?.kind !== "ok") continue;
             const found = decoded.value.record;
             expect(found && hex(found.bytes)).toBe(expected);
@@ -121,7 +121,7 @@ describe("replica responses", () => {
   test("a write acknowledgement with one bit flipped is rejected", () => {
     const payload = encoded((w) => encodeWriteResponse(w, { kind: "ok", value: "applied" }));
     for (const bit of bitsOf(payload)) {
-      expect(decodedOr(() => decodeWriteResponse(withBitFlipped(payload, bit)))).toBeUndefined();
+      expect(tryDecode(() => decodeWriteResponse(withBitFlipped(payload, bit)))).toBeUndefined();
     }
   });
 
@@ -129,7 +129,7 @@ describe("replica responses", () => {
     for (const failure of FAILURES) {
       const payload = encoded((w) => encodeWriteResponse(w, failure));
       for (const bit of bitsOf(payload)) {
-        const decoded = decodedOr(() => decodeWriteResponse(withBitFlipped(payload, bit)));
+        const decoded = tryDecode(() => decodeWriteResponse(withBitFlipped(payload, bit)));
         expect(decoded?.kind).not.toBe("ok");
       }
     }
@@ -142,7 +142,7 @@ describe("replica responses", () => {
     ];
     for (const payload of responses) {
       const longer = Uint8Array.from([...payload, 0]);
-      expect(decodedOr(() => decodeWriteResponse(longer))).toBeUndefined();
+      expect(tryDecode(() => decodeWriteResponse(longer))).toBeUndefined();
     }
   });
 
@@ -154,10 +154,10 @@ describe("replica responses", () => {
         const query = encoded((w) => encodeTimestampQueryResponse(w, { kind: "ok", value }));
         const accepted = [
           ...truncationsOf(read).filter((truncated) =>
-            decodedOr(() => decodeReadResponse(truncated, key)),
+            tryDecode(() => decodeReadResponse(truncated, key)),
           ),
           ...truncationsOf(query).filter((truncated) =>
-            decodedOr(() => decodeTimestampQueryResponse(truncated)),
+            tryDecode(() => decodeTimestampQueryResponse(truncated)),
           ),
         ];
         expect(accepted).toEqual([]);
@@ -175,12 +175,12 @@ describe("replica responses", () => {
       (key, payload) => {
         // A failure has 2 bytes: its kind (1 is rejected, 2 is outcome unknown) and its reason's index.
         const [kind, index = 255] = payload;
-        const reason = [undefined, REFUSALS, DOUBTS][kind ?? 0]?.[index];
+        const reason = [undefined, REFUSALS, UNKNOWN_REASONS][kind ?? 0]?.[index];
         const failure = payload.byteLength === 2 ? reason : undefined;
         for (const decoded of [
-          decodedOr(() => decodeReadResponse(payload, key)),
-          decodedOr(() => decodeTimestampQueryResponse(payload)),
-          decodedOr(() => decodeWriteResponse(payload)),
+          tryDecode(() => decodeReadResponse(payload, key)),
+          tryDecode(() => decodeTimestampQueryResponse(payload)),
+          tryDecode(() => decodeWriteResponse(payload)),
         ]) {
           const found = decoded?.kind === "ok" ? undefined : decoded?.reason;
           expect(found).toBe(failure);

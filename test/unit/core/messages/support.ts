@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import {
-  DOUBTS,
+  UNKNOWN_REASONS,
   REFUSALS,
   type ReplicaResponse,
   type Failure,
@@ -347,7 +347,7 @@ export function plain({ envelope: header, request }: Message): unknown {
 }
 
 /** The result of `decode`, or undefined on a DecodeError. Other errors propagate. */
-export function decodedOr<T>(decode: () => T): T | undefined {
+export function tryDecode<T>(decode: () => T): T | undefined {
   try {
     return decode();
   } catch (error) {
@@ -370,5 +370,5 @@ export function readOf(
 
 export const FAILURES: readonly Failure[] = [
   ...REFUSALS.map((reason): Failure => ({ kind: "refused", reason })),
-  ...DOUBTS.map((reason): Failure => ({ kind: "unknown", reason })),
+  ...UNKNOWN_REASONS.map((reason): Failure => ({ kind: "unknown", reason })),
 ];

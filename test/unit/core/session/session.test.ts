@@ -24,7 +24,7 @@ const RECORD_KEYS = Array.from({ length: SEEN_MAX + 8 }, (_, i) =>
   recordKey(parseBucketName("b"), parseKey(utf8(`key-${i}`))),
 );
 
-function addressOf(key: number): RecordKey {
+function storageKeyOf(key: number): RecordKey {
   const storageKey = RECORD_KEYS[key];
   if (storageKey === undefined) throw new Error("there is no such key");
   return storageKey;
@@ -38,10 +38,10 @@ function recordOf(key: number, timestamp: number, writeId = `w-${timestamp}`): L
     content: undefined,
     expiresAt: undefined,
   };
-  return encodeRecord(addressOf(key), version, EMPTY_BYTES);
+  return encodeRecord(storageKeyOf(key), version, EMPTY_BYTES);
 }
 
-const hashOf = (key: number): Fingerprint => fingerprintOf(addressOf(key));
+const hashOf = (key: number): Fingerprint => fingerprintOf(storageKeyOf(key));
 
 /** N replicas shared with other clients. Each write reaches only W of them. */
 class Replicas {

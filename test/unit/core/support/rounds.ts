@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { DOUBTS, REFUSALS, type ReplicaResponse } from "../../../../src/core/response.ts";
+import { UNKNOWN_REASONS, REFUSALS, type ReplicaResponse } from "../../../../src/core/response.ts";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import type { Verdict } from "../../../../src/core/quorum/tally.ts";
 import { nodeIds } from "./arbitraries.ts";
@@ -23,7 +23,7 @@ export function responseOf<T>(value: fc.Arbitrary<T>): fc.Arbitrary<ReplicaRespo
     {
       weight: 1,
       arbitrary: fc
-        .constantFrom(...DOUBTS)
+        .constantFrom(...UNKNOWN_REASONS)
         .map((reason): ReplicaResponse<T> => ({ kind: "unknown", reason })),
     },
   );

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
 import { decodeStored, unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
-import { addressOf, writeOf } from "../../node/support.ts";
+import { storageKeyOf, writeOf } from "../../node/support.ts";
 
 const { key, record } = writeOf("k", "some value");
 
@@ -29,7 +29,7 @@ test("decodeStored detects a flipped bit, a wrong key or truncation in a record 
     flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
     expect(decodeStored(key, flipped).kind).toBe("damaged");
   }
-  expect(decodeStored(addressOf("other"), bytes).kind).toBe("damaged");
+  expect(decodeStored(storageKeyOf("other"), bytes).kind).toBe("damaged");
   expect(decodeStored(key, utf8("")).kind).toBe("damaged");
   expect(decodeStored(key, Uint8Array.of(0xff)).kind).toBe("damaged");
 });

@@ -10,7 +10,7 @@ import {
   EVENTS_PER_MESSAGE_MAX,
   RecentEvents,
 } from "../../../../src/node/io/debug/recent-events.ts";
-import { fetchFrom, openApi } from "../http/api.ts";
+import { fetchFrom, startApi } from "../http/api.ts";
 
 const BUCKET = parseBucketName("default");
 const line = (msg: string, fields: object = {}): string =>
@@ -44,7 +44,7 @@ test("a hot-key measurement excludes requests made before it began", async () =>
 
 test("/v1/debug/activity returns 400 for an invalid duration, and 429 if too many measurements are running", async () => {
   const diagnostics = new Diagnostics({});
-  const api = await openApi({ diagnostics });
+  const api = await startApi({ diagnostics });
   const statusOf = async (seconds: string): Promise<number> =>
     (await fetchFrom(api, `/v1/debug/activity?seconds=${seconds}`)).status;
   for (const wrong of ["601", "0", "-1", "1s", ""]) expect(await statusOf(wrong)).toBe(400);

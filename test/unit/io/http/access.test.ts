@@ -17,7 +17,7 @@ import type { Operations } from "../../../../src/ports/operations.ts";
 import type { LogFields } from "../../../../src/ports/telemetry.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
-import { inMemoryConfigChanges, fetchFrom, openApi } from "./api.ts";
+import { inMemoryConfigChanges, fetchFrom, startApi } from "./api.ts";
 
 const TOKEN = "token-of-ada";
 const AUTHORIZED = { authorization: `Bearer ${TOKEN}` };
@@ -66,7 +66,7 @@ beforeEach(async () => {
   duringWait = async () => {};
   const scrape = async () => ({ body: SIZE_METRICS, contentType: "text/plain" });
   const view = { bucket: () => ({ ...defaultBucketProperties(3), mode: "strong" as const }) };
-  api = await openApi({
+  api = await startApi({
     view,
     telemetry,
     users,

@@ -69,8 +69,8 @@ const NO_MIRRORS: Mirrors = {
   serve: noMirror,
 };
 
-/** Opens the HTTP API of n1, one of three members, on a free port with stubbed operations. */
-export function openApi(overrides: {
+/** Starts the HTTP API of n1, one of three members, on a free port with stubbed operations. */
+export function startApi(overrides: {
   readonly options?: Partial<HttpApiOptions>;
   readonly operations?: Partial<Operations>;
   readonly mirrors?: Partial<Mirrors>;
@@ -204,7 +204,7 @@ export function configWithVoters(peers: string = PEERS): ClusterConfig {
 export async function openApiWithVoters(peers?: string) {
   let clusterConfig = configWithVoters(peers);
   const submitted: ConfigChange[] = [];
-  const api = await openApi({
+  const api = await startApi({
     change: async (change) => {
       submitted.push(change);
       clusterConfig = changedConfig(clusterConfig, change);

@@ -13,7 +13,7 @@ import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { HttpApi, HttpApiOptions } from "../../../../src/node/io/http/http-api.ts";
 import type { ReadResult, WriteRequest } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { openApi } from "./api.ts";
+import { startApi } from "./api.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 const WRITTEN = {
@@ -58,7 +58,7 @@ async function open(
   extra: { readonly gate?: Promise<void>; readonly telemetry?: RecordingTelemetry } = {},
 ): Promise<HttpApi> {
   const properties = { ...defaultBucketProperties(3), valueBytesMax: 1_000 };
-  api = await openApi({
+  api = await startApi({
     options,
     telemetry: extra.telemetry ?? new RecordingTelemetry(),
     operations: {
@@ -235,7 +235,7 @@ describe("pipelined requests", () => {
 
   test("run concurrently if they are all reads", async () => {
     const reads: (() => void)[] = [];
-    api = await openApi({
+    api = await startApi({
       operations: { read: () => new Promise((resolve) => reads.push(() => resolve(SMALL_RESULT))) },
     });
     const get = (extra = ""): string => `GET /v1/kv/default/k HTTP/1.1\r\n${HOST}${extra}\r\n`;
@@ -266,7 +266,7 @@ test("the connection stays open after a request without a body is rejected", asy
 });
 
 test("the connection stays open if a write is rejected after its body was read", async () => {
-  api = await openApi({
+  api = await startApi({
     operations: { write: () => Promise.reject(new KvError("overloaded", "too much to do")) },
   });
   const rawRequest = (extra = ""): string => `${PUT}${extra}Content-Length: 1\r\n\r\nv`;
@@ -358,7 +358,7 @@ describe("large values that clients upload or download slowly", () => {
 
   async function openWithBudget(options: Partial<HttpApiOptions> = {}, gate?: Promise<void>) {
     const telemetry = new RecordingTelemetry();
-    const server = await openApi({
+    const server = await startApi({
       options: { clientBytesMax: BUDGET, ...options },
       telemetry,
       operations: {
@@ -489,7 +489,7 @@ test("when upload memory is used up, a large upload waits until its timeout but 
   });
   const bytes = 100_000;
   const written: (number | undefined)[] = [];
-  const server = await openApi({
+  const server = await startApi({
     // With this limit, only one upload of this size is admitted at a time.
     options: { clientBytesMax: 8 * bytes },
     operations: {

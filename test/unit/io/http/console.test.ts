@@ -5,7 +5,7 @@ import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import type { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { fetchFrom, openApi, problemOf } from "./api.ts";
+import { fetchFrom, startApi, problemOf } from "./api.ts";
 
 const PAGES = ["/", "/playground/"];
 
@@ -14,7 +14,7 @@ beforeAll(async () => {
   const userOf: KnownUsers["userOf"] = () => {
     throw new KvError("unauthenticated", "no token was sent");
   };
-  api = await openApi({
+  api = await startApi({
     console: await Console.open(new RecordingTelemetry().log),
     users: { userOf } as KnownUsers,
   });
@@ -116,7 +116,7 @@ test("a node without the console's files logs a warning and returns 404 for /", 
   const telemetry = new RecordingTelemetry();
   expect(await Console.open(telemetry.log, "/nonexistent")).toBeUndefined();
   expect(telemetry.lines).toMatchObject([{ level: "warn" }]);
-  const without = await openApi({});
+  const without = await startApi({});
   const response = await problemOf(await fetchFrom(without, "/"));
   expect(response).toMatchObject({ status: 404, code: "route-not-found" });
   await without.drain();

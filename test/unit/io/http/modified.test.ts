@@ -3,7 +3,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
-import { fetchFrom, openApi } from "./api.ts";
+import { fetchFrom, startApi } from "./api.ts";
 
 let api: HttpApi | undefined;
 afterEach(() => api?.drain());
@@ -20,7 +20,7 @@ async function read(atMs: number, since?: string): Promise<Response> {
   const quorum = { needed: 2, acked: 2, epoch: 1 };
   const result = { version, expired: false, siblings: [], context: undefined, quorum };
   await api?.drain();
-  api = await openApi({ operations: { read: () => Promise.resolve(result) } });
+  api = await startApi({ operations: { read: () => Promise.resolve(result) } });
   const headers = since === undefined ? {} : { "if-modified-since": since };
   return fetchFrom(api, "/v1/kv/default/k", { headers });
 }

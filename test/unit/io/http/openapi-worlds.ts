@@ -9,7 +9,7 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { Diagnostics } from "../../../../src/node/io/debug/diagnostics.ts";
 import { startNode } from "../../../../src/node/main.ts";
 import type { Change } from "../../../../src/ports/operations.ts";
-import { inMemoryConfigChanges, configWithVoters, stubDevNodes, openApi } from "./api.ts";
+import { inMemoryConfigChanges, configWithVoters, stubDevNodes, startApi } from "./api.ts";
 
 export interface TestNode extends AsyncDisposable {
   readonly port: number;
@@ -62,7 +62,7 @@ export function fullNode(): Promise<TestNode> {
 /** Only the HTTP API of one of four members, with support for plans. */
 export async function planningNode(): Promise<TestNode> {
   const clusterConfig = configWithVoters("n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4");
-  const api = await openApi({
+  const api = await startApi({
     change: inMemoryConfigChanges(clusterConfig),
     view: { clusterConfig },
   });
@@ -72,7 +72,7 @@ export async function planningNode(): Promise<TestNode> {
 /** Only the HTTP API. Its change feed returns these changes, and rejects every cursor as too old. */
 export async function nodeWithChangeFeed(changes: readonly Change[]): Promise<TestNode> {
   const tooOld = new KvError("cursor-too-old", "tombstones were garbage-collected");
-  const api = await openApi({
+  const api = await startApi({
     operations: {
       changes: ({ since }) =>
         since === undefined
@@ -91,7 +91,7 @@ export async function failingNode(error: unknown, clockProblem?: string): Promis
       throw error;
     },
   };
-  const api = await openApi({
+  const api = await startApi({
     operations: {
       read: fail,
       write: fail,

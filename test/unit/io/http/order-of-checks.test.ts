@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
 import { send, sendBytes } from "../../../support/http/raw-http.ts";
-import { openApi } from "./api.ts";
+import { startApi } from "./api.ts";
 
 const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE", "PATCH", "OPTIONS", "TRACE"];
 /** One body has a Content-Length, the other is chunked. */
@@ -11,7 +11,7 @@ const BODIES = [{ "content-length": "1" }, { "transfer-encoding": "chunked" }];
 
 let api: HttpApi;
 beforeAll(async () => {
-  api = await openApi({});
+  api = await startApi({});
 });
 afterAll(() => api.drain());
 

@@ -18,7 +18,7 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
 import { kv } from "../../../support/processes/shell.ts";
-import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "./api.ts";
+import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "./api.ts";
 
 let folder: string;
 let file: string;
@@ -40,7 +40,7 @@ beforeEach(async () => {
   const clock = { ...systemClock, after };
   users = await KnownUsers.open(file, { clock, telemetry, secret: new ClusterSecret("s3cret") });
   users.watch();
-  api = await openApi({
+  api = await startApi({
     telemetry,
     users,
     change: inMemoryConfigChanges(),
@@ -389,7 +389,7 @@ test("status reports, including those of peers, list only the mirrors of the use
   const mirrors = ["carts", "orders"].map((bucket) => mirrorStatusOf({ bucket }));
   const peer = { node: parseNodeId("n2"), report: utf8(JSON.stringify({ status: { mirrors } })) };
   await api.drain();
-  api = await openApi({ users, view: { mirrors, reports: async () => [peer] } });
+  api = await startApi({ users, view: { mirrors, reports: async () => [peer] } });
   const token = await addUser("shop", "--role", "reader", "--buckets", "carts");
   const bucketsIn = async (path: string): Promise<readonly string[] | null> => {
     const response = await fetchFrom(api, path, { headers: { authorization: `Bearer ${token}` } });

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { send, type RawResponse } from "../../../support/http/raw-http.ts";
 import type { Operations, ReadResult } from "../../../../src/ports/operations.ts";
 import { waitFor as until } from "../../../support/processes/real-kv.ts";
-import { fetchFrom, openApi } from "./api.ts";
+import { fetchFrom, startApi } from "./api.ts";
 import { realNode, type TestNode } from "./openapi-worlds.ts";
 
 const LONG_WAIT = "wait&timeout=20000";
@@ -73,7 +73,7 @@ describe("GET …?wait", () => {
       endsWait = predicate;
       return new Promise(() => {});
     };
-    const api = await openApi({ operations: { watch } });
+    const api = await startApi({ operations: { watch } });
     const client = new AbortController();
     const pending = fetchFrom(api, "/v1/kv/default/k?wait", { signal: client.signal });
     await until("the request arrives", () => endsWait);

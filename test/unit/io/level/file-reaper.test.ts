@@ -9,7 +9,7 @@ import { LevelStorage } from "../../../../src/node/io/level/level-storage.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../node/support.ts";
+import { storageKeyOf } from "../../node/support.ts";
 
 const BYTES = 4 * 1024 * 1024;
 const POLL = { timeout: 60_000, interval: 5 };
@@ -29,7 +29,7 @@ describe.runIf(process.platform === "linux")("FileReaper", () => {
     const time = new VirtualTime({ drain });
     const storage = await LevelStorage.open(path, {}, { clock: time.clock() });
     onTestFinished(() => storage.close());
-    await storage.batch([{ key: addressOf("k"), value: randomBytes(BYTES) }], { sync: false });
+    await storage.batch([{ key: storageKeyOf("k"), value: randomBytes(BYTES) }], { sync: false });
     // LevelDB and the reaper each have the log open.
     await expect.poll(() => openFiles(path, ".log"), POLL).toHaveLength(2);
     await storage.flush();

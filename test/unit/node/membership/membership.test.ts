@@ -413,7 +413,7 @@ describe("membership in a running cluster", () => {
     await cluster.run(n1.put("k", "v", { w: 1 }));
     await cluster.time.advance(100);
     // The value on each node's disk, in node order.
-    expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
     cluster.deliveryPolicy = deliveryPolicy;
     await cluster.untilConnected();
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");

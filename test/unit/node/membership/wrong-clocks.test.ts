@@ -33,7 +33,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     const cluster = await openWithClockGuard({ bucket: { mode } });
     const n1 = cluster.node(1);
     // A key whose replicas are in this order.
-    const key = cluster.keyOf(n1, cluster.node(2), cluster.node(3));
+    const key = cluster.keyReplicatedOn(n1, cluster.node(2), cluster.node(3));
     // The write may still succeed, because n1 can forward it to another replica.
     const writing = n1.put(key, "early").then(
       () => "written",
@@ -60,7 +60,7 @@ test.each([1, 2, 3])(
     const bucket = { mode: "siblings", blindWrites: "sibling" } as const;
     const cluster = await openWithClockGuard({ bucket, options: { recordCacheBytes: 0 } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(n1.put(key, "unexpired", { ttlSeconds: 3_600, w: 3 }));
     let reads = 0;
     n1.disk.pause = async (work) => {
@@ -94,7 +94,7 @@ describe("clock skew (N=3 R=W=2)", () => {
       await cluster.run(n2.put("k", "v", { w: 3 }));
       expect(valueOf(await cluster.run(n3.get("k", { r: 3 })))).toBe("v");
       // The value on each node's disk, in node order.
-      expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
+      expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
     },
   );
 

@@ -33,11 +33,11 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { newerFormatRecord } from "../../../support/fakes/newer-version.ts";
-import { addressOf, writeOf } from "../support.ts";
+import { storageKeyOf, writeOf } from "../support.ts";
 import { writeIdentity, type WriteIdHash } from "../../../../src/core/version/write-identity.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
-const KEY = addressOf("k");
+const KEY = storageKeyOf("k");
 const WRITE = writeOf("k", "value");
 const READ = { record: WRITE.record, clock: timestampOfMs(7) };
 const TIMESTAMP_RESPONSE = {

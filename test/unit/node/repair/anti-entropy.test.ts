@@ -7,7 +7,7 @@ import {
   VirtualCluster,
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const PASS_INTERVAL_MS = 60_000;
 /** Longer than an anti-entropy pass over a few keys, and much shorter than the interval between passes. */
@@ -36,8 +36,8 @@ describe("anti-entropy, without client reads,", () => {
     await cluster.time.advance(PASS_MS);
     expect(cluster.divergentKeys(keys)).toEqual([]);
     // The value on each node's disk, in node order.
-    expect(cluster.stored("key-0")).toEqual([undefined, undefined, undefined]);
-    expect(cluster.stored("key-29")).toEqual(["new", "new", "new"]);
+    expect(cluster.valuesOnDisk("key-0")).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk("key-29")).toEqual(["new", "new", "new"]);
   });
 
   test("repairs the writes that a replica missed while down (5 nodes, N=3)", async () => {
@@ -78,7 +78,7 @@ describe("anti-entropy, without client reads,", () => {
     expect(await cluster.run(n1.put("k", "newer", { w: 1 }))).toBeDefined();
     cluster.heal([n1], [n3]);
     await cluster.time.advance(PASS_MS);
-    expect(cluster.stored("k")).toEqual(["newer", undefined, "newer"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["newer", undefined, "newer"]);
   });
 
   test("repairs a dropped write in the next pass, although no connection was lost", async () => {
@@ -89,9 +89,9 @@ describe("anti-entropy, without client reads,", () => {
     await cluster.run(n1?.put("k", "v") ?? Promise.reject(new Error("n1")));
     cluster.deliveryPolicy = deliveryPolicy;
     await cluster.time.advance(10);
-    expect(cluster.stored("k")).toEqual(["v", "v", undefined]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", undefined]);
     await cluster.time.advance(PASS_INTERVAL_MS + PASS_MS);
-    expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
   });
 
   test("repairs a replica whose commit queue holds only one write", async () => {
@@ -139,7 +139,7 @@ describe("anti-entropy, without client reads,", () => {
 describe("anti-entropy on corruption that no read has hit", () => {
   test.each([
     ["a corrupt record", (node: VirtualNode) => node.corruptRecord("a")],
-    ["a block that cannot be read", (node: VirtualNode) => node.disk.breakBlock(addressOf("a"))],
+    ["a block that cannot be read", (node: VirtualNode) => node.disk.breakBlock(storageKeyOf("a"))],
   ])("finds and repairs %s", async (_, corrupt) => {
     const cluster = await open({ options: { recordCacheBytes: 0 } });
     const keys = makeKeys(20).concat("a");
@@ -172,7 +172,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
     await cluster.time.advance(PASS_MS);
     const compared = keys.filter((key) => cluster.preferenceList(key)[0] === "n1");
     for (const [i, node] of cluster.nodes.entries()) {
-      node.disk.breakBlock(addressOf(compared[i] ?? ""));
+      node.disk.breakBlock(storageKeyOf(compared[i] ?? ""));
     }
     await cluster.time.advance(2 * PASS_INTERVAL_MS);
     for (const { telemetry } of cluster.nodes) {
@@ -225,7 +225,7 @@ describe("the cost of anti-entropy", () => {
     await cluster.run(n1.put("k", "v"));
     cluster.heal([n3], [n1, n2]);
     await cluster.time.advance(2 * PASS_INTERVAL_MS);
-    expect(cluster.stored("k")).toEqual(["v", "v", undefined]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", undefined]);
     expect(n1.telemetry.count("antiEntropyWalks")).toBe(0);
   });
 

@@ -9,7 +9,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** A corrupt record is repaired only after every write that the replica acknowledged has finished. */
 const REPAIR_DELAY_MS = OPTIONS.requestTimeoutMaxMs.default ?? 0;
@@ -41,7 +41,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     for (const key of ["a", "b"]) await cluster.run(cluster.node(1).put(key, key));
     await cluster.time.advance(100);
     const [, n2] = cluster.nodes;
-    n2?.disk.breakBlock(addressOf("a"));
+    n2?.disk.breakBlock(storageKeyOf("a"));
     const reads = ["a", "b", "a"].map((key) => cluster.node(2).get(key));
     expect((await cluster.run(Promise.all(reads))).map(valueOf)).toEqual(["a", "b", "a"]);
     await cluster.time.advance(REPAIR_DELAY_MS + 1_000);
@@ -90,7 +90,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
       withinMs: 60_000,
     });
     // The value on each node's disk, in node order.
-    expect(cluster.stored("k")).toEqual(["new", "new", "new"]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["new", "new", "new"]);
   });
 
   test("a corrupt record that no other replica has is dropped, and the key reads as absent", async () => {
@@ -99,12 +99,12 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     // A delivery policy returns a message's delay as [ms], or [] to drop it.
     cluster.deliveryPolicy = ({ leg, to }) => (leg === "request" && to !== n2.id ? [] : [1]);
     await cluster.errorOf(n2.put("k", "v", { timeoutMs: 100 }));
-    n2.disk.overwrite(addressOf("k"), Uint8Array.of(1, 2, 3));
+    n2.disk.overwrite(storageKeyOf("k"), Uint8Array.of(1, 2, 3));
     cluster.deliveryPolicy = () => [1];
     await cluster.untilConnected();
     expect((await cluster.run(n2.get("k"))).version).toBeUndefined();
     await cluster.time.advance(REPAIR_DELAY_MS + 1_000);
-    expect([n1, n2, n3].map(({ disk }) => disk.get(addressOf("k")))).toEqual([
+    expect([n1, n2, n3].map(({ disk }) => disk.get(storageKeyOf("k")))).toEqual([
       undefined,
       undefined,
       undefined,

@@ -8,7 +8,7 @@ import {
   VirtualCluster,
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, keysOfPartitionZero, writeOf } from "../support.ts";
+import { storageKeyOf, keysOfPartitionZero, writeOf } from "../support.ts";
 
 const EXCHANGE_INTERVAL_MS = 10_000;
 const KEYS = keysOfPartitionZero(400);
@@ -114,11 +114,11 @@ test("a Merkle tree exchange does not reread keys for which the previous one fou
 test("a peer rebuilds its Merkle tree if the tree does not match its stored records", async () => {
   const cluster = await withN3Down(KEYS);
   await putAll(cluster, [KEY], "new");
-  cluster.node(1).disk.overwrite(addressOf(KEY), writeOf(KEY, "older").record.bytes);
+  cluster.node(1).disk.overwrite(storageKeyOf(KEY), writeOf(KEY, "older").record.bytes);
   await restartN3AndExchangeTrees(cluster);
   expect(cluster.node(1).telemetry.count("treeMismatches")).toBe(1);
   // The value on each node's disk, in node order.
-  expect(cluster.stored(KEY)[2]).toBe("new");
+  expect(cluster.valuesOnDisk(KEY)[2]).toBe("new");
 });
 
 test("no Merkle tree request is sent to a peer that does not support it", async () => {

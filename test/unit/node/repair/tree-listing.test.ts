@@ -12,7 +12,7 @@ import { AntiEntropy } from "../../../../src/node/repair/anti-entropy.ts";
 import { TreeBuilder } from "../../../../src/node/repair/tree-builder.ts";
 import { TreeReader } from "../../../../src/node/repair/tree-reader.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
+import { storageKeyOf, keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=h:1"));
 /** Just enough to give the tree 256 segments. */
@@ -36,7 +36,7 @@ test("listing a Merkle tree segment returns all of its keys, whether it has none
     isInSync: () => true,
     tombstoneGc: { highestWatermark: NO_TIMESTAMP, watermarkFor: () => NO_TIMESTAMP },
   });
-  const slots = KEYS.map((key) => slotOf(addressOf(key)));
+  const slots = KEYS.map((key) => slotOf(storageKeyOf(key)));
   const request = { kind: "keys", partition: 0, bucket: DEFAULT_BUCKET, after: undefined } as const;
   for (let first = 0; first < SLOT_COUNT; first += SEGMENT_SLOTS) {
     const end = first + SEGMENT_SLOTS;

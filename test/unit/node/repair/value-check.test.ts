@@ -6,7 +6,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";
 import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation.ts";
 import { ValueCheck } from "../../../../src/node/repair/value-check.ts";
-import { addressOf, ReplicaHarness, writeOf } from "../support.ts";
+import { storageKeyOf, ReplicaHarness, writeOf } from "../support.ts";
 
 const HOUR_MS = 3_600_000;
 const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
@@ -30,16 +30,16 @@ test("the background checksum scan quarantines a corrupt large value, and delete
   for (const name of ["corrupt", "intact"]) harness.write(writeOf(name, LARGE));
   harness.write(writeOf("small", "v"));
   await harness.settle();
-  const valueOf = (name: string) => harness.disk.get(valueKey(addressOf(name)));
+  const valueOf = (name: string) => harness.disk.get(valueKey(storageKeyOf(name)));
   // Zeroes 10 bytes inside the value.
   const corrupted = Uint8Array.from(valueOf("corrupt") ?? []).fill(0, 500, 510);
-  harness.disk.rot(valueKey(addressOf("corrupt")), corrupted);
+  harness.disk.rot(valueKey(storageKeyOf("corrupt")), corrupted);
   for (const name of ["small", "none"]) {
-    harness.disk.overwrite(valueKey(addressOf(name)), utf8("orphaned"));
+    harness.disk.overwrite(valueKey(storageKeyOf(name)), utf8("orphaned"));
   }
   await runCheck(harness);
   const keys = ["corrupt", "intact", "small", "none"];
-  expect(keys.map((name) => harness.store.quarantine.has(addressOf(name)))).toEqual([
+  expect(keys.map((name) => harness.store.quarantine.has(storageKeyOf(name)))).toEqual([
     true,
     false,
     false,
@@ -54,13 +54,13 @@ test("the background checksum scan quarantines a value in an unreadable block, a
   const keys = ["a", "b", "c", "d"];
   for (const name of keys) harness.write(writeOf(name, LARGE));
   await harness.settle();
-  harness.disk.breakBlock(valueKey(addressOf("a")));
+  harness.disk.breakBlock(valueKey(storageKeyOf("a")));
   for (const name of ["b", "c"]) {
-    const corrupted = Uint8Array.from(harness.disk.get(valueKey(addressOf(name))) ?? []);
-    harness.disk.rot(valueKey(addressOf(name)), corrupted.fill(0, 500, 510));
+    const corrupted = Uint8Array.from(harness.disk.get(valueKey(storageKeyOf(name))) ?? []);
+    harness.disk.rot(valueKey(storageKeyOf(name)), corrupted.fill(0, 500, 510));
   }
   await runCheck(harness);
-  expect(keys.map((name) => harness.store.quarantine.has(addressOf(name)))).toEqual([
+  expect(keys.map((name) => harness.store.quarantine.has(storageKeyOf(name)))).toEqual([
     true,
     true,
     true,
@@ -72,7 +72,7 @@ test("the background checksum scan quarantines a large value whose storage key i
   const harness = await ReplicaHarness.open();
   for (const name of ["corrupt", "intact"]) harness.write(writeOf(name, LARGE));
   await harness.settle();
-  const key = valueKey(addressOf("corrupt"));
+  const key = valueKey(storageKeyOf("corrupt"));
   // Changes the last byte of the key.
   const corrupted = Uint8Array.from(key).fill(1, -1);
   const writes = [
@@ -81,7 +81,9 @@ test("the background checksum scan quarantines a large value whose storage key i
   ];
   await harness.store.storage.batch(writes, { sync: true });
   await runCheck(harness);
-  const found = ["corrupt", "intact"].map((name) => harness.store.quarantine.has(addressOf(name)));
+  const found = ["corrupt", "intact"].map((name) =>
+    harness.store.quarantine.has(storageKeyOf(name)),
+  );
   expect(found).toEqual([true, false]);
 });
 
@@ -90,7 +92,7 @@ test("a background rewrite does not delete a corrupt record, which would make it
   harness.write(writeOf("k", "v"));
   await harness.settle();
   harness.corruptRecord("k");
-  const rewritten = harness.store.commits.maintain({ kind: "rewrite", key: addressOf("k") });
+  const rewritten = harness.store.commits.maintain({ kind: "rewrite", key: storageKeyOf("k") });
   await harness.settle();
   expect(await rewritten).toEqual({ kind: "refused", reason: "damaged-record" });
   // The record is still on disk, and still fails its checksum.

@@ -10,7 +10,7 @@ import { parseKey, type Key } from "../../../../src/core/ids.ts";
 import type { ListResponse, ListRequest } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { addressOf, refused, ReplicaHarness, writeOf, type ReplicaOptions } from "../support.ts";
+import { storageKeyOf, refused, ReplicaHarness, writeOf, type ReplicaOptions } from "../support.ts";
 
 const PARTITIONS = Array.from({ length: 256 }, (_, partition) => partition);
 const DEFAULT_TIMEOUT_MS = 60_000;
@@ -102,7 +102,7 @@ describe("listing a replica's stored keys", () => {
 
   test("returns only the keys of the requested partitions", async () => {
     const harness = await harnessWith(KEYS);
-    const isOdd = (key: string): boolean => partitionOfRecordKey(addressOf(key)) % 2 === 1;
+    const isOdd = (key: string): boolean => partitionOfRecordKey(storageKeyOf(key)) % 2 === 1;
     const page = await listPage(harness, { partitions: PARTITIONS.filter((p) => p % 2 === 1) });
     expect(keysOf(page)).toEqual(KEYS.filter(isOdd));
   });
@@ -237,7 +237,7 @@ describe("the disk reads of a listing", () => {
         ["a", "b"].map((key) =>
           harness.store.commits.maintain({
             kind: "purge",
-            key: addressOf(key),
+            key: storageKeyOf(key),
             canPurge: () => true,
           }),
         ),
@@ -254,14 +254,14 @@ describe("a list request fails", () => {
     const responses = requestPage(harness, { entriesMax: 1_000 });
     await harness.settle();
     expect(responses).toEqual(refused("damaged-record"));
-    expect(harness.store.quarantine.has(addressOf("key-150"))).toBe(true);
+    expect(harness.store.quarantine.has(storageKeyOf("key-150"))).toBe(true);
     expect(keysOf(await listPage(harness, { entriesMax: 100 }))).toEqual(KEYS.slice(0, 100));
     expect(keysOf(await listPage(harness, { after: "key-150" }))).toEqual(KEYS.slice(151));
   });
 
   test("if its page covers a quarantined key that is no longer stored", async () => {
     const harness = await harnessWith(["a", "c"]);
-    harness.store.quarantine.add(addressOf("b"), "checksum");
+    harness.store.quarantine.add(storageKeyOf("b"), "checksum");
     const responses = [requestPage(harness), requestPage(harness, { prefix: "b" })];
     await harness.settle();
     expect(responses).toEqual([refused("damaged-record"), refused("damaged-record")]);
@@ -272,12 +272,12 @@ describe("a list request fails", () => {
 
   test("if a lost record in its range is released from quarantine during the read", async () => {
     const harness = await harnessWith(["a", "c"]);
-    harness.store.quarantine.add(addressOf("b"), "checksum");
+    harness.store.quarantine.add(storageKeyOf("b"), "checksum");
     // Blocks each disk read just before it returns its result.
     const release = harness.blockDisk("handOver");
     const responses = [requestPage(harness), requestPage(harness, { aliveAt: timestampOfMs(0) })];
     await harness.settle();
-    harness.store.quarantine.release(addressOf("b"));
+    harness.store.quarantine.release(storageKeyOf("b"));
     release();
     await harness.settle();
     expect(responses).toEqual([refused("damaged-record"), refused("damaged-record")]);
@@ -286,7 +286,7 @@ describe("a list request fails", () => {
 
   test("if its page covers an unreadable block", async () => {
     const harness = await harnessWith(["a", "b"]);
-    harness.disk.breakBlock(addressOf("b"));
+    harness.disk.breakBlock(storageKeyOf("b"));
     const responses = requestPage(harness);
     await harness.settle();
     expect(responses).toEqual(refused("damaged-record"));
@@ -294,7 +294,7 @@ describe("a list request fails", () => {
 
   test("if a partition is resyncing, even when the resync starts during the read", async () => {
     const harness = await harnessWith(KEYS);
-    const partition = partitionOfRecordKey(addressOf("key-007"));
+    const partition = partitionOfRecordKey(storageKeyOf("key-007"));
     const release = harness.blockDisk("getMany");
     const responses = requestPage(harness);
     await harness.settle();
@@ -381,9 +381,9 @@ describe("listing a replica's live keys", () => {
 
   test("returns empty pages with a resume position while skipping many expired records", async () => {
     const harness = await harnessWith(["z"], "value", INLINE_VALUES);
-    const partition = partitionOfRecordKey(addressOf("z"));
+    const partition = partitionOfRecordKey(storageKeyOf("z"));
     const expired = Array.from({ length: 90_000 }, (_, i) => `x-${i}`).filter(
-      (key) => partitionOfRecordKey(addressOf(key)) === partition,
+      (key) => partitionOfRecordKey(storageKeyOf(key)) === partition,
     );
     for (const key of expired) harness.write(writeOf(key, "x".repeat(15_000), 1, "w", 5));
     await harness.settle();
@@ -422,7 +422,7 @@ describe("listing a replica's live keys", () => {
     const harness = await harnessWith([]);
     harness.write(writeOf("a", undefined));
     await harness.settle();
-    const partitions = [partitionOfRecordKey(addressOf("a"))];
+    const partitions = [partitionOfRecordKey(storageKeyOf("a"))];
     let completedReads = 0;
     harness.disk.pause = async (work) => {
       if (work !== "handOver" || ++completedReads !== 1) return;
@@ -436,9 +436,9 @@ describe("listing a replica's live keys", () => {
   test("matches a model under random writes, deletes, expiries and listings", async () => {
     const rng = new SeededRng(1);
     const harness = await harnessWith([]);
-    const partition = partitionOfRecordKey(addressOf("k"));
+    const partition = partitionOfRecordKey(storageKeyOf("k"));
     const keys = Array.from({ length: 3_000 }, (_, i) => `k-${String(i).padStart(4, "0")}`).filter(
-      (key) => partitionOfRecordKey(addressOf(key)) === partition,
+      (key) => partitionOfRecordKey(storageKeyOf(key)) === partition,
     );
     /** The expiry time of each key, or 0 if it was deleted. */
     const expiries = new Map<string, number>();
@@ -473,9 +473,9 @@ describe("listing a replica's live keys", () => {
 
   test("continues past a large value between small ones", async () => {
     // All keys are in one partition, so one scan reads them.
-    const partition = partitionOfRecordKey(addressOf("k"));
+    const partition = partitionOfRecordKey(storageKeyOf("k"));
     const keys = Array.from({ length: 50_000 }, (_, i) => `k-${String(i).padStart(5, "0")}`).filter(
-      (key) => partitionOfRecordKey(addressOf(key)) === partition,
+      (key) => partitionOfRecordKey(storageKeyOf(key)) === partition,
     );
     const harness = await harnessWith(keys, "value", INLINE_VALUES);
     harness.write(writeOf(keys[150] ?? "", "x".repeat(2_000_000), 2));
@@ -502,7 +502,7 @@ describe("listing a replica's live keys", () => {
       const responses = requestPage(harness, { aliveAt });
       await harness.settle();
       expect(responses).toEqual(refused("damaged-record"));
-      expect(harness.store.quarantine.has(addressOf(corrupted))).toBe(true);
+      expect(harness.store.quarantine.has(storageKeyOf(corrupted))).toBe(true);
       expect(keysOf(await listPage(harness, { aliveAt, after: corrupted }))).toEqual(
         KEYS.filter((key) => key > corrupted),
       );
@@ -511,7 +511,7 @@ describe("listing a replica's live keys", () => {
 
   test("fails if the range includes an unreadable block", async () => {
     const harness = await harnessWith(["a", "b"]);
-    harness.disk.breakBlock(addressOf("b"));
+    harness.disk.breakBlock(storageKeyOf("b"));
     const responses = requestPage(harness, { aliveAt });
     await harness.settle();
     expect(responses).toEqual(refused("damaged-record"));

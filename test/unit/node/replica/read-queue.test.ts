@@ -4,7 +4,7 @@
 
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
-import { addressOf, refused, ReplicaHarness, textOf, unknown, writeOf } from "../support.ts";
+import { storageKeyOf, refused, ReplicaHarness, textOf, unknown, writeOf } from "../support.ts";
 
 /** A harness whose disk holds these values. */
 async function harnessWith(
@@ -110,7 +110,7 @@ describe("reads", () => {
   test("an unreadable block fails only its own key in a batch of 50", async () => {
     const keys = Array.from({ length: 50 }, (_, i) => `key-${i}`);
     const harness = await harnessWith(Object.fromEntries(keys.map((key) => [key, key])));
-    harness.disk.breakBlock(addressOf("key-17"));
+    harness.disk.breakBlock(storageKeyOf("key-17"));
     const reads = keys.map((key) => harness.read(key));
     await harness.settle();
     const responses = reads.map(valuesOf);

@@ -21,7 +21,7 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, writeOf } from "../support.ts";
+import { storageKeyOf, writeOf } from "../support.ts";
 
 type Entries = ScanPage["entries"];
 
@@ -29,8 +29,8 @@ const PARTITIONS = [0, 1, 2, 3, 4, 5, 6, 7];
 const PAGE_ENTRIES = 4;
 const FETCH_MS = 10;
 const KEYS = Array.from({ length: 10_000 }, (_, i) => `key-${i}`)
-  .filter((name) => PARTITIONS.includes(partitionOfRecordKey(addressOf(name))))
-  .toSorted((a, b) => compareBytes(addressOf(a), addressOf(b)));
+  .filter((name) => PARTITIONS.includes(partitionOfRecordKey(storageKeyOf(name))))
+  .toSorted((a, b) => compareBytes(storageKeyOf(a), storageKeyOf(b)));
 const ALL_ENTRIES: Entries = KEYS.map((name) => writeOf(name, "v".repeat(4_096)));
 const TOTAL_BYTES = pageBytes({ entries: ALL_ENTRIES, ended: true });
 

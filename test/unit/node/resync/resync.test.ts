@@ -362,7 +362,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     // `keyOf` picks a key whose replicas are in this order.
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.stop());
     const snapshot = n1.disk.copy();
     n3.kill();

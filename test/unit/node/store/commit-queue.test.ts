@@ -15,7 +15,7 @@ import { decodeRecord } from "../../../../src/core/version/record.ts";
 import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 import { decodeMeta, metaKey } from "../../../../src/node/store/meta.ts";
 import {
-  addressOf,
+  storageKeyOf,
   APPLIED,
   refused,
   ReplicaHarness,
@@ -33,7 +33,7 @@ const keys = (count: number): readonly string[] =>
 /** A resync page of one partition, with more keys than one lookup batch. */
 function copiedPage(value: string) {
   const entries = keys(40_000)
-    .map((name) => ({ name, key: addressOf(name) }))
+    .map((name) => ({ name, key: storageKeyOf(name) }))
     .filter(({ key }) => partitionOfRecordKey(key) === 7)
     .toSorted((a, b) => compareBytes(a.key, b.key))
     .map(({ name, key }) => ({ name, key, record: writeOf(name, value).record }));
@@ -56,7 +56,7 @@ describe("group commit", () => {
     const harness = await ReplicaHarness.open();
     const { cache, commits, storage } = harness.store;
     // The partitions of the write and of the copied page.
-    const partitions = [partitionOfRecordKey(addressOf("a")), 7];
+    const partitions = [partitionOfRecordKey(storageKeyOf("a")), 7];
     const marks = () => partitions.map((partition) => cache.isBeingWritten(partition));
     const seen: boolean[][] = [];
     const batch = storage.batch.bind(storage);
@@ -297,8 +297,8 @@ describe("merging writes with the stored record", () => {
         harness.write(write);
         await harness.settle();
       }
-      const stored = harness.disk.get(addressOf("k")) ?? Uint8Array.of();
-      const record = decodeRecord(addressOf("k"), stored);
+      const stored = harness.disk.get(storageKeyOf("k")) ?? Uint8Array.of();
+      const record = decodeRecord(storageKeyOf("k"), stored);
       expect(record).toMatchObject({ version: { content: undefined, writeId: "b" } });
     }
   });

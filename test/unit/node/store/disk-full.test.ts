@@ -5,7 +5,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const CARTS = parseBucketName("carts");
 const MiB = 1024 * 1024;
@@ -39,7 +39,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     expect(n2.storageErrors).toEqual([]);
     await cluster.run(n2.put("later", "v", { w: 3 }));
     // `stored` returns the value on each node's disk, in node order.
-    expect(cluster.stored("later")).toEqual(["v", "v", "v"]);
+    expect(cluster.valuesOnDisk("later")).toEqual(["v", "v", "v"]);
   });
 
   test("a full node keeps serving reads, and adopts a new bucket once it has space", async () => {
@@ -66,7 +66,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     // `keyOf` picks a key whose replicas are in this order.
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     fillDisk(n1, 100);
     await cluster.time.advance(5_000);
     await cluster.run(n4.put(key, "value"));
@@ -123,8 +123,8 @@ describe("full disks (N=3 R=2 W=2)", () => {
     });
     expect(cluster.nodes.map(({ readOnly }) => readOnly)).toEqual([true, true, true]);
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("v");
-    expect(cluster.stored("k")).toEqual(["v", "v", "v"]);
-    expect(cluster.stored("x")).toEqual([undefined, undefined, undefined]);
+    expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
+    expect(cluster.valuesOnDisk("x")).toEqual([undefined, undefined, undefined]);
   });
 
   test("a new node can join and take over partitions from a node too full even for repairs", async () => {
@@ -229,7 +229,7 @@ async function afterFailedCommit() {
   const cluster = await VirtualCluster.open({ options: OPTIONS, bucket: { mode: "siblings" } });
   const n1 = cluster.node(1);
   await cluster.run(n1.put("before", "v"));
-  n1.disk.fail("batch", { kind: "no-space", key: addressOf("before") });
+  n1.disk.fail("batch", { kind: "no-space", key: storageKeyOf("before") });
   await cluster.run(n1.put("before", "w"));
   await cluster.time.advance(2_000);
   expect(n1.readOnly).toBe(false);

@@ -6,7 +6,7 @@
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { isCollectable } from "../../../../src/core/version/gc-eligibility.ts";
-import { addressOf, APPLIED, refused, ReplicaHarness, writeOf } from "../support.ts";
+import { storageKeyOf, APPLIED, refused, ReplicaHarness, writeOf } from "../support.ts";
 
 /** A replica with its local GC watermark at 10 ms and its write fence at 20 ms. */
 async function harnessWithFence(): Promise<ReplicaHarness> {
@@ -75,12 +75,12 @@ describe("tombstone GC", () => {
     for (const key of ["k", "l"]) {
       void harness.store.commits.maintain({
         kind: "purge",
-        key: addressOf(key),
+        key: storageKeyOf(key),
         canPurge: (record) => isCollectable(record, clusterWatermark),
       });
     }
     await harness.settle();
-    expect(harness.disk.get(addressOf("k"))).toBeUndefined();
+    expect(harness.disk.get(storageKeyOf("k"))).toBeUndefined();
     expect(harness.stored("l")).toBe("new");
   });
 });

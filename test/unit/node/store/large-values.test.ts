@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";
 import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation.ts";
-import { addressOf, APPLIED, ReplicaHarness, textOf, writeOf } from "../support.ts";
+import { storageKeyOf, APPLIED, ReplicaHarness, textOf, writeOf } from "../support.ts";
 
 const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
 const CACHED = { recordCacheBytes: 1_000_000 };
@@ -21,13 +21,13 @@ async function harnessWithLargeValue(
   before.write(writeOf("k", LARGE, 5, "first"));
   await before.settle();
   const harness = await ReplicaHarness.open(opts, before.disk.copy());
-  expect(harness.disk.get(valueKey(addressOf("k")))).toBeDefined();
+  expect(harness.disk.get(valueKey(storageKeyOf("k")))).toBeDefined();
   return harness;
 }
 
 /** Makes the value unreadable, so that any attempt to read it fails. */
 function breakValue(harness: ReplicaHarness): void {
-  harness.disk.breakBlock(valueKey(addressOf("k")));
+  harness.disk.breakBlock(valueKey(storageKeyOf("k")));
 }
 
 test.each([{}, CACHED])(
@@ -84,13 +84,13 @@ test.each([{}, CACHED])(
     await harness.settle();
     expect(responses).toEqual(APPLIED);
     expect(harness.stored("k")).toBe("newer");
-    expect(harness.disk.get(valueKey(addressOf("k")))).toBeUndefined();
+    expect(harness.disk.get(valueKey(storageKeyOf("k")))).toBeUndefined();
     const reference = await ReplicaHarness.open();
     reference.write(writeOf("k", LARGE, 5, "first"));
     reference.write(writeOf("k", "newer", 6, "second"));
     await reference.settle();
     const [one, other] = [harness, reference].map(
-      ({ disk }) => disk.get(addressOf("k")) ?? utf8(""),
+      ({ disk }) => disk.get(storageKeyOf("k")) ?? utf8(""),
     );
     expect(one && other && equalBytes(one, other)).toBe(true);
   },
@@ -129,7 +129,7 @@ test("an unreadable large value stays quarantined after a write, until a repair 
   await harness.settle();
   expect(repairResponses).toEqual(APPLIED);
   expect(harness.stored("k")).toBe(`${LARGE}newest`);
-  expect(harness.disk.get(addressOf("k"))?.length).toBeLessThan(500);
+  expect(harness.disk.get(storageKeyOf("k"))?.length).toBeLessThan(500);
   const repaired = harness.digest("k");
   await harness.settle();
   expect(repaired).toMatchObject([{ kind: "ok" }]);
@@ -138,7 +138,7 @@ test("an unreadable large value stays quarantined after a write, until a repair 
 test("a write that is too old to accept is still acknowledged if a newer large value is stored but quarantined", async () => {
   const harness = await harnessWithLargeValue();
   harness.store.watermark.raise({ fence: writeOf("k", "", 10).record.timestamp });
-  harness.store.quarantine.add(addressOf("k"), "block");
+  harness.store.quarantine.add(storageKeyOf("k"), "block");
   const responses = harness.write(writeOf("k", "older", 4, "other"));
   await harness.settle();
   expect(responses).toEqual(APPLIED);

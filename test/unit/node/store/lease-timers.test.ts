@@ -12,11 +12,11 @@ import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import { leaseOf, type LeaseKind } from "../../../../src/core/version/strong/lease.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
 import { LeaseTimers } from "../../../../src/node/store/leases/lease-timers.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { encoded } from "../../core/messages/support.ts";
 import { ReplicaHarness } from "../support.ts";
 
-const KEY = addressOf("k");
+const KEY = storageKeyOf("k");
 
 /** A register with a lease of 5 s. All have the same timestamp. */
 function leasedRecord(writeId: string, { key = KEY, kind = "requested" as LeaseKind } = {}) {
@@ -70,7 +70,7 @@ test.each([
     const lock = leasedRecord("w1");
     timers.note(KEY, undefined, lock);
     for (let i = 0; i < 20; i++) {
-      const key = addressOf(`other-${i}`);
+      const key = storageKeyOf(`other-${i}`);
       timers.note(
         key,
         undefined,

@@ -9,9 +9,9 @@ import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { newerBytes } from "../../../support/fakes/newer-version.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, APPLIED, refused, ReplicaHarness, writeOf } from "../support.ts";
+import { storageKeyOf, APPLIED, refused, ReplicaHarness, writeOf } from "../support.ts";
 
-const KEY = addressOf("k");
+const KEY = storageKeyOf("k");
 const NEWER = newerBytes(KEY, writeOf("k", "newer format", 9).record.bytes);
 const REFUSED = refused("newer-record");
 

@@ -10,7 +10,7 @@ import { EMPTY_BYTES, equalBytes } from "../../../../src/core/encoding/bytes.ts"
 import type { ListResponse } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
-import { addressOf, APPLIED, refused, ReplicaHarness, textOf, writeOf } from "../support.ts";
+import { storageKeyOf, APPLIED, refused, ReplicaHarness, textOf, writeOf } from "../support.ts";
 
 const DAMAGED = refused("damaged-record");
 
@@ -54,7 +54,7 @@ describe("a corrupt record", () => {
   test("is quarantined by the write that detects it, and that write succeeds", async () => {
     const harness = await ReplicaHarness.open();
     // The record of another key counts as corrupt.
-    harness.disk.overwrite(addressOf("a"), writeOf("b", "v").record.bytes);
+    harness.disk.overwrite(storageKeyOf("a"), writeOf("b", "v").record.bytes);
     const responses = harness.write(writeOf("a", "newer", 9));
     await harness.settle();
     expect(responses).toEqual(APPLIED);
@@ -91,9 +91,9 @@ describe("a corrupt record", () => {
     const harness = await ReplicaHarness.open();
     harness.write(writeOf("bad", "lost", 5));
     await harness.settle();
-    harness.disk.breakBlock(addressOf("bad"));
+    harness.disk.breakBlock(storageKeyOf("bad"));
     expect(await valueOf(harness, "bad")).toEqual(DAMAGED);
-    harness.disk.overwrite(addressOf("bad"), recordOf("older", 1).bytes);
+    harness.disk.overwrite(storageKeyOf("bad"), recordOf("older", 1).bytes);
     expect(await valueOf(harness, "bad")).toEqual(DAMAGED);
     harness.repairFromQuorum("bad", recordOf("peers", 6));
     expect(await valueOf(harness, "bad")).toBe("peers");
@@ -113,7 +113,7 @@ describe("a corrupt record", () => {
 
   test("is never served from the cache, despite a concurrent read or a later write", async () => {
     const harness = await ReplicaHarness.open({ recordCacheBytes: 1_000_000 });
-    harness.disk.overwrite(addressOf("bad"), recordOf("fine", 1).bytes);
+    harness.disk.overwrite(storageKeyOf("bad"), recordOf("fine", 1).bytes);
     // "handOver" holds a read after it has fetched its data, before it returns.
     const release = harness.blockDisk("handOver");
     const early = harness.read("bad");
@@ -168,7 +168,7 @@ describe("repairing a quarantined record from peers", () => {
     const harness = await harnessWithCorruptKey();
     harness.repairFromQuorum("bad", undefined);
     await harness.settle();
-    expect(harness.disk.get(addressOf("bad"))).toBeUndefined();
+    expect(harness.disk.get(storageKeyOf("bad"))).toBeUndefined();
     const read = harness.read("bad");
     await harness.settle();
     expect(read).toEqual([{ kind: "ok", value: undefined }]);
@@ -207,7 +207,7 @@ describe("repairing a quarantined record from peers", () => {
     const record = recordOf("peers", 6);
     harness.repairFromQuorum("bad", record);
     await harness.settle();
-    const stored = harness.disk.get(addressOf("bad"));
+    const stored = harness.disk.get(storageKeyOf("bad"));
     expect(stored !== undefined && equalBytes(stored, record.bytes)).toBe(true);
   });
 });
@@ -216,7 +216,7 @@ describe("repairing a quarantined record from peers", () => {
 async function list(harness: ReplicaHarness, key: string): Promise<ReplicaResponse<ListResponse>> {
   const responses: ReplicaResponse<ListResponse>[] = [];
   const range = { bucket: DEFAULT_BUCKET, prefix: EMPTY_BYTES, after: undefined };
-  const partitions = [partitionOfRecordKey(addressOf(key))];
+  const partitions = [partitionOfRecordKey(storageKeyOf(key))];
   harness.replica.list(
     { range, partitions, entriesMax: 10, withRecent: true },
     harness.time.now() + 10_000,

@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import {
-  addressOf,
+  storageKeyOf,
   APPLIED,
   DISK_POLL_MS,
   refused,
@@ -271,6 +271,6 @@ describe("after a batch fails for lack of space", () => {
     harness.disk.capacityBytes = 1_000_000;
     await harness.time.advance(DISK_POLL_MS);
     expect(await readValue(harness, "before")).toEqual(refused("damaged-record"));
-    expect(harness.store.quarantine.has(addressOf("before"))).toBe(true);
+    expect(harness.store.quarantine.has(storageKeyOf("before"))).toBe(true);
   });
 });

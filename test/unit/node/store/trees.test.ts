@@ -14,7 +14,7 @@ import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { withPrefix, inconsistentTrees } from "../../../support/virtual/stored-trees.ts";
 import {
-  addressOf,
+  storageKeyOf,
   DISK_POLL_MS,
   keysOfPartitionZero,
   ReplicaHarness,
@@ -54,7 +54,7 @@ function treeOf({ store }: ReplicaHarness): MerkleTree | undefined {
 }
 
 function purge({ store }: ReplicaHarness, key: string): void {
-  void store.commits.maintain({ kind: "purge", key: addressOf(key), canPurge: () => true });
+  void store.commits.maintain({ kind: "purge", key: storageKeyOf(key), canPurge: () => true });
 }
 
 test("a record's hash and its position in the Merkle tree match the golden values", () => {
@@ -153,7 +153,7 @@ test.for(Object.entries(CAUSES_OF_STALE_TREES))(
   "Merkle trees are rebuilt after %s, even if a crash interrupts the first restart",
   async ([, alter]) => {
     const disk = alter((await withOneKey()).disk);
-    disk.overwrite(addressOf(OTHER), writeOf(OTHER, "v").record.bytes);
+    disk.overwrite(storageKeyOf(OTHER), writeOf(OTHER, "v").record.bytes);
     await open(disk);
     const harness = await open(disk);
     expect(harness.store.trees.of(0)).toBeUndefined();
@@ -175,7 +175,7 @@ test("the repair of a corrupt record rebuilds its partition's Merkle trees", asy
 test("the background check reports and rebuilds only the Merkle tree that does not match its records", async () => {
   const harness = await withOneKey();
   harness.write(writeOf("elsewhere", "v"));
-  harness.disk.overwrite(addressOf(OTHER), writeOf(OTHER, "v").record.bytes);
+  harness.disk.overwrite(storageKeyOf(OTHER), writeOf(OTHER, "v").record.bytes);
   await harness.time.advance(3_601_000);
   expect([harness.telemetry.count("treeMismatches"), treeOf(harness)?.keys]).toEqual([1, 2]);
 });
@@ -220,8 +220,8 @@ test("repairing 100 corrupt records over 50 s rebuilds their Merkle tree at most
 test("inconsistentTrees() skips a tree only if it contains a key listed as corrupt", async () => {
   const harness = await withOneKey();
   harness.corruptRecord(KEY);
-  expect(await inconsistentTrees(harness.disk, [addressOf(KEY)])).toEqual([]);
-  expect(await inconsistentTrees(harness.disk, [addressOf("elsewhere")])).toEqual([
+  expect(await inconsistentTrees(harness.disk, [storageKeyOf(KEY)])).toEqual([]);
+  expect(await inconsistentTrees(harness.disk, [storageKeyOf("elsewhere")])).toEqual([
     `0/${DEFAULT_BUCKET}`,
   ]);
 });

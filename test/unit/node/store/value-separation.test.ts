@@ -13,7 +13,7 @@ import {
 } from "../../../../src/node/store/value-separation.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { addressOf, textOf, writeOf } from "../support.ts";
+import { storageKeyOf, textOf, writeOf } from "../support.ts";
 
 const SYNC = { sync: true };
 const ALL_RECORDS = { after: utf8("r"), before: utf8("s") };
@@ -36,8 +36,8 @@ function store(key: string, value: string, at = 1): Promise<void> {
 }
 
 async function readValue(key: string): Promise<string | undefined> {
-  const [bytes] = await storage.getMany([addressOf(key)]);
-  return bytes && text(addressOf(key), bytes);
+  const [bytes] = await storage.getMany([storageKeyOf(key)]);
+  return bytes && text(storageKeyOf(key), bytes);
 }
 
 function text(key: RecordKey, bytes: Uint8Array): string | undefined {
@@ -46,7 +46,7 @@ function text(key: RecordKey, bytes: Uint8Array): string | undefined {
 }
 
 function valueKeyOf(key: string): Uint8Array {
-  return Buffer.concat([utf8("v"), addressOf(key)]);
+  return Buffer.concat([utf8("v"), storageKeyOf(key)]);
 }
 
 /** Counts the values under the 'v' prefix, and asserts that they match the metadata entries one to one. */
@@ -66,16 +66,16 @@ describe("a large record", () => {
     expect(countSeparatedValues()).toBe(1);
     expect(await readValue("k")).toBe(LARGE);
     const { entries } = await storage.scan(ALL_RECORDS, PAGE);
-    expect(entries.map(({ value }) => text(addressOf("k"), value))).toEqual([LARGE]);
+    expect(entries.map(({ value }) => text(storageKeyOf("k"), value))).toEqual([LARGE]);
   });
 
   test("has metadata that can be read and scanned without its value", async () => {
     await store("k", LARGE);
     disk.breakBlock(valueKeyOf("k"));
-    const [metadata] = await storage.getMetadata([addressOf("k")]);
+    const [metadata] = await storage.getMetadata([storageKeyOf("k")]);
     const { entries } = await storage.scanMetadata(ALL_RECORDS, PAGE);
     for (const bytes of [metadata, entries[0]?.value]) {
-      const metadataRecord = bytes && decodeMetadataRecord(addressOf("k"), bytes);
+      const metadataRecord = bytes && decodeMetadataRecord(storageKeyOf("k"), bytes);
       expect(metadataRecord).toMatchObject({
         kind: "metadata",
         digest: writeOf("k", LARGE).record.digest,
@@ -153,7 +153,7 @@ describe("corruption", () => {
     await storage.batch([{ key: valueKeyOf("k"), value: undefined }], SYNC);
     expect(await readValue("k")).toBe("damaged");
     const { entries } = await storage.scan(ALL_RECORDS, PAGE);
-    expect(entries.map(({ value }) => text(addressOf("k"), value))).toEqual(["damaged"]);
+    expect(entries.map(({ value }) => text(storageKeyOf("k"), value))).toEqual(["damaged"]);
   });
 
   test("an unreadable value block does not fail the read of a small record", async () => {
@@ -166,7 +166,9 @@ describe("corruption", () => {
   test("an unreadable value block fails reads of its record, but a scan returns the others", async () => {
     for (const key of ["a", "b", "c"]) await store(key, LARGE);
     disk.breakBlock(valueKeyOf("b"));
-    await expect(storage.getMany([addressOf("b")])).rejects.toMatchObject({ kind: "corruption" });
+    await expect(storage.getMany([storageKeyOf("b")])).rejects.toMatchObject({
+      kind: "corruption",
+    });
     const { entries } = await storage.scan(ALL_RECORDS, PAGE);
     const values = entries.map(({ key, value }) => text(key as RecordKey, value));
     expect(values).toHaveLength(3);
@@ -211,7 +213,7 @@ describe("when a batch commits between the metadata read and the value read", ()
     expect(await readValue("k")).toBe(next);
   });
 
-  const remove = (key = "") => storage.batch([{ key: addressOf(key), value: undefined }], SYNC);
+  const remove = (key = "") => storage.batch([{ key: storageKeyOf(key), value: undefined }], SYNC);
 
   test("a read returns nothing if the record was deleted", async () => {
     await store("k", LARGE);
@@ -220,11 +222,11 @@ describe("when a batch commits between the metadata read and the value read", ()
   });
 
   test("a scan continues with the next record if the record was deleted", async () => {
-    const keys = ["a", "b"].toSorted((a, b) => Buffer.compare(addressOf(a), addressOf(b)));
+    const keys = ["a", "b"].toSorted((a, b) => Buffer.compare(storageKeyOf(a), storageKeyOf(b)));
     for (const key of keys) await store(key, LARGE);
     afterFirstRead(() => remove(keys[0]));
     const page = await storage.scan(ALL_RECORDS, { ...PAGE, entriesMax: 1 });
-    expect(page.entries.map(({ key }) => hex(key))).toEqual([hex(addressOf(keys[1] ?? ""))]);
+    expect(page.entries.map(({ key }) => hex(key))).toEqual([hex(storageKeyOf(keys[1] ?? ""))]);
   });
 });
 

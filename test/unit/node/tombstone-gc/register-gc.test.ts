@@ -16,7 +16,7 @@ import {
   VirtualCluster,
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const FAST_GC = {
   antiEntropyKeysPerSecond: 1_000_000,
@@ -59,7 +59,7 @@ async function restart(
 async function partlyCollected(): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await openCluster();
   // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   await restart(cluster, cluster.node(1), LATE_SWEEPS);
   await cluster.run(cluster.node(1).put(key, "v", { ttlSeconds: 5 }));
   await cluster.time.advance(20_000);
@@ -69,7 +69,7 @@ async function partlyCollected(): Promise<{ cluster: VirtualCluster; key: string
 
 test("a value with a TTL does not expire early if it is written after all clocks were set back", async () => {
   const cluster = await openCluster();
-  const key = cluster.keyOf(...cluster.nodes);
+  const key = cluster.keyReplicatedOn(...cluster.nodes);
   const old = await cluster.run(cluster.node(1).put(key, "old"));
   await cluster.time.advance(20_000);
   for (const node of cluster.nodes) node.wallOffsetMs = -3_600_000;
@@ -163,7 +163,7 @@ test("repairing a corrupt Paxos register does not resurrect a deleted and garbag
   await cluster.run(node.delete("k"));
   await cluster.time.advance(15_000);
   await cluster.run(node.stop());
-  node.disk.overwrite(addressOf("k"), unconfirmedBytes(old));
+  node.disk.overwrite(storageKeyOf("k"), unconfirmedBytes(old));
   await cluster.run(node.start());
   await cluster.time.advance(20_000);
   expect(valueOf(await cluster.run(node.get("k")))).toBeUndefined();
@@ -188,7 +188,7 @@ describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0",
       programs: { 2: await previousReleaseNode(RELEASE_0_5_0) },
     });
     const [n1, old] = [cluster.node(1), cluster.node(2)];
-    const key = cluster.keyOf(...cluster.nodes);
+    const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(n1.put(key, "old"));
     await cluster.time.advance(20_000);
     const watermarkMs = 1_000 * (n1.telemetry.gauge("gcWatermark") ?? 0);

@@ -16,7 +16,7 @@ import {
   writeIdOf,
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** Tombstones are collected as early as is safe, and resyncs start quickly. */
 const FAST_GC = {
@@ -51,7 +51,7 @@ function nodesStoring({ nodes }: VirtualCluster, storageKey: RecordKey): readonl
 }
 
 async function untilCollected(cluster: VirtualCluster, key: string): Promise<void> {
-  await until(cluster, () => nodesStoring(cluster, addressOf(key)).length === 0);
+  await until(cluster, () => nodesStoring(cluster, storageKeyOf(key)).length === 0);
   // Let the peers learn each data directory's latest position.
   await cluster.time.advance(10_000);
 }
@@ -73,7 +73,7 @@ async function replaceDisk(
 /** A copy of the disk that has silently lost the key's record. */
 function diskWithoutKey(disk: MemoryDisk, key: string): MemoryDisk {
   const rest = new MemoryDisk();
-  const lost = addressOf(key).toString();
+  const lost = storageKeyOf(key).toString();
   for (const [storageKey, value] of disk.entries()) {
     if (storageKey.toString() !== lost) rest.overwrite(storageKey, value);
   }
@@ -94,8 +94,8 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     await cluster.time.advance(1_000);
     const snapshot = new Map(cluster.nodes.map((node) => [node, node.disk.copy()]));
     await cluster.run(n2.delete("k", { w: 3, durability: "async" }));
-    await until(cluster, () => nodesStoring(cluster, addressOf("k")).length < 3);
-    const [late] = nodesStoring(cluster, addressOf("k"));
+    await until(cluster, () => nodesStoring(cluster, storageKeyOf("k")).length < 3);
+    const [late] = nodesStoring(cluster, storageKeyOf("k"));
     if (late === undefined) throw new Error("expected a node that still has the tombstone");
     await replaceDisk(cluster, late, snapshot.get(late));
     await expectDeleted(cluster, "k");
@@ -110,7 +110,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       cluster.node(4),
     ];
     // `keyOf` picks a key whose replicas are in this order.
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "v", { w: 3 }));
     await cluster.time.advance(1_000);
     const snapshot = n1.disk.copy();
@@ -139,7 +139,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       cluster.node(3),
       cluster.node(4),
     ];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "v"));
     await cluster.time.advance(1_000);
     const snapshot = n1.disk.copy();
@@ -234,13 +234,13 @@ describe("tombstone GC keeps a live value", () => {
     node.disk = diskWithoutKey(node.disk, "k");
     await cluster.run(node.start());
     await cluster.time.advance(10_000);
-    expect(nodesStoring(cluster, addressOf("k"))).toHaveLength(3);
+    expect(nodesStoring(cluster, storageKeyOf("k"))).toHaveLength(3);
   });
 
   test("on a rolled-back disk, even if one resync source has lost it", async () => {
     const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const key = cluster.keyOf(n1, n2, n3);
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "v", { w: 3 }));
     await cluster.time.advance(10_000);
     const snapshot = n1.disk.copy();
@@ -255,7 +255,7 @@ describe("tombstone GC keeps a live value", () => {
     await until(cluster, () => !n1.isInSync);
     await until(cluster, () => n1.isInSync);
     // `stored` returns the value on each node's disk, in node order.
-    expect(cluster.stored(key)[0]).toBe("v");
+    expect(cluster.valuesOnDisk(key)[0]).toBe("v");
   });
 });
 
@@ -299,8 +299,8 @@ describe("availability under tombstone GC", () => {
     const n2 = cluster.node(2);
     await cluster.run(n2.put("k", "v", { w: 3 }));
     await cluster.run(n2.delete("k", { w: 3 }));
-    await until(cluster, () => nodesStoring(cluster, addressOf("k")).length < 3);
-    expect(nodesStoring(cluster, addressOf("k"))).not.toEqual([]);
+    await until(cluster, () => nodesStoring(cluster, storageKeyOf("k")).length < 3);
+    expect(nodesStoring(cluster, storageKeyOf("k"))).not.toEqual([]);
     for (const { disk } of cluster.nodes) disk.capacityBytes -= disk.freeBytes;
     await cluster.time.advance(10_000);
     await expectDeleted(cluster, "k");

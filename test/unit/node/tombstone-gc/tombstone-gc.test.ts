@@ -8,7 +8,7 @@ import {
   VirtualCluster,
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 
 /** Anti-entropy runs constantly, and tombstones can be collected after 1 s. */
@@ -27,7 +27,7 @@ async function openCluster({
 
 /** How many disks have a record of the key. */
 function copyCount({ nodes }: VirtualCluster, key: string): number {
-  return nodes.filter(({ disk }) => disk.get(addressOf(key)) !== undefined).length;
+  return nodes.filter(({ disk }) => disk.get(storageKeyOf(key)) !== undefined).length;
 }
 
 describe.each([1, 3, 5])("garbage collection in a cluster of %i", (nodes) => {
@@ -67,7 +67,10 @@ describe("in a bucket whose records are never garbage-collected", () => {
 
   /** The bytes that all disks together hold of the key. */
   const sizeOf = ({ nodes }: VirtualCluster, key: string): number =>
-    nodes.reduce((sum, { disk }) => sum + (fullRecordBytes(disk, addressOf(key))?.length ?? 0), 0);
+    nodes.reduce(
+      (sum, { disk }) => sum + (fullRecordBytes(disk, storageKeyOf(key))?.length ?? 0),
+      0,
+    );
 
   test.each([
     ["siblings", 3],

@@ -10,7 +10,7 @@ import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 /** A single member whose timer ticks once a second. */
 async function startMember() {
@@ -111,6 +111,8 @@ test("a tombstone is collected after exactly one anti-entropy pass on each membe
   await cluster.time.advance(5_000);
   await cluster.run(cluster.node(1).delete("k", { w: 3 }));
   const before = passes();
-  await cluster.time.runUntil(() => cluster.nodes.every(({ disk }) => !disk.get(addressOf("k"))));
+  await cluster.time.runUntil(() =>
+    cluster.nodes.every(({ disk }) => !disk.get(storageKeyOf("k"))),
+  );
   expect(passes()).toEqual(before.map((count) => count + 1));
 });

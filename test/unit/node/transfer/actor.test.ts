@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 test("a node that hands off a key, restarts and regains the key does not overwrite the sibling that it wrote earlier", async () => {
   const cluster = await VirtualCluster.open({
@@ -19,7 +19,7 @@ test("a node that hands off a key, restarts and regains the key does not overwri
   const { epoch, transfer } = n3.clusterConfig.layout;
   const next = new Layout({ number: epoch.number + 1, members: transfer?.to ?? [] });
   const key = Array.from({ length: 1_000 }, (_, i) => `key-${i}`).find(
-    (it) => !next.preferenceList(partitionOfRecordKey(addressOf(it)), 3).includes(n3.id),
+    (it) => !next.preferenceList(partitionOfRecordKey(storageKeyOf(it)), 3).includes(n3.id),
   );
   if (key === undefined) throw new Error("no key moves off n3");
   await cluster.run(n3.put(key, "old"));

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { Store } from "../../../../src/node/store/store.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key-${i}`);
 
@@ -31,7 +31,7 @@ test.each([
     await cluster.time.runUntil(() => n4.clusterConfig.layout.transfer?.stage === "moving");
     const { layout } = n4.clusterConfig;
     const key = KEYS.find(
-      (it) => layout.gaining(partitionOfRecordKey(addressOf(it)), { n }).length > 0,
+      (it) => layout.gaining(partitionOfRecordKey(storageKeyOf(it)), { n }).length > 0,
     );
     if (key === undefined) throw new Error("no key moves");
     const holder = cluster.nodes.find((node) => node.record(key) !== undefined);

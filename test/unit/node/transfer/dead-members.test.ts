@@ -150,6 +150,8 @@ test("growing from one node to three in one rebalance replicates every key to al
   await cluster.run(Promise.all(joining.map((node) => node.start())));
   await rebalanceUnderLoad(cluster, { join: joining.map(memberOf) });
   // `stored` returns the value on each node's disk, in node order.
-  const copies = KEYS.map((key) => cluster.stored(key).filter((it) => it !== undefined).length);
+  const copies = KEYS.map(
+    (key) => cluster.valuesOnDisk(key).filter((it) => it !== undefined).length,
+  );
   expect(copies).toEqual(KEYS.map(() => 3));
 });

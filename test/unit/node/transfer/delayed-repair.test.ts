@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 test("a delayed read repair to a previous replica does not resurrect a key that is deleted later", async () => {
   const cluster = await VirtualCluster.open({
@@ -21,7 +21,7 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
   await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer?.stage === "moving");
   const { layout } = n1.clusterConfig;
   const key = Array.from({ length: 1_000 }, (_, i) => `key-${i}`).find((it) => {
-    const list = layout.preferenceList(partitionOfRecordKey(addressOf(it)), 3);
+    const list = layout.preferenceList(partitionOfRecordKey(storageKeyOf(it)), 3);
     // n3 is the last of the previous replicas, and is replaced by n4.
     return list.length === 4 && list[2] === n3.id;
   });

@@ -137,7 +137,7 @@ describe("a joining node reports that it is waiting for", () => {
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     dropResponses(cluster, n2, "accept");
     // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
-    void n4.put(cluster.keyOf(n2, n1, n3), "v", MAX_TIMEOUT).catch(() => {});
+    void n4.put(cluster.keyReplicatedOn(n2, n1, n3), "v", MAX_TIMEOUT).catch(() => {});
     await cluster.time.advance(100);
     n4.kill();
     await cluster.run(n4.start());
@@ -205,7 +205,7 @@ test("a member that was declared dead by mistake stays disconnected when its rem
 test("a decommissioned node keeps its data until the write that it is coordinating has ended", async () => {
   const cluster = await open({ nodes: 4 });
   const [n1, n4] = [cluster.node(1), cluster.node(4)];
-  const key = cluster.keyOf(n4, n1, cluster.node(2));
+  const key = cluster.keyReplicatedOn(n4, n1, cluster.node(2));
   await cluster.run(n4.put(key, "v"));
   await cluster.run(n1.change({ kind: "remove-member", id: n4.id }));
   await cluster.time.runUntil(() => n4.clusterConfig.layout.transfer?.stage === "moving");

@@ -33,7 +33,7 @@ test("a read repairs all replicas while N is being lowered (N=3 to 2, W=3 to 2)"
     leg === "request" && isLost(request) ? [] : [LATENCY_MS];
   await cluster.errorOf(n1.put("key", "value", { timeoutMs: 100 }));
   // `stored` returns the value on each node's disk, in node order.
-  expect(cluster.stored("key")).toEqual(["value", undefined, undefined]);
+  expect(cluster.valuesOnDisk("key")).toEqual(["value", undefined, undefined]);
   expect(valueOf(await cluster.run(n1.get("key")))).toBe("value");
-  expect(cluster.stored("key")).toEqual(["value", "value", "value"]);
+  expect(cluster.valuesOnDisk("key")).toEqual(["value", "value", "value"]);
 });

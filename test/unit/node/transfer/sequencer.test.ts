@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { addressOf } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 /** A partition whose sequencer is n4, and which n4 loses when n5 leaves. */
 const MOVED_PARTITION = 253;
@@ -18,7 +18,7 @@ test("no sibling is lost if writes are forwarded to a node that has just stopped
   });
   const [n4, n5] = [cluster.node(4), cluster.node(5)];
   const key = Array.from({ length: 10_000 }, (_, i) => `key-${i}`).find(
-    (it) => partitionOfRecordKey(addressOf(it)) === MOVED_PARTITION,
+    (it) => partitionOfRecordKey(storageKeyOf(it)) === MOVED_PARTITION,
   );
   if (key === undefined) throw new Error("no key found in the partition");
   await cluster.run(cluster.node(1).change({ kind: "remove-member", id: n5.id }));

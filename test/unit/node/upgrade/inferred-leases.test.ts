@@ -66,7 +66,9 @@ describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () 
     const cluster = await openOnOldRelease();
     await upgrade(cluster, [1]);
     // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
-    await cluster.run(cluster.node(1).put(cluster.keyOf(...cluster.nodes), "holder", ACQUIRE_LOCK));
+    await cluster.run(
+      cluster.node(1).put(cluster.keyReplicatedOn(...cluster.nodes), "holder", ACQUIRE_LOCK),
+    );
     await upgrade(cluster, [2, 3]);
     // Leaves n2 and n3, which ran 0.6.0 when they stored the lock. Its TTL is 30 s.
     cluster.node(1).kill();
@@ -84,7 +86,7 @@ describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () 
       const cluster = await openOnOldRelease();
       await upgrade(cluster, [2, 3]);
       const node = cluster.node(coordinator);
-      const key = cluster.keyOf(cluster.node(proposer), node, cluster.node(3));
+      const key = cluster.keyReplicatedOn(cluster.node(proposer), node, cluster.node(3));
       await cluster.run(node.put(key, "holder", ACQUIRE_LOCK));
       cluster.node(proposer).kill();
       for (const each of cluster.nodes) each.wallOffsetMs = 3_600_000;

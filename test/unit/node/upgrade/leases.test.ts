@@ -36,7 +36,7 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
   test("an upgraded node recognises the retry of a write whose TTL n1 rounded up to whole seconds", async () => {
     const cluster = await openMixedCluster();
     // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
-    const [key, node] = [cluster.keyOf(...cluster.nodes), cluster.node(2)];
+    const [key, node] = [cluster.keyReplicatedOn(...cluster.nodes), cluster.node(2)];
     const request = { ttlSeconds: 1.25, writeId: writeIdOf("once") };
     const first = await cluster.run(node.put(key, "a", request));
     // Past the requested 1.25 s, but within the rounded 2 s.
@@ -53,8 +53,8 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
     const cluster = await openMixedCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const [keyWithOldProposer, keyWithNewProposer] = [
-      cluster.keyOf(n1, n2, n3),
-      cluster.keyOf(n2, n3, n1),
+      cluster.keyReplicatedOn(n1, n2, n3),
+      cluster.keyReplicatedOn(n2, n3, n1),
     ];
     const removed: (boolean | undefined)[] = [];
     for (const [node, key] of [
@@ -71,7 +71,7 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
   test("TTL renewals are rejected, and no lease is stored, until the upgrade is finalised", async () => {
     const cluster = await openMixedCluster();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
-    const key = cluster.keyOf(n2, cluster.node(3), n1);
+    const key = cluster.keyReplicatedOn(n2, cluster.node(3), n1);
     await cluster.run(n2.put(key, "a", { ttlSeconds: 30 }));
     expect((await cluster.errorOf(n2.delete(key, TOUCH))).code).toBe("upgrade-incomplete");
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("a");

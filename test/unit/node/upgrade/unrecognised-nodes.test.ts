@@ -60,7 +60,7 @@ test.each([
     expect(disconnectReason(n2, n1)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(valueOf(await cluster.run(n2.get("customer")))).toBe("own value");
     // `stored` returns the value on each node's disk, in node order.
-    expect(cluster.stored("customer")).toEqual(["foreign value", "own value", "own value"]);
+    expect(cluster.valuesOnDisk("customer")).toEqual(["foreign value", "own value", "own value"]);
   },
 );
 

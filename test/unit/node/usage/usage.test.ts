@@ -97,7 +97,7 @@ test("a listing gives the size of the newest version, not that of a stale replic
   cluster.cut([n1], [n3]);
   await cluster.run(n1.put("k", "new"));
   // `stored` returns the value on each node's disk, in node order.
-  expect(cluster.stored("k")[2]).not.toBe(cluster.stored("k")[1]);
+  expect(cluster.valuesOnDisk("k")[2]).not.toBe(cluster.valuesOnDisk("k")[1]);
   for (const node of [n2, n3]) {
     const { metadata } = await cluster.run(node.list({ withMetadata: true }));
     expect(metadata).toMatchObject([{ valueBytes: 3 }]);

@@ -10,7 +10,7 @@ import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import { readDirectly } from "../../../../../src/node/io/http/direct/direct-connection.ts";
 import type { HttpApi, HttpApiOptions } from "../../../../../src/node/io/http/http-api.ts";
 import type { WriteResult } from "../../../../../src/ports/operations.ts";
-import { openApi } from "../api.ts";
+import { startApi } from "../api.ts";
 
 const HOST = "Host: n1\r\n";
 const WRITTEN: WriteResult = {
@@ -27,7 +27,7 @@ afterEach(() => api?.drain());
 /** Opens a node whose writes complete only when the test releases them. */
 async function open(options: Partial<HttpApiOptions> = {}) {
   const startedWrites = new Map<string, () => void>();
-  const node = await openApi({
+  const node = await startApi({
     options,
     operations: {
       write: ({ key }) =>
@@ -139,7 +139,7 @@ test("key requests bypass node:http, even with a separately sent body or after a
 test("a client that reads late receives every response in order", async () => {
   const value = new Uint8Array(10_000).fill(120);
   const readKeys: string[] = [];
-  const node = await openApi({
+  const node = await startApi({
     operations: {
       read: async ({ key }) => {
         readKeys.push(latin1Text(key));

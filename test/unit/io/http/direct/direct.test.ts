@@ -9,7 +9,7 @@ import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { Content } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { openApi } from "../api.ts";
+import { startApi } from "../api.ts";
 
 const HOST = "Host: n1\r\n";
 const CLOSING_REQUEST = `GET /livez HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
@@ -19,7 +19,7 @@ const LARGE = "x".repeat(100_000);
 /** Opens a node backed by an in-memory map. */
 function openStore(): Promise<HttpApi> {
   const stored = new Map<string, Content>();
-  return openApi({
+  return startApi({
     operations: {
       write: async ({ key, content, writeId = parseWriteId("w") }) => {
         if (content === undefined) stored.delete(latin1Text(key));

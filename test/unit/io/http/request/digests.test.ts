@@ -4,7 +4,7 @@ import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
 import { checkDigests } from "../../../../../src/node/io/http/request/digests.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
-import { fetchFrom, openApi, problemOf } from "../api.ts";
+import { fetchFrom, startApi, problemOf } from "../api.ts";
 import { requestWith } from "../request-with.ts";
 
 /** The example of RFC 9530, appendix B.1, with its digests. */
@@ -77,7 +77,7 @@ test.each([
   ["POST", "/v1/batch"],
 ])("%s %s rejects a body that does not match its digest", async (method, path) => {
   // No operations are stubbed, so a request that passed the check would fail with another error.
-  api = await openApi({});
+  api = await startApi({});
   const init = { method, body: "{}", headers: { "content-digest": WRONG } };
   const expected = { status: 400, code: "digest-unmet", outcome: "not-applied" };
   expect(await problemOf(await fetchFrom(api, path, init))).toMatchObject(expected);

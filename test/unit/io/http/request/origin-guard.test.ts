@@ -3,7 +3,7 @@ import type { OutgoingHttpHeaders } from "node:http";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { send } from "../../../../support/http/raw-http.ts";
-import { openApi } from "../api.ts";
+import { startApi } from "../api.ts";
 
 const KEY = "/v1/kv/default/k";
 const BATCH = "/v1/batch";
@@ -23,7 +23,7 @@ const PROXIED = { "accept-language": "en", "kv-request-id": "r-1" };
 
 let api: HttpApi;
 beforeAll(async () => {
-  api = await openApi({
+  api = await startApi({
     options: { publicNames: ["known.example.com"], corsOrigins: ["https://app.example.com"] },
   });
 });

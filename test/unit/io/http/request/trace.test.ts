@@ -6,7 +6,7 @@ import { Timing, traceparentOf } from "../../../../../src/node/io/http/request/t
 import { RecordingTelemetry } from "../../../../../src/testing/recording-telemetry.ts";
 import { charOf } from "../../../core/support/arbitraries.ts";
 import { forAll } from "../../../core/support/for-all.ts";
-import { fetchFrom, openApi } from "../api.ts";
+import { fetchFrom, startApi } from "../api.ts";
 
 const TRACE = "0af7651916cd43dd8448eb211c80319c";
 const PARENT = "b7ad6b7169203331";
@@ -72,7 +72,7 @@ describe("a response", () => {
 
   test("has Server-Timing and traceparent headers even if the write is rejected", async () => {
     // Without stubs, every read and write fails with an internal error.
-    api = await openApi({});
+    api = await startApi({});
     const init = { method: "PUT", body: "v", headers: { traceparent: VALID } };
     const { headers } = await fetchFrom(api, "/v1/kv/default/k", init);
     expect(headers.get("server-timing")).toMatch(
@@ -83,7 +83,7 @@ describe("a response", () => {
 
   test("with status 500 is logged with the request id and the traceparent", async () => {
     const telemetry = new RecordingTelemetry();
-    api = await openApi({ telemetry });
+    api = await startApi({ telemetry });
     const headers = { "kv-request-id": "r-1", traceparent: VALID };
     expect((await fetchFrom(api, "/v1/kv/default/k", { headers })).status).toBe(500);
     expect(telemetry.lines.at(-1)).toMatchObject({

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from "vitest";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { send, type RawRequest, type RawResponse } from "../../../../support/http/raw-http.ts";
-import { openApi } from "../api.ts";
+import { startApi } from "../api.ts";
 
 const APP = "https://app.example.com";
 const PREFLIGHT = {
@@ -18,7 +18,7 @@ async function sendRequest(
   corsOrigins = [APP],
 ): Promise<RawResponse> {
   await api?.drain();
-  api = await openApi({ options: { corsOrigins } });
+  api = await startApi({ options: { corsOrigins } });
   const { port } = api.address;
   const headers = {
     ...(origin !== undefined && { origin }),

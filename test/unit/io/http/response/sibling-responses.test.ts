@@ -9,7 +9,7 @@ import { dotText } from "../../../../../src/core/version/dot.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
 import type { ReadResult, WriteRequest } from "../../../../../src/ports/operations.ts";
-import { fetchFrom, openApi } from "../api.ts";
+import { fetchFrom, startApi } from "../api.ts";
 
 const quorum = { needed: 2, acked: 2, epoch: 1 };
 
@@ -46,7 +46,7 @@ async function sendRequest(
 ): Promise<Response> {
   const { result = TWO_SIBLINGS, mode = "siblings", query = "" } = overrides;
   const properties = { ...defaultBucketProperties(3), mode };
-  api = await openApi({
+  api = await startApi({
     operations: {
       read: () => Promise.resolve(result),
       write: (request) => {

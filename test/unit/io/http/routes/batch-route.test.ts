@@ -8,7 +8,7 @@ import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { BatchRequest, BatchResult } from "../../../../../src/ports/operations.ts";
-import { fetchFrom, openApi } from "../api.ts";
+import { fetchFrom, startApi } from "../api.ts";
 
 const quorum = { needed: 2, acked: 3, epoch: 1 };
 const identity = { timestamp: timestampOfMs(1_700_000_000_000), writeId: parseWriteId("w-1") };
@@ -48,7 +48,7 @@ async function post(
     ...init
   }: RequestInit & { results?: BatchResult[]; query?: string } = {},
 ): Promise<Response> {
-  api = await openApi({
+  api = await startApi({
     operations: {
       batch: async (request) => {
         requests.push(request);

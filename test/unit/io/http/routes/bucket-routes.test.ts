@@ -3,14 +3,14 @@ import { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "../api.ts";
+import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "../api.ts";
 
 let api: HttpApi | undefined;
 afterEach(() => api?.drain());
 
 /** Opens a node with a private, in-memory cluster configuration. */
 async function open(): Promise<(path: string, init?: RequestInit) => Promise<Response>> {
-  const opened = await openApi({ change: inMemoryConfigChanges() });
+  const opened = await startApi({ change: inMemoryConfigChanges() });
   api = opened;
   return (path, init) => fetchFrom(opened, path, init);
 }
@@ -117,7 +117,7 @@ test.each(["/v1/buckets", "/v1/buckets/default", "/v1/members"])(
     const caughtUp = (_: unknown, timeoutMs?: number): undefined => {
       waits.push(timeoutMs);
     };
-    api = await openApi({ operations: { caughtUp } });
+    api = await startApi({ operations: { caughtUp } });
     expect((await fetchFrom(api, `${path}?timeout=70`)).status).toBe(200);
     expect(waits).toEqual([70]);
   },
@@ -133,7 +133,7 @@ test("GET /v1/buckets lists existing and removed buckets; HEAD has no body", asy
     }),
     { kind: "remove", name: parseBucketName("gone") },
   );
-  api = await openApi({ view: { clusterConfig: removed } });
+  api = await startApi({ view: { clusterConfig: removed } });
   const list: unknown = await (await fetchFrom(api, "/v1/buckets")).json();
   expect(list).toMatchObject({
     documentVersion: 3,
@@ -146,7 +146,7 @@ test("GET /v1/buckets lists existing and removed buckets; HEAD has no body", asy
 
 test("a bucket change with an unknown outcome returns 504 change-unknown", async () => {
   const failed = new KvError("change-unknown", "missing: n3 (deadline)");
-  api = await openApi({ change: () => Promise.reject(failed) });
+  api = await startApi({ change: () => Promise.reject(failed) });
   const response = await problemOf(await fetchFrom(api, "/v1/buckets/b", put({})));
   expect(response).toMatchObject({ status: 504, code: "change-unknown", outcome: "unknown" });
 });

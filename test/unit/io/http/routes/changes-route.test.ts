@@ -6,7 +6,7 @@ import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
 import { longestChangesRequest } from "../../../../support/longest-changes-request.ts";
-import { fetchFrom, openApi, problemOf } from "../api.ts";
+import { fetchFrom, startApi, problemOf } from "../api.ts";
 
 const TIMESTAMP = timestampOfMs(1_700_000_000_000);
 
@@ -31,7 +31,7 @@ describe("GET /v1/changes/{bucket}", () => {
   async function sendRequest(query: string, page = PAGE): Promise<Response> {
     requests.length = 0;
     await api?.drain();
-    api = await openApi({
+    api = await startApi({
       operations: {
         changes: (request) => {
           requests.push(request);
@@ -133,7 +133,7 @@ describe("GET /v1/changes/{bucket}", () => {
 
   test("returns 410 if the cursor is too old", async () => {
     const changes = () => Promise.reject(new KvError("cursor-too-old", "take a new snapshot"));
-    api = await openApi({ operations: { changes } });
+    api = await startApi({ operations: { changes } });
     const response = await problemOf(await fetchFrom(api, "/v1/changes/b?since=x"));
     expect(response).toMatchObject({ status: 410, code: "cursor-too-old" });
   });

@@ -8,7 +8,7 @@ import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { KnownUsers } from "../../../../../src/node/io/http/known-users.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
-import { fetchFrom, openApi, problemOf } from "../api.ts";
+import { fetchFrom, startApi, problemOf } from "../api.ts";
 import { eventually } from "../../../../support/eventually.ts";
 
 function change(name: string, n = 1, overrides: Partial<Change> = {}): Change {
@@ -71,7 +71,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       page("c2", change("c")),
       page("c3"),
     );
-    api = await openApi({ operations });
+    api = await startApi({ operations });
     const subscriber = await subscribe("/v1/changes/b?prefix=x&since=c0");
     await eventually(() => expect(linesOf(subscriber)).toHaveLength(16));
     expect(linesOf(subscriber).join("|")).toBe(
@@ -94,14 +94,14 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
 
   test("uses the start cursor as the first event's id if the client sent no cursor", async () => {
     const { operations } = stubFeed({ ...page("c1", change("a"), change("b")), startCursor: "c0" });
-    api = await openApi({ operations });
+    api = await startApi({ operations });
     const subscriber = await subscribe();
     await eventually(() => expect(linesOf(subscriber).join("|")).toContain("id: c0|a||id: c1|b||"));
   });
 
   test("resumes from Last-Event-ID, which overrides ?since", async () => {
     const { requests, operations } = stubFeed(page("c8"));
-    api = await openApi({ operations });
+    api = await startApi({ operations });
     await subscribe("/v1/changes/b?since=now", { "last-event-id": "c7" });
     expect(requests[0]?.since).toBe("c7");
   });
@@ -113,7 +113,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       page("c2", a, change("b")),
       page("c3", change("a", 1, { expired: true })),
     );
-    api = await openApi({ operations });
+    api = await startApi({ operations });
     const subscriber = await subscribe("/v1/changes/b?values");
     await eventually(() => expect(subscriber.text()).toContain("id: c3"));
     const sentKeys = linesOf(subscriber).filter((line) => /^\w$/.test(line));
@@ -125,7 +125,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   test("reports an error as an HTTP status before the stream starts, and as an event afterwards", async () => {
     const tooOld = new KvError("cursor-too-old", "take a new snapshot");
     const { operations } = stubFeed(tooOld, page("c1"), tooOld);
-    api = await openApi({ operations });
+    api = await startApi({ operations });
     const accept = { headers: { accept: "text/event-stream" } };
     expect(await problemOf(await fetchFrom(api, "/v1/changes/b", accept))).toMatchObject({
       status: 410,
@@ -145,7 +145,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
         vi.advanceTimersByTime(5_000);
         return Promise.reject(new KvError(code, "an outage"));
       };
-      api = await openApi({ operations: { changes } });
+      api = await startApi({ operations: { changes } });
       const subscriber = await subscribe("/v1/changes/b?since=now", { "last-event-id": "c7" });
       await subscriber.ended;
       expect(subscriber.response.statusCode).toBe(200);
@@ -161,7 +161,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       drained ??= api?.drain();
       return since === undefined ? Promise.resolve(page("c1")) : new Promise(() => {});
     };
-    api = await openApi({ operations: { changes } });
+    api = await startApi({ operations: { changes } });
     const subscriber = await subscribe();
     await Promise.all([subscriber.ended, drained]);
     expect(subscriber.response.complete).toBe(true);
@@ -174,7 +174,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       new KvError("read-unavailable", "transient"),
       page("c2", change("a")),
     );
-    api = await openApi({ operations });
+    api = await startApi({ operations });
     const subscriber = await subscribe();
     await eventually(() => expect(subscriber.text()).toContain("id: c2"));
     expect(requests.map(({ since }) => since)).toEqual([undefined, undefined, "c1", "c1", "c2"]);
@@ -183,7 +183,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   test("ends cleanly when the node drains, and a disconnected client does not block the drain", async () => {
     const changes = ({ since }: ChangesRequest): Promise<ChangesResult> =>
       since === undefined ? Promise.resolve(page("c1")) : new Promise(() => {});
-    api = await openApi({ operations: { changes } });
+    api = await startApi({ operations: { changes } });
     const leaving = await subscribe();
     leaving.response.destroy();
     const subscriber = await subscribe();
@@ -203,7 +203,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       if (since !== undefined) buckets = new Set(["other"]);
       return Promise.resolve(page("c1", change(since === undefined ? "before" : "after")));
     };
-    api = await openApi({ users, operations: { changes } });
+    api = await startApi({ users, operations: { changes } });
     const subscriber = await subscribe();
     await subscriber.ended;
     expect(subscriber.text()).toContain('"before"');
@@ -220,7 +220,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       const version = { ...big.version, content: { value: content } } as unknown as Version;
       return Promise.resolve({ ...page(`c${count}`, { ...big, version }), isCurrent: false });
     };
-    api = await openApi({ operations: { changes } });
+    api = await startApi({ operations: { changes } });
     const subscriber = await subscribe("/v1/changes/b?values");
     subscriber.response.pause();
     // Wait until the socket buffers are full and the page count stops growing.
@@ -239,7 +239,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   test.each(["wait", "timeout=5", "limit=3"])(
     "rejects %s, which does not apply to a stream",
     async (query) => {
-      api = await openApi({ operations: stubFeed(page("c1")).operations });
+      api = await startApi({ operations: stubFeed(page("c1")).operations });
       const accept = { headers: { accept: "text/event-stream" } };
       const response = await fetchFrom(api, `/v1/changes/b?${query}`, accept);
       expect(await problemOf(response)).toMatchObject({ status: 400, code: "parameter-invalid" });
@@ -249,7 +249,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
   test("sets the CORS header for an allowed origin", async () => {
     const origin = "https://app.example.com";
     const { operations } = stubFeed(page("c1"));
-    api = await openApi({ operations, options: { corsOrigins: [origin] } });
+    api = await startApi({ operations, options: { corsOrigins: [origin] } });
     const { response } = await subscribe("/v1/changes/b", { origin });
     expect(response.headers["access-control-allow-origin"]).toBe(origin);
   });

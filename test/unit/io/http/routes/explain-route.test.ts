@@ -10,7 +10,7 @@ import type {
   ExplainResult,
   Placement,
 } from "../../../../../src/ports/operations.ts";
-import { fetchFrom, openApi } from "../api.ts";
+import { fetchFrom, startApi } from "../api.ts";
 
 const [N1, N2, N3] = [parseNodeId("n1"), parseNodeId("n2"), parseNodeId("n3")];
 const AT_MS = Date.UTC(2026, 10, 25);
@@ -79,11 +79,11 @@ async function sendRequest(path: string, init: RequestInit = {}): Promise<Respon
       return Promise.resolve(EXPLAINED);
     },
   };
-  api = await openApi({ operations, view: { bucket: () => PLACEMENT.properties } });
+  api = await startApi({ operations, view: { bucket: () => PLACEMENT.properties } });
   return fetchFrom(api, path, init);
 }
 
-// The states come from `openApi`, whose node n1 is connected to n2 and suspects n3.
+// The states come from `startApi`, whose node n1 is connected to n2 and suspects n3.
 const PLACEMENT_JSON = {
   node: "n1",
   partition: 17,

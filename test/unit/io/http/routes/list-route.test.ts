@@ -5,7 +5,7 @@ import { parseActorId, parseKey, parseWriteId } from "../../../../../src/core/id
 import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { ListRequest, ListResult, ReadResult } from "../../../../../src/ports/operations.ts";
-import { fetchFrom, openApi } from "../api.ts";
+import { fetchFrom, startApi } from "../api.ts";
 
 const PAGE: ListResult = {
   keys: [Buffer.from("a b/ü"), Buffer.from([0]), Buffer.from([0xff, 0x61])].map(parseKey),
@@ -26,7 +26,7 @@ async function sendRequest(
   init: RequestInit = {},
   response: () => ListResult = () => PAGE,
 ): Promise<Response> {
-  api = await openApi({
+  api = await startApi({
     operations: {
       list: async (request) => {
         requests.push(request);

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "../api.ts";
+import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "../api.ts";
 
 const THREE_MEMBERS = ["n1", "n2", "n3"].map((id, at) => ({
   id,
@@ -17,7 +17,7 @@ afterEach(() => api?.drain());
 async function open(
   peers?: string,
 ): Promise<(path: string, init?: RequestInit) => Promise<Response>> {
-  const opened = await openApi({ change: inMemoryConfigChanges(peers) });
+  const opened = await startApi({ change: inMemoryConfigChanges(peers) });
   api = opened;
   return (path, init) => fetchFrom(opened, path, init);
 }
@@ -71,7 +71,7 @@ describe("/v1/members/{id}", () => {
 
   test("DELETE ?dead=true removes a dead member, and accepts data loss only with acceptDataLoss", async () => {
     const requests: unknown[] = [];
-    api = await openApi({
+    api = await startApi({
       change: async (change) => {
         requests.push(change);
         return INITIAL_CONFIG;
@@ -139,7 +139,7 @@ test.each([
 
 test("a member removal uses ?timeout, and returns 504 if its outcome is unknown", async () => {
   const requests: unknown[] = [];
-  api = await openApi({
+  api = await startApi({
     change: (...change: unknown[]) => {
       requests.push(change);
       return Promise.reject(new KvError("change-unknown", "n3 did not answer"));

@@ -15,7 +15,7 @@ import type { Mirrors } from "../../../../../src/ports/mirrors.ts";
 import { RecordingTelemetry } from "../../../../../src/testing/recording-telemetry.ts";
 import { send } from "../../../../support/http/raw-http.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
-import { openApi } from "../api.ts";
+import { startApi } from "../api.ts";
 
 const statusOf = (bucket: string) => ({ bucket }) as MirrorStatus;
 
@@ -33,7 +33,7 @@ async function open(mirrors: Partial<Mirrors> = {}) {
     telemetry,
     secret: new ClusterSecret("s3cret"),
   });
-  const api = await openApi({ mirrors, telemetry, users });
+  const api = await startApi({ mirrors, telemetry, users });
   onTestFinished(() => api.drain());
   telemetry.lines.length = 0;
   const call = (role: string, method: string, path: string, json?: unknown) =>

@@ -7,7 +7,7 @@ import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import { finaliseChange } from "../../../../../src/core/layout/finalisation.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import type { NodeView } from "../../../../../src/ports/node-view.ts";
-import { fetchFrom, INITIAL_CONFIG, openApi, MEMBER_RELEASES } from "../api.ts";
+import { fetchFrom, INITIAL_CONFIG, startApi, MEMBER_RELEASES } from "../api.ts";
 
 const PATHS_WITHOUT_PARAMETERS = [
   "/livez",
@@ -23,7 +23,7 @@ afterEach(() => api?.drain());
 
 /** Opens a node's HTTP API with this view and sends it a GET. */
 async function sendRequest(path: string, view: Partial<NodeView> = {}): Promise<Response> {
-  api = await openApi({ view });
+  api = await startApi({ view });
   return fetchFrom(api, path);
 }
 
@@ -69,7 +69,7 @@ test.for([
 
 describe("/v1/cluster", () => {
   test("reports each member's state and clock offset", async () => {
-    // The expected values are those of the stub members in `openApi`.
+    // The expected values are those of the stub members in `startApi`.
     const { members, ...rest } = (await (await sendRequest("/v1/cluster")).json()) as Record<
       string,
       unknown
@@ -173,13 +173,13 @@ describe.each(PATHS_WITHOUT_PARAMETERS)("%s", (path) => {
     const withParameter = await sendRequest(`${path}?verbose`);
     expect(await withParameter.json()).toMatchObject({ code: "parameter-invalid", status: 400 });
     await api?.drain();
-    api = await openApi({});
+    api = await startApi({});
     const withHeader = await fetchFrom(api, path, { headers: { "kv-nonsense": "x" } });
     expect(await withHeader.json()).toMatchObject({ code: "header-invalid", status: 400 });
   });
 
   test("accepts HEAD, and rejects PUT with 405 and Allow: GET, HEAD", async () => {
-    api = await openApi({});
+    api = await startApi({});
     const head = await fetchFrom(api, path, { method: "HEAD" });
     expect([head.status, await head.text()]).toEqual([200, ""]);
     const put = await fetchFrom(api, path, { method: "PUT", body: "x" });

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { changedConfig, type ConfigChange } from "../../../../../src/core/layout/config-change.ts";
 import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { configWithVoters, fetchFrom, INITIAL_CONFIG, openApi, problemOf } from "../api.ts";
+import { configWithVoters, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "../api.ts";
 
 const FOUR_MEMBERS = "n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4";
 
@@ -13,7 +13,7 @@ afterEach(() => api?.drain());
 /** Opens a node that applies each change to this configuration and records the requests. */
 async function open(clusterConfig: ClusterConfig = configWithVoters(FOUR_MEMBERS)) {
   const submitted: ConfigChange[] = [];
-  const opened = await openApi({
+  const opened = await startApi({
     change: async (change) => {
       submitted.push(change);
       return changedConfig(clusterConfig, change);

@@ -9,7 +9,7 @@ import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { BatchItemParser } from "../../../../../src/node/io/http/routes/batch-items.ts";
 import type { WriteRequest } from "../../../../../src/ports/operations.ts";
 import { send, type RawRequest } from "../../../../support/http/raw-http.ts";
-import { openApi } from "../api.ts";
+import { startApi } from "../api.ts";
 
 function parseBatchItem(item: unknown, attempt?: number): unknown {
   return new BatchItemParser({ writeId: undefined, attempt }, {}).parse(item, 0);
@@ -31,7 +31,7 @@ async function request(query: string, overrides: Partial<RawRequest> = {}, error
     if (error !== undefined) throw error;
     return { version, quorum, context: undefined, counter: -7 };
   };
-  api = await openApi({
+  api = await startApi({
     operations: { write, put: (head) => write({ ...head, content: undefined }) },
   });
   const target = `/v1/kv/b/k${query}`;
