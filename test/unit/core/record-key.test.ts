@@ -1,3 +1,6 @@
+// A record key is the LevelDB key of a client's key: "r" (0x72), a 2-byte partition number, the bucket name, one
+// separator byte and the key. The partition, one of 256, is the top byte of a 32-bit hash. The separator is the
+// number of leading path segments that are hashed, or NUL if the whole key is.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, hex, latin1Text, utf8 } from "../../../src/core/encoding/bytes.ts";
@@ -19,6 +22,7 @@ const DEFAULT = parseBucketName("default");
 /** Reference check: splits the bytes into bucket and key, and rebuilds the record key from them. */
 function naiveIsRecordKey(data: Uint8Array): boolean {
   const text = latin1Text(data);
+  // The three groups are the bucket name, the separator (0 to 8) and the key.
   const match = /^r[^]{2}([a-z0-9][a-z0-9._-]{0,62})([^\t-\xff])([^]{1,1024})$/.exec(text);
   const [, bucket, segments, rest] = match ?? [];
   if (bucket === undefined || rest === undefined) return false;
@@ -42,7 +46,7 @@ test("isInBucket distinguishes buckets whose names share a prefix", () => {
   ]);
 });
 
-describe("recordKey", () => {
+describe("recordKey (the LevelDB key of a record)", () => {
   test("concatenates 'r', the 2-byte partition number, the bucket, NUL and the key", () => {
     forAll([bucketName, key], (bucket, k) => {
       const bucketAndKey = [...utf8(bucket), 0, ...k];
@@ -117,6 +121,7 @@ describe("recordKey", () => {
       .toSorted(compareBytes)
       .map((storageKey) => `${partitionOfRecordKey(storageKey)} ${bucketOfRecordKey(storageKey)}`)
       .filter((group, i, all) => group !== all[i - 1]);
+    // A group that is not contiguous would appear in two runs.
     expect(new Set(runs).size).toBe(runs.length);
   });
 });
@@ -160,6 +165,7 @@ describe("parseRecordKey", () => {
 
   test("rejects a flipped bit unless the result is another key of the same partition", () => {
     const storageKey = recordKey(DEFAULT, parseKey(utf8("some/key")));
+    // Flips each bit of the 3-byte prefix and of the 8-byte key.
     const bucketEnds = 3 + DEFAULT.length;
     const keyBits = Array.from({ length: 8 * 8 }, (_, i) => (bucketEnds + 1) * 8 + i);
     const headBits = Array.from({ length: 3 * 8 }, (_, i) => i);
@@ -219,7 +225,7 @@ describe("parseRecordKey", () => {
     ["an empty bucket", unchecked("", 1)],
     ["an empty key", unchecked("b", 0)],
     ["a bucket without NUL", withValidPrefix([...utf8("bucket")])],
-    ["nothing but kind and partition", withValidPrefix([])],
+    ["only the 'r' and the partition number", withValidPrefix([])],
     ["a bucket in capitals", unchecked("Default", 1)],
     ["a bucket of 64 characters", unchecked("b".repeat(64), 1)],
     ["a key of 1,025 bytes", unchecked("b", 1025)],
@@ -249,6 +255,7 @@ describe("in a bucket partitioned by the first two path segments of each key", (
       storageKey,
       DEFAULT,
     ]);
+    // The hash of the whole key does not depend on how the bucket is partitioned.
     expect(keyHash(storageKey)).toBe(keyHash(storageKeyOf(text, 0)));
   });
 

@@ -1,5 +1,6 @@
 // Evaluates each Prometheus alert with promtool. In its notation, "1x4" is the value 1 for minutes 0 to 4, "0+5x30"
 // grows by 5 a minute for 30 minutes, and "_" is a missing sample.
+// "stale" ends a series, as when its target disappears.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -45,6 +46,7 @@ function histogram(name: string, labels: string, perMinute: Readonly<Record<stri
     ]),
   );
 }
+// Of 100 observations, SLOW has 10 above 0.25 s, and QUICK has none.
 const SLOW = { "0.25": 90, "0.5": 95, "1": 100, "+Inf": 100 };
 const QUICK = { "0.25": 100, "0.5": 100, "1": 100, "+Inf": 100 };
 
@@ -291,6 +293,7 @@ const CASES: Readonly<Record<string, Case>> = {
     ],
     quiet: [{ [`kv_clock_unsafe{${NODE}}`]: "0x300" }],
   },
+  // promtool's clock starts at 0, so these certificates expire in 7 and 8 days.
   KvCertificateExpires: {
     fires: [
       {
@@ -640,6 +643,7 @@ function quietTest(
   series: Readonly<Record<string, string>>,
   later: readonly string[] = [],
 ) {
+  // Every third minute, from minute 2 to minute 65.
   const minutes = Array.from({ length: 22 }, (_, i) => 3 * i + 2);
   const times = [...minutes.map((minute) => `${minute}m`), ...later];
   return {

@@ -57,6 +57,7 @@ function configOf(service: Service): Config {
     if (name === undefined) throw new Error(`there is no option for ${variable}`);
     return [
       name,
+      // Interpolates like Compose: the required secret gets a value, and other variables get their defaults.
       text.replace(/^\$\{KV_SECRET:\?.+\}$/, "a secret").replace(/^\$\{\w+:-(.+)\}$/, "$1"),
     ] as const;
   });
@@ -95,6 +96,7 @@ describe("docker-compose.yml", () => {
   });
 
   test("passes every node option and every documented OTEL_ variable through to the nodes", () => {
+    // Skips the sentence that lists unsupported variables.
     const page = read("docs/operate/tracing.md").replace(/Nodes read no other variables[^.]+/, "");
     const tracing = allMatches(/\b(OTEL_\w+[A-Z])\b/g, page);
     const variables = [...OPTION_NAMES.map(variableOf), "KV_CONFIG", ...tracing];
@@ -274,6 +276,7 @@ describe("nginx.conf", () => {
   });
 
   test("nginx's read timeouts exceed the nodes' request timeouts", () => {
+    // The default is indented by 4 spaces, and the overrides for long requests by 12.
     const defaultMs = milliseconds(onlyMatch(/^ {4}proxy_read_timeout (\w+);/, NGINX_CONF));
     expect(defaultMs).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
     const long = allMatches(/^ {12}proxy_read_timeout (\w+);/gm, NGINX_CONF).map(milliseconds);
@@ -289,10 +292,13 @@ describe("haproxy.cfg", () => {
 
   test("checks the readiness of every Compose node, and routes reads and writes to all of them", () => {
     const addresses = NODES.map(([host], at) => `${host} "$KV_NODE_${at + 1}"`);
+    // Two backends connect to the nodes: the one for reads, and the second hop of writes and streams.
     expect(allMatches(/^ {4}server (\S+ [^@\s]+)$/gm, HAPROXY_CFG)).toEqual([
       ...addresses,
       ...addresses,
     ]);
+    // The first hop goes back into HAProxy through a Unix socket, to count attempts. Its servers, in order: for
+    // writes, for when no node is ready, for streams, and the backups for streams.
     const writeServers = NODES.map(([name]) => `${name} unix@${name}.sock track read/${name}`);
     const whileNoneIsReady = NODES.map(([name]) => `${name} unix@${name}.sock`);
     expect(allMatches(/^ {4}server (\S+ unix@.+)$/gm, HAPROXY_CFG)).toEqual([
@@ -309,6 +315,7 @@ describe("haproxy.cfg", () => {
     const defaultMs = milliseconds(onlyMatch(/^ {4}setenv KV_READ_TIMEOUT (\w+)/, HAPROXY_CFG));
     expect(defaultMs).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
     const long = allMatches(/set-timeout server (\w+)/g, HAPROXY_CFG).map(milliseconds);
+    // The backends "read", "write", "any" and "stream" each raise the timeout for long requests.
     expect(long).toHaveLength(4);
     expect(Math.min(...long)).toBeGreaterThan(OPTIONS.requestTimeoutMaxMs.default ?? Infinity);
     const inner = milliseconds(onlyMatch(/^ {4}timeout server (\w+) # "write"/, HAPROXY_CFG));
@@ -320,6 +327,7 @@ describe("haproxy.cfg", () => {
   test("HAProxy's idle timeout is longer than a node's, and its request body timeout is the same", () => {
     const idle = allMatches(/^ {4}timeout (?:client|http-keep-alive) (\w+)$/gm, HAPROXY_CFG);
     const nodeIdleMs = OPTIONS.clientIdleTimeoutMs.default ?? Infinity;
+    // The first two apply to clients. The others belong to the inner hop.
     expect(Math.min(...idle.slice(0, 2).map(milliseconds))).toBeGreaterThan(nodeIdleMs);
     const body = milliseconds(onlyMatch(/wait-for-body time (\w+)$/, HAPROXY_CFG));
     expect(body).toBe(OPTIONS.clientRequestTimeoutMs.default);
@@ -345,6 +353,7 @@ describe("Dockerfile", () => {
     const launcher = read("kv");
     const flags = onlyMatch(/^exec node (.*) "\$main" "\$@"$/, launcher).split(" ");
     expect(entrypoint).toEqual(["node", ...flags, onlyMatch(/^main=\$root\/(.*)$/, launcher)]);
+    // The image is built with the first steps of `npm run build`.
     const steps = onlyMatch(/ then npx (.*); fi$/, DOCKERFILE);
     expect(packageJson.scripts["build"]?.startsWith(`${steps} && `)).toBe(true);
     const arenas = onlyMatch(/^export MALLOC_ARENA_MAX="\$\{MALLOC_ARENA_MAX:-(\d+)\}"$/, launcher);

@@ -44,9 +44,12 @@ describe("Prometheus rules", () => {
       .filter(([, { status }]) => status !== undefined && (status === 429 || status >= 500))
       .map(([code]) => code)
       .filter((code) => !others.includes(code));
-    const shares = RECORDING.filter(({ record }) => record?.startsWith("job:kv_requests_failed:"));
-    expect(shares).toHaveLength(4);
-    for (const { expr } of shares) {
+    const failureRatios = RECORDING.filter(({ record }) =>
+      record?.startsWith("job:kv_requests_failed:"),
+    );
+    // One rule for each window: 5 minutes, 30 minutes, 1 hour and 6 hours.
+    expect(failureRatios).toHaveLength(4);
+    for (const { expr } of failureRatios) {
       const [, codes = ""] = /result=~"([^"]+)"/.exec(expr) ?? [];
       expect(new Set(codes.split("|"))).toEqual(new Set(failures));
     }
@@ -83,12 +86,13 @@ describe("runbooks", () => {
   );
 
   test("the KvBoundExceeded runbook has advice for every limit that can trigger the alert", () => {
+    // Collects the names of limits from the places in the source that report one as exceeded.
     const bounds = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })
       .filter((file) => file.endsWith(".ts"))
       .flatMap((file) => [
         ...read("src", file).matchAll(/(?:refused\.with|#overflow)\("(\w+)"|bound: "(\w+)"/g),
       ])
-      .map(([, once, slots]) => once ?? slots ?? "");
+      .map(([, inCall, inOption]) => inCall ?? inOption ?? "");
     expect(bounds.length).toBeGreaterThan(15);
     const advice = read("docs", "runbooks", "KvBoundExceeded.md").split("## What to do")[1] ?? "";
     // The alert ignores the limits on log lines.
@@ -98,6 +102,7 @@ describe("runbooks", () => {
 
   test("the index lists every page with the severity of its alert", () => {
     const rows = read("docs", "runbooks", "README.md").match(/^\| \[.*$/gm) ?? [];
+    // A row starts like this: | [KvNodeDown](KvNodeDown.md) | page |
     const listed = rows.map((row) =>
       /^\| \[(\w+)\]\(\1\.md\) +\| (\w+) +\|/.exec(row)?.slice(1, 3),
     );

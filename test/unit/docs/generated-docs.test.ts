@@ -65,7 +65,7 @@ describe("docs/errors.md", () => {
   });
 });
 
-// A node option has the same name, which must not hide this flag.
+// The page leaves node options to docs/options.md. One of them is also called --data, and must not hide this flag.
 test("docs/kv.md lists the --data flag under `kv dev`", () => {
   const [, dev = ""] = kvPage.split("\n## kv dev\n");
   expect(dev.split("\n## ")[0]).toContain("| `--data <DIR>` |");
@@ -79,6 +79,7 @@ describe("docs/options.md", () => {
       const start = `| \`${flagOf(name)}\` | \`${variableOf(name)}\` | \`${name}\` |`;
       const row = optionsPage.split("\n").find((line) => line.startsWith(start));
       const doc = OPTION_DOCS[name];
+      // A description that is too long for a cell is in a list below the table.
       const isBelow = row?.includes("below the table") === true;
       expect(isBelow ? optionsPage : row).toContain(
         isBelow ? `\n- \`${flagOf(name)}\`: ${doc}\n` : doc.replaceAll("|", "\\|"),

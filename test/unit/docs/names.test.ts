@@ -29,6 +29,7 @@ function anchors(page: string): readonly string[] {
 
 test("links in the docs lead to existing pages and headings", () => {
   const broken = pages.flatMap((page) =>
+    // Matches the target of a relative Markdown link, as a file and an optional anchor.
     [...prose(page).matchAll(/\]\((?!https?:)([^)#]*)#?([^)]*)\)/g)]
       .filter(([, file = "", anchor = ""]) => {
         const target = file === "" ? page : join(dirname(page), file);
@@ -40,11 +41,12 @@ test("links in the docs lead to existing pages and headings", () => {
 });
 
 test("the docs mention only existing files and folders", () => {
-  const tops = new Set([...FOLDERS, ...readdirSync("src")]);
+  const topFolders = new Set([...FOLDERS, ...readdirSync("src")]);
   const isPath = (name: string) =>
-    /\.(?:ts|mjs)$/.test(name) || (name.includes("/") && tops.has(name.split("/", 1)[0] ?? ""));
-  const present = pages.filter((page) => page !== "CHANGELOG.md");
-  const missing = present.flatMap((page) =>
+    /\.(?:ts|mjs)$/.test(name) ||
+    (name.includes("/") && topFolders.has(name.split("/", 1)[0] ?? ""));
+  const currentPages = pages.filter((page) => page !== "CHANGELOG.md");
+  const missing = currentPages.flatMap((page) =>
     [...prose(page).matchAll(/`([\w./-]+?)\/?`/g)]
       .map(([, name = ""]) => name)
       .filter((name) => isPath(name) && !files.some((file) => `/${file}`.endsWith(`/${name}`)))

@@ -1,5 +1,7 @@
 // The candidate addresses of one peer. `found` records a successful dial and `missed` a failed one. `hasEnded` means
 // that the peer's process is known to have terminated.
+// `advertise` records that the peer is up and the address that it announces. `gossip` records an address heard
+// from another member, and returns whether it is new.
 import { expect, test } from "vitest";
 import { addressText, parseAddress } from "../../../src/core/address.ts";
 import { AddressBook } from "../../../src/node/io/peer/address-book.ts";
@@ -51,6 +53,7 @@ test("a peer counts as terminated only if its last working address is unreachabl
   const addressBook = new AddressBook(configured);
   const [old, moved] = configured;
   if (old === undefined || moved === undefined) throw new Error("expected two addresses");
+  // No address has worked yet, so all of them would have to be unreachable.
   addressBook.missed(old, { isUnreachable: true });
   expect(addressBook.hasEnded).toBe(false);
   addressBook.found(moved);

@@ -14,7 +14,7 @@ describe.each(["utf-8", "utf-16le", "utf-16be"])("%s with a byte order mark", (e
     return file;
   }
 
-  test("is decoded in a nemesis file", async () => {
+  test("is decoded in a nemesis (fault injection) file", async () => {
     const file = saved(JSON.stringify({ nodes: ["a", "b", "c"], pause: "true", resume: "true" }));
     expect(await commandActions(file, {})).toMatchObject({ faults: ["pause"] });
   });

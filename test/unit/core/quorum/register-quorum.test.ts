@@ -18,6 +18,7 @@ import { newLwwRecord, nodeIds } from "../support/arbitraries.ts";
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
 const ACTOR = parseActorId("0123456789abcdef01234567");
 
+// A replica's state after it accepted a value under the ballot `ms` and promised the ballot `promisedMs`.
 function acceptedAt(ms: number, promisedMs = ms) {
   const [ballot, promised] = [ms, promisedMs].map((at) =>
     ballotOf({ timestamp: timestampOfMs(at), actor: ACTOR }),
@@ -30,6 +31,7 @@ function acceptedAt(ms: number, promisedMs = ms) {
 }
 
 const clock = timestampOfMs(9);
+// A replica responds either with its full record or with only a digest of it.
 const full = (
   record: ReturnType<typeof acceptedAt> | undefined,
 ): ReplicaResponse<ReadResponse> => ({
@@ -94,8 +96,8 @@ describe("a linearizable read (N=3)", () => {
 
   test.each([
     ["all replicas differ", [full(a), digest(b), full(c)]],
-    ["two differ and the third is down", [full(a), digest(b), DOWN]],
-    ["the two that agree sent only digests", [full(a), digest(b), digest(b)]],
+    ["two replicas differ and the third is down", [full(a), digest(b), DOWN]],
+    ["the two replicas that agree sent digests but not the value", [full(a), digest(b), digest(b)]],
   ] as const)("needs a Paxos round when %s", (_name, responses) => {
     const { quorum, after } = verdicts(responses);
     expect(after.at(-1)).toBe("unreachable");

@@ -50,12 +50,12 @@ describe("a write that the coordinator forwards to one replica", () => {
     ["gives up on the replica if the request could not be sent", NOT_SENT, GIVE_UP_ON_REPLICA],
     ["gives up on the replica if the replica has no quorum", NO_QUORUM_ERROR, GIVE_UP_ON_REPLICA],
     [
-      "has a final result on an error that every replica would return",
+      "does not fail over after an error that every replica would return",
       TOO_MANY_SIBLINGS_ERROR,
       FINAL,
     ],
     [
-      "has a final result if the replica reports an unknown outcome, since failover could apply it twice",
+      "does not fail over if the replica reports an unknown outcome, to avoid writing twice",
       OUTCOME_UNKNOWN_ERROR,
       FINAL,
     ],

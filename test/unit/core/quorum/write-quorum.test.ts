@@ -1,6 +1,8 @@
 // `WriteQuorum` counts acknowledgements. A failed write is "not-applied" only if no replica can have
 // stored it, and otherwise "unknown".
 
+// A response is "ok", "refused" (certainly not stored) or "unknown". `send()` counts a request to one more
+// replica, and `wantsMore()` says whether another is worth sending.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
@@ -14,7 +16,7 @@ import { responseOf, isMonotone, naiveVerdict, prefixes, roundOf } from "../supp
 const anyRound = roundOf(responseOf(fc.constant("applied" as const)));
 
 describe("WriteQuorum", () => {
-  test("matches a reference model after each response, and stays met or unreachable once it is", () => {
+  test("agrees with a recount after each response, and never changes a verdict once it is reached", () => {
     forAll(
       [anyRound],
       (round) => {
@@ -57,6 +59,7 @@ describe("WriteQuorum", () => {
       },
       2_000,
     );
+    // The random rounds must actually reach this outcome.
     expect(notAppliedCount).toBeGreaterThan(50);
   });
 
@@ -70,10 +73,12 @@ describe("WriteQuorum", () => {
           const last = soFar.at(-1);
           if (last !== undefined) quorum.add(...last);
           const counted = naiveVerdict(round, soFar);
-          const open =
+          const mayStillBeNotApplied =
             soFar.length < round.replicas.length &&
             soFar.every(([, { kind }]) => kind === "refused");
-          expect(quorum.verdict()).toBe(counted === "unreachable" && open ? "pending" : counted);
+          expect(quorum.verdict()).toBe(
+            counted === "unreachable" && mayStillBeNotApplied ? "pending" : counted,
+          );
           expect(quorum.wantsMore()).toBe(counted !== "unreachable");
         }
       },
@@ -82,6 +87,7 @@ describe("WriteQuorum", () => {
   });
 
   test("keeps a stable verdict and a correct outcome when sends and responses interleave", () => {
+    // At each step, true sends to the next replica if possible. Otherwise one response is delivered.
     const steps = fc.array(fc.boolean(), { minLength: 20, maxLength: 20 });
     forAll(
       [mostlyRefused, steps],

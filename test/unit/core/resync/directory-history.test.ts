@@ -24,7 +24,7 @@ describe("what a node remembers of a peer's data directory", () => {
     });
   });
 
-  test("keeps the highest start epoch and position, in any order of announcements", () => {
+  test("keeps the peer's latest start and highest commit position, in any order of announcements", () => {
     forAll([fc.array(state, { minLength: 1, maxLength: 6 })], (announced) => {
       const sameDirectory = announced.map((each) => ({ ...each, directoryId: "aaaaaaaaaaaaaaaa" }));
       let known = undefined;
@@ -42,6 +42,7 @@ describe("what a node remembers of a peer's data directory", () => {
     forAll([state, state], (known, directory) => {
       fc.pre(known.directoryId !== directory.directoryId);
       expect(remember(known, { directory, resynchronising: true })).toBe(known);
+      // `succeeded` lists the data directories that the new one replaced.
       const succeeded = [known.directoryId];
       const next = remember(known, { directory, resynchronising: false });
       expect(next).toEqual({ ...directory, succeeded });
@@ -58,25 +59,36 @@ describe("detecting a lost or rolled-back data directory", () => {
   ];
   const own = { directoryId: "aaaaaaaaaaaaaaaa", startEpoch: 40, position: 200, runs };
 
-  // The last column says whether data loss is detected.
   test.each([
-    ["the current state", own, false],
-    ["an earlier position", { ...own, position: 199 }, false],
-    ["an earlier run", { ...own, startEpoch: 30, position: 100 }, false],
-    ["a position past an earlier run's end", { ...own, startEpoch: 30, position: 101 }, true],
-    ["a run missing from the history", { ...own, startEpoch: 25, position: 0 }, true],
-    ["a run older than the history", { ...own, startEpoch: 10, position: 90 }, false],
-    ["too high a position for an old run", { ...own, startEpoch: 10, position: 91 }, true],
-    ["a later run at a lower position", { ...own, startEpoch: 50, position: 0 }, true],
+    ["the current state", "no loss", own],
+    ["an earlier commit position", "no loss", { ...own, position: 199 }],
+    ["an earlier run of the node", "no loss", { ...own, startEpoch: 30, position: 100 }],
     [
-      "another directory",
-      { ...own, directoryId: "bbbbbbbbbbbbbbbb", startEpoch: 1, position: 0 },
-      true,
+      "more commits than an earlier run made",
+      "data loss",
+      { ...own, startEpoch: 30, position: 101 },
     ],
-    ["this directory's predecessor", { ...own, directoryId: "cccccccccccccccc" }, false],
-  ])("decides whether data was lost when a peer remembers %s", (_name, remembered, expected) => {
+    ["a run that the node has no record of", "data loss", { ...own, startEpoch: 25, position: 0 }],
+    ["a run too old to be on record", "no loss", { ...own, startEpoch: 10, position: 90 }],
+    [
+      "too many commits for a run too old to be on record",
+      "data loss",
+      { ...own, startEpoch: 10, position: 91 },
+    ],
+    ["a later run with fewer commits", "data loss", { ...own, startEpoch: 50, position: 0 }],
+    [
+      "another data directory",
+      "data loss",
+      { ...own, directoryId: "bbbbbbbbbbbbbbbb", startEpoch: 1, position: 0 },
+    ],
+    [
+      "the data directory that this one replaced",
+      "no loss",
+      { ...own, directoryId: "cccccccccccccccc" },
+    ],
+  ])("if a peer remembers %s, reports %s", (_name, expected, remembered) => {
     // The last argument lists the data directories that this one is known to have replaced.
-    expect(contradicts(remembered, own, ["cccccccccccccccc"])).toBe(expected);
+    expect(contradicts(remembered, own, ["cccccccccccccccc"])).toBe(expected === "data loss");
   });
 
   test("reports nothing after ordinary restarts and writes", () => {

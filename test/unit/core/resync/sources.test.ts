@@ -1,6 +1,8 @@
 // Which replicas (sources) a node must copy a partition from, after losing its disk or when it gains
 // the partition in a rebalance.
 
+// `areEnough(copied, copy, down)` says whether the sources copied so far complete the copy. `isInbound` is true in
+// a rebalance and false in a resync.
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
@@ -15,6 +17,7 @@ import { areEnough, partitionsOf, sourcesOf } from "../../../../src/core/resync/
 
 const N1 = parseNodeId("n1");
 
+// A cluster of the members n1, n2, …, with one bucket for each entry of `sizes`.
 function clusterConfigOf(members: number, ...sizes: readonly { n: number; w: number }[]) {
   const names = Array.from({ length: members }, (_, i) => `n${i + 1}=n${i + 1}:1`);
   const clusterConfig = firstClusterConfig(parsePeers(names.join()));
@@ -135,6 +138,7 @@ describe.each(MOVES)("copying a partition in a rebalance (%o)", ({ n, w, ...to }
   const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
   const [bucket] = clusterConfig.buckets.values();
   if (bucket === undefined) throw new Error("expected a bucket");
+  // One copy for each node that gains one of the first 32 partitions.
   const copies = Array.from({ length: 32 }, (_, partition) =>
     clusterConfig.layout
       .gaining(partition, bucket)

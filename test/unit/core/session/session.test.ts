@@ -71,7 +71,7 @@ class Replicas {
   }
 }
 
-describe("a read-your-writes session", () => {
+describe("a read-your-writes session, which tracks a limited number of keys", () => {
   test("never reads an older version than it has seen, for any R and W and even after evicting keys", () => {
     forAll([fc.nat()], (seed) => {
       const rng = new SeededRng(seed);
@@ -80,23 +80,24 @@ describe("a read-your-writes session", () => {
       let session: Session = FRESH_SESSION;
       for (let step = 1; step <= 200; step++) {
         const key = rng.below(RECORD_KEYS.length);
-        const size = 1 + rng.below(N);
+        const requestedQuorum = 1 + rng.below(N);
         // 0: another client writes. 1: this session writes. 2: this session reads.
         const kind = rng.below(3);
         if (kind === 0) {
-          replicas.write(key, step, size);
+          replicas.write(key, step, requestedQuorum);
           continue;
         }
         if (kind === 1) {
-          replicas.write(key, step, size);
+          replicas.write(key, step, requestedQuorum);
           const version = recordOf(key, step).version;
-          session = session.afterWrite(hashOf(key), version, N - size);
+          session = session.afterWrite(hashOf(key), version, N - requestedQuorum);
           newestSeen.set(key, step);
           continue;
         }
         const hash = hashOf(key);
+        // A read may use fewer replicas than this only if it finds the very version that the session has seen.
         const quorum = Math.max(session.reachOf(hash), 2);
-        let r = session.knowsVersionOf(hash) ? size : Math.max(size, quorum);
+        let r = session.knowsVersionOf(hash) ? requestedQuorum : Math.max(requestedQuorum, quorum);
         let found = replicas.read(key, r);
         const recordFound = () =>
           found.timestamp === 0 ? undefined : recordOf(key, found.timestamp);
@@ -121,9 +122,10 @@ describe("a read-your-writes session", () => {
     expect(session.hasSeenNewer(hashOf(1), undefined)).toBe(true);
   });
 
-  test("keeps a lower bound for a key's next write timestamp, even after evicting the key", () => {
+  test("orders a key's next write after the version read, even after evicting the key", () => {
     let session = FRESH_SESSION.afterRead(hashOf(0), recordOf(0, 7), 0);
     expect([session.timestampOf(hashOf(0)), session.timestampOf(hashOf(1))]).toEqual([7, 0]);
+    // `at` advances the session's clock, which never goes back and is a lower bound for every key.
     expect(
       session
         .at(9 as HlcTimestamp)
@@ -137,20 +139,23 @@ describe("a read-your-writes session", () => {
     expect(session.timestampOf(hashOf(0))).toBe(7);
   });
 
-  test("when full, keeps tracking the key on the fewest replicas, so reads of other keys need only a quorum", () => {
+  test("when full, keeps the least replicated key, so that only reads of that key need all replicas", () => {
     let session = FRESH_SESSION.afterRead(hashOf(0), recordOf(0, 1), 2);
     for (let key = 1; key <= SEEN_MAX; key++) {
       session = session.afterRead(hashOf(key), recordOf(key, 1), 1);
     }
+    // Every untracked key inherits the highest reach of the evicted keys.
     const unseen = hashOf(SEEN_MAX + 1);
     expect([session.reachOf(hashOf(0)), session.reachOf(unseen)]).toEqual([3, 2]);
   });
 
-  test("when full, evicts its oldest keys if reads then need no additional replicas", () => {
+  test("when full, evicts the oldest key if that makes no read query more replicas", () => {
     let session = FRESH_SESSION;
     for (let key = 0; key <= SEEN_MAX; key++) {
       session = session.afterRead(hashOf(key), recordOf(key, 1), 2);
     }
+    // One key with a reach of 3 has been evicted, so evicting more of them costs nothing. The three new keys
+    // therefore all stay tracked, with their reach of 2.
     const last = [1, 2, 3].map((key) => hashOf(SEEN_MAX + key));
     for (const [at, key] of last.entries()) session = session.afterRead(key, recordOf(at, 1), 1);
     expect(last.map((key) => session.reachOf(key))).toEqual([2, 2, 2]);

@@ -18,6 +18,7 @@ const PRESENT = {
 const ETAG = etagOf(PRESENT);
 
 describe("the condition of a write", () => {
+  // The second column says whether the condition is met if the key is present, and if it is absent.
   test.each([
     [undefined, { present: true, absent: true }],
     [{ ifMatch: [ETAG] }, { present: true, absent: false }],
@@ -37,7 +38,8 @@ describe("the condition of a write", () => {
     expect(isMet(condition, undefined)).toBe(absent);
   });
 
-  test("requests a repair of the key if it is an If-Match with only impossible ETags", () => {
+  test("counts as a repair request if If-Match lists only ETags that no version can have", () => {
+    // No version has a weak ETag, or one without a timestamp, such as "other".
     const impossible = [REPAIR, { ifMatch: [`W/${ETAG}`, '"other"'] }];
     expect(impossible.every((condition) => isRepair(condition))).toBe(true);
     const others = [undefined, { ifMatch: [] }, { ifMatch: ["*"] }, { ifMatch: ['"none"', ETAG] }];

@@ -39,14 +39,16 @@ function recentAfter(count: number): RecentWrites {
 }
 
 describe("if a retried write fails its condition, its first attempt", () => {
-  test("is known to have failed if the record lists all writes since the If-Match version, and not this one", () => {
+  test("is known to have failed only while the record lists every write since the If-Match version", () => {
     const condition = { ifMatch: [write(0).etag] };
     expect(isRuledOut(condition, recentAfter(2))).toBe(true);
     expect(isRuledOut(condition, recentAfter(RECENT_MAX))).toBe(true);
+    // One more write evicts write 0 from the list.
     expect(isRuledOut(condition, recentAfter(RECENT_MAX + 1))).toBe(false);
   });
 
   test("has an unknown outcome if the condition names no version or an unknown one", () => {
+    // Lists the writes 0, 1 and 2.
     const recent = recentAfter(3);
     expect(isRuledOut(undefined, recent)).toBe(false);
     expect(isRuledOut({ ifNoneMatch: ["*"] }, recent)).toBe(false);

@@ -35,6 +35,7 @@ import { forAll } from "../support/for-all.ts";
 
 const MAX = Number.MAX_SAFE_INTEGER;
 const ADD_ONE: Increment = { kind: "increment", delta: 1, attempt: "first" };
+// Entries are evicted by count (1,024), and never by age.
 const LIMITS = { entriesMax: INCREMENT_WINDOW_MAX, agedUpTo: NO_TIMESTAMP };
 const integer = fc.oneof(fc.integer({ min: -3, max: 3 }), fc.maxSafeInteger());
 
@@ -99,22 +100,28 @@ describe("a counter's deduplication window", () => {
       // The oracle never evicts.
       const applied = new Map<number, number>();
       const firstArrived = new Set<number>();
-      const seenBefore = new Map<number, HlcTimestamp>();
+      const versionBeforeFirstAttempt = new Map<number, HlcTimestamp>();
       let bytes: Uint8Array = EMPTY_BYTES;
       for (const { id, isRetry: wantsRetry, withAfter } of arrivals) {
         const isRetry = wantsRetry || firstArrived.has(id);
         if (!isRetry) firstArrived.add(id);
-        if (!seenBefore.has(id)) seenBefore.set(id, applied.size as HlcTimestamp);
-        const after = withAfter ? seenBefore.get(id) : undefined;
+        if (!versionBeforeFirstAttempt.has(id))
+          versionBeforeFirstAttempt.set(id, applied.size as HlcTimestamp);
+        const after = withAfter ? versionBeforeFirstAttempt.get(id) : undefined;
         const increment: Increment = { ...ADD_ONE, attempt: isRetry ? "retry" : "first", after };
         const window = new IncrementWindow(bytes, { ...LIMITS, entriesMax });
         const identity = identityOf(id);
+        // "new": apply it. "known": a duplicate, with its first result. "evicted": it may have been applied.
+        // "retries-full": it was not applied, but the window has no room for another retry.
         const verdict = lookUp(window, { identity, increment, unknownSince: undefined });
         seen.add(verdict.kind);
-        const earlier = applied.get(id);
-        const isLatest = earlier !== undefined && earlier > applied.size - entriesMax;
-        expect(verdict).toMatchObject(isLatest || "value" in verdict ? { value: earlier } : {});
-        expect(verdict.kind === "new" && earlier !== undefined).toBe(false);
+        const firstResult = applied.get(id);
+        const mustBeInWindow = firstResult !== undefined && firstResult > applied.size - entriesMax;
+        expect(verdict).toMatchObject(
+          mustBeInWindow || "value" in verdict ? { value: firstResult } : {},
+        );
+        // An applied id is never new again, and nothing is evicted before the window is full.
+        expect(verdict.kind === "new" && firstResult !== undefined).toBe(false);
         expect(verdict.kind === "evicted" && applied.size <= entriesMax).toBe(false);
         if (verdict.kind !== "new") continue;
         const value = applied.size + 1;
@@ -131,7 +138,7 @@ describe("a counter's deduplication window", () => {
     [2 ** 20, 1, 700],
     [2 ** 41, -MAX, 80],
   ])(
-    "has reserve capacity for retries with a KV-After header (timestamp gap %i, first value %i)",
+    "when full, still accepts retries that name the last version seen (timestamp gap %i, first value %i)",
     (gap, from, reserveMin) => {
       const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
       let id = 0;
@@ -154,6 +161,7 @@ describe("a counter's deduplication window", () => {
       expect(id).toBe(INCREMENT_WINDOW_MAX);
       while (accepts(NO_TIMESTAMP)) add(true);
       expect(id).toBeGreaterThanOrEqual(INCREMENT_WINDOW_MAX + reserveMin);
+      // Not counting the 8-byte header, retries may take up half of the size limit.
       expect(window.encode().length - 8).toBeLessThanOrEqual(INCREMENT_WINDOW_BYTES_MAX / 2);
     },
   );

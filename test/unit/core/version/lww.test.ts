@@ -43,7 +43,7 @@ function naiveSortKey({ version: source }: LwwRecord): string {
   ].join(" ");
 }
 
-/** The entries of both, newest first, each once. */
+/** The recent writes of both records in hex, newest first, without duplicates. */
 function naiveRecent(a: LwwRecord, b: LwwRecord): string {
   // A record lists its last 16 writes. Each is 40 hex digits, of which the first 16 are the timestamp,
   // in 1/2,048 ms.
@@ -115,6 +115,7 @@ describe("merging last-write-wins records", () => {
         expect(naiveSortKey(result)).toBe(naiveSortKey(order >= 0 ? a : b));
         expect(hex(result.recent)).toBe(naiveRecent(a, b));
         const [winner] = order >= 0 ? [a] : [b];
+        // The winner's object is reused unless its list of recent writes has changed.
         expect(result === winner).toBe(hex(winner.recent) === naiveRecent(a, b));
         const decoded = decodeRecord(KEY, result.bytes);
         expect(decoded.kind === "record" && hex(decoded.recent)).toBe(hex(result.recent));
@@ -158,6 +159,7 @@ describe("merging last-write-wins records", () => {
           if (sent !== undefined) replicas[to] = merge(replicas[to], sent);
         };
         for (const [from, to] of exchanges) send(from, to);
+        // A final round takes every record to every replica.
         for (const [from, to] of [
           [0, 1],
           [1, 2],
@@ -209,12 +211,12 @@ describe("last-write-wins ordering", () => {
       recordWith({ actor: "f", writeId: "z", value: 9 }),
     ],
     [
-      "the greater writer id wins between two values with the same timestamp",
+      "the greater id of the writing node wins between two values with the same timestamp",
       recordWith({ actor: "6", writeId: "0", value: 0 }),
       recordWith({ writeId: "z", value: 9 }),
     ],
     [
-      "the greater writer id wins between two tombstones with the same timestamp",
+      "the greater id of the writing node wins between two tombstones with the same timestamp",
       recordWith({ isTombstone: true, actor: "6" }),
       recordWith({ isTombstone: true, writeId: "z" }),
     ],

@@ -20,6 +20,7 @@ import { encodeStrong } from "../../../../src/core/version/strong/strong-record.
 import { unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
 
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
+// The list of recent writes, by which a record recognises retries: one arbitrary 20-byte entry.
 const RECENT = new Uint8Array(20).fill(7);
 const actor = parseActorId("00112233445566778899aabb");
 
@@ -56,6 +57,7 @@ describe.each(["lww", "siblings", "strong"] as const)(
       expect(metadataRecord.hasValues).toBe(false);
       expect(metadataRecord.digest).toBe(digestOf(record));
       expect(metadataRecord.recordBytes).toBe(record.bytes.length);
+      // `true` includes the list of recent writes.
       expect(hex(metadataRecord.record.bytes)).toBe(hex(metadataOf(KEY, record, true).bytes));
     });
 
@@ -82,10 +84,14 @@ describe.each(["lww", "siblings", "strong"] as const)(
   },
 );
 
-test("decodeMetadataRecord also reads a record with an inline value, and one marked as awaiting repair", () => {
+test("decodeMetadataRecord also reads a small record that is stored together with its value", () => {
   const record = lww("small");
   const metadataRecord = decodeMetadataRecord(KEY, record.bytes);
   expect(metadataRecord).toMatchObject({ hasValues: true, recordBytes: record.bytes.length });
   expect(metadataRecord).toMatchObject({ digest: digestOf(record) });
+});
+
+test("decodeMetadataRecord recognises a record that awaits repair ('unconfirmed')", () => {
+  const record = lww("small");
   expect(decodeMetadataRecord(KEY, unconfirmedBytes(record)).kind).toBe("unconfirmed");
 });

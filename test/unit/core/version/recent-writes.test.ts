@@ -91,13 +91,15 @@ describe("a record's list of recent writes", () => {
   test("is unchanged by a merge with an earlier state of itself", () => {
     forAll([fc.array(entry, { maxLength: 40 }), entry], (entries, newest) => {
       const before = entries.map(encoded).reduce(mergeRecent, Uint8Array.of());
-      const after = mergeRecent(
+      const withMuchLaterWrite = mergeRecent(
         before,
         encoded({ ...newest, timestamp: timestampOfMs(3 * RECENT_MS) }),
       );
-      const since = mergeRecent(before, encoded(newest));
-      expect(mergeRecent(after, before)).toBe(after);
-      expect(hex(mergeRecent(since, before))).toBe(referenceMerge(since, before));
+      const withOneMoreWrite = mergeRecent(before, encoded(newest));
+      expect(mergeRecent(withMuchLaterWrite, before)).toBe(withMuchLaterWrite);
+      expect(hex(mergeRecent(withOneMoreWrite, before))).toBe(
+        referenceMerge(withOneMoreWrite, before),
+      );
     });
   });
 
@@ -134,7 +136,7 @@ describe("a record's list of recent writes", () => {
   });
 });
 
-describe("writeIdentity", () => {
+describe("the two hashes by which a retried write is recognised", () => {
   const content = {
     value: Uint8Array.of(1, 2),
     contentType: "text/plain",

@@ -38,12 +38,14 @@ function expectSameLiveness(records: readonly KvRecord[]): void {
   }
 }
 
+// `collidingVersion` generates versions that often tie on timestamp, write id or writing node.
 const lwwRecords = collidingVersion.map((version) => newLwwRecord(KEY, version));
 
 /** One write to a key on three replicas: replica `at` merges the record of `from`, then writes. */
 interface Step {
   readonly at: number;
   readonly from: number;
+  // The write has no causal context, so it supersedes nothing.
   readonly blind: boolean;
   readonly isTombstone: boolean;
   readonly expiresAt: number | undefined;
@@ -92,7 +94,7 @@ function versionOf(fields: {
   };
 }
 
-describe("record metadata", () => {
+describe("record metadata (a record without its values)", () => {
   test("shows whether a key is live just as the full records do, after a last-write-wins merge", () => {
     forAll(
       [fc.array(lwwRecords, { minLength: 1, maxLength: 4 })],
@@ -131,6 +133,7 @@ describe("record metadata", () => {
       },
       1_000,
     );
+    // Both equal and different pairs must have occurred often.
     expect(Math.min(equal.records, equal.others)).toBeGreaterThan(100);
   });
 

@@ -1,3 +1,7 @@
+// The on-disk encoding of a last-write-wins record: one version, the key's recent writes (to recognise retries),
+// and a CRC-32 that also covers the key. An actor is the id of the writing node. Decoding gives "record",
+// "damaged", or "newer" (intact, but presumably written by a newer release). Flags: 1 tombstone, 2 content type, 4
+// content encoding, 8 expiry.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -136,17 +140,17 @@ describe("a record", () => {
 
   test("has a pinned encoding in format 2", () => {
     const stored =
-      "02010a" +
-      "0001234567890abc" +
-      "00112233445566778899aabb" +
-      "0000019123456789" +
-      "027731" +
-      "0a746578742f706c61696e" +
-      "01" +
+      "02010a" + // format, mode, flags
+      "0001234567890abc" + // timestamp
+      "00112233445566778899aabb" + // actor
+      "0000019123456789" + // expiry
+      "027731" + // write id
+      "0a746578742f706c61696e" + // content type
+      "01" + // one recent write follows: its timestamp and its hashes
       "0001234567890abc" +
       "60c5590f72eef292346d78b9" +
-      "6869" +
-      "90db569c";
+      "6869" + // value
+      "90db569c"; // checksum
     const { bytes: encoded } = newLwwRecord(KEY, { ...sample, expiresAt: 0x19123456789 });
     expect(Buffer.from(encoded).toString("hex")).toBe(stored);
     expect(decodeRecord(KEY, Buffer.from(stored, "hex"))).toMatchObject({ kind: "record" });
@@ -154,13 +158,13 @@ describe("a record", () => {
 
   test("in the old format 1 is readable, and is rewritten in format 2 when write ids are added", () => {
     const stored =
-      "010102" +
-      "0001234567890abc" +
-      "00112233445566778899aabb" +
-      "027731" +
-      "0a746578742f706c61696e" +
-      "6869" +
-      "b7b0527a";
+      "010102" + // format, mode, flags
+      "0001234567890abc" + // timestamp
+      "00112233445566778899aabb" + // actor
+      "027731" + // write id
+      "0a746578742f706c61696e" + // content type
+      "6869" + // value
+      "b7b0527a"; // checksum
     const old = decodeRecord(KEY, Buffer.from(stored, "hex"));
     if (old.kind !== "record" || old.mode !== "lww") throw new Error("expected an lww record");
     expect(plain(old.version)).toEqual(plain(sample));
@@ -354,9 +358,10 @@ describe("corruption detection", () => {
         const body = Uint8Array.from([format, mode, flags, 0, high, ...fixed, ...tail]);
         const found = decodeRecord(key, withChecksum(key, body));
         const [first = 0, second = 0] = tail;
-        const safe = (flags & 8) === 0 || (first === 0 && second < 0x20);
-        const numbers = high < 0x20 && safe;
-        const allowed = format < 3 && mode === 1 && numbers && isTailComplete(format, flags, tail);
+        const isExpirySafe = (flags & 8) === 0 || (first === 0 && second < 0x20);
+        const hasSafeIntegers = high < 0x20 && isExpirySafe;
+        const allowed =
+          format < 3 && mode === 1 && hasSafeIntegers && isTailComplete(format, flags, tail);
         const unknownFlags = flags & ~(format === 1 ? 7 : 15);
         const isNewer = format > 2 || mode !== 1 || unknownFlags !== 0;
         const refused = isNewer ? "newer" : "damaged";
@@ -374,9 +379,10 @@ describe("corruption detection", () => {
   const damaged = { kind: "damaged", reason: "format" };
   const newer = { kind: "newer" };
   test.each([
-    ["format 3 is attributed to a newer release", [3, 1, 0], newer],
-    ["mode 5 is attributed to a newer release", [2, 5, 0], newer],
-    ["flag 16 is attributed to a newer release", [2, 1, 16], newer],
+    // The second column overwrites the first bytes of a valid tombstone. Undefined appends a byte instead.
+    ["an unknown format is attributed to a newer release", [3, 1, 0], newer],
+    ["an unknown mode is attributed to a newer release", [2, 5, 0], newer],
+    ["an unknown flag is attributed to a newer release", [2, 1, 16], newer],
     ["a timestamp of 2^53 is malformed", [2, 1, 0, 0, 0x20, 0, 0, 0, 0, 0, 0], damaged],
     ["a tombstone with bytes after it is malformed", undefined, damaged],
   ])("with a valid checksum, %s", (_, head, verdict) => {

@@ -1,6 +1,7 @@
 // Siblings are tracked with dotted version vectors, as in Riak. A dot (actor id and timestamp) names
 // one version; a blind write is one without a causal context.
 
+// `seenBy` computes the causal context that a client gets back for its write.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -87,7 +88,7 @@ type Step =
       readonly at: number;
       readonly context: number;
       readonly namePrefix?: typeof EXPIRED | typeof DELETED | "";
-      /** The sequencer drops expired versions during this write. */
+      /** The replica drops expired versions during this write. */
       readonly dropsExpired?: boolean;
     }
   | { readonly kind: "read"; readonly from: readonly number[] }
@@ -176,7 +177,6 @@ class Simulation {
     this.records[at] = record;
     this.#past.set(name, seen.past);
     this.events[at] = { names: new Set([...(this.events[at]?.names ?? []), name, ...seen.past]) };
-    // `seenBy` is the causal context that the client gets back for its write.
     const returnedContext = seenBy(versionOf({ actor, timestamp, name }), {
       context: seen.context,
       before,
@@ -226,6 +226,7 @@ describe("siblings, compared with a model of full causal histories", () => {
       },
       2_000,
     );
+    // The random histories must actually produce concurrent writes.
     expect(maxSiblings).toBeGreaterThan(3);
   });
 
@@ -328,7 +329,7 @@ describe("siblings", () => {
     expect(maxSiblings).toBeLessThanOrEqual(2);
   });
 
-  test("a write without a causal context gets back no context for versions that others superseded", () => {
+  test("a write without a causal context gets an empty one back, even if its replica's earlier write is superseded", () => {
     const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
     const second = write(first, {
       replica: 2,
@@ -336,10 +337,10 @@ describe("siblings", () => {
       name: "second",
       context: first.context,
     });
-    const atFirst = merge(first, second);
+    const onReplica1 = merge(first, second);
     const version = versionOf({ actor: actorOf(1), timestamp: 3, name: "blind" });
-    const record = write(atFirst, { replica: 1, timestamp: 3, name: "blind" });
-    const returnedContext = seenBy(version, { context: NOTHING_SEEN, before: atFirst, record });
+    const record = write(onReplica1, { replica: 1, timestamp: 3, name: "blind" });
+    const returnedContext = seenBy(version, { context: NOTHING_SEEN, before: onReplica1, record });
     expect(returnedContext).toEqual(NOTHING_SEEN);
     // Otherwise a replica with only the first version would drop it without having its successor.
     expect(
@@ -347,7 +348,7 @@ describe("siblings", () => {
     ).toEqual(["first", "next"]);
   });
 
-  test("the context returned for a write includes it only if the client had seen that replica's earlier writes", () => {
+  test("a write's returned context covers the write only if the client had seen the replica's earlier writes", () => {
     const first = write(undefined, { replica: 1, timestamp: 1, name: "first" });
     const version = versionOf({ actor: actorOf(1), timestamp: 2, name: "next" });
     const fields = { replica: 1, timestamp: 2, name: "next", context: first.context };

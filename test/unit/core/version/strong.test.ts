@@ -28,12 +28,14 @@ import { forAll } from "../support/for-all.ts";
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
 const ACTORS = [1, 2, 3].map((digit) => parseActorId(String(digit).repeat(24)));
 
+// A ballot encodes a "dot": a timestamp and the proposer's id (actor).
 const dot = fc.record({ timestamp, actor: fc.constantFrom(...ACTORS) });
 const ballot = dot.map(ballotOf);
+// Only 12 different ballots, so that ties are common.
 const collidingBallot = fc
   .record({ timestamp: fc.nat(3).map((n) => n as HlcTimestamp), actor: fc.constantFrom(...ACTORS) })
   .map(ballotOf);
-/** Each ballot maps to exactly one value. */
+/** A random acceptor state. As in Paxos, equal accepted ballots imply equal values. */
 const register = fc.tuple(collidingBallot, collidingBallot).map(([a, b]) => {
   const [accepted, promised] = a < b ? [a, b] : [b, a];
   const { timestamp: at, actor } = dotOfBallot(accepted);
@@ -128,8 +130,9 @@ function chosenValues(seed: number): readonly (readonly string[])[] {
   for (let step = 0; step < 30; step++) {
     const proposer = proposers[rng.below(proposers.length)];
     if (proposer === undefined) continue;
-    const open = phases[proposer.i];
-    if (open === undefined) {
+    const prepared = phases[proposer.i];
+    if (prepared === undefined) {
+      // Phase 1: prepare.
       proposer.clock += 1 + rng.below(4);
       const next = ballotOf({ timestamp: proposer.clock as HlcTimestamp, actor: proposer.actor });
       const granted = reachableAcceptors().flatMap((at) => {
@@ -142,7 +145,8 @@ function chosenValues(seed: number): readonly (readonly string[])[] {
       phases[proposer.i] = { ballot: next, value: listOf(newest), writer: `${proposer.i}-${step}` };
       continue;
     }
-    const { ballot: accepted, value, writer } = open;
+    // Phase 2: accept.
+    const { ballot: accepted, value, writer } = prepared;
     const list = [...value, writer];
     const content = {
       value: utf8(list.join()),
@@ -176,7 +180,7 @@ function listOf({ version: held }: StrongRecord): readonly string[] {
 }
 
 describe("CASPaxos with three replicas", () => {
-  test(`each chosen value extends the previous one (${RUNS} schedules)`, () => {
+  test(`each chosen value extends the previous one (${RUNS} random runs with message loss)`, () => {
     let longest = 0;
     for (let seed = 0; seed < RUNS; seed++) {
       const decided = chosenValues(seed);

@@ -1,4 +1,5 @@
 // A nemesis file gives `kv test run` the shell commands that inject and undo each fault.
+// Its commands come in pairs: kill and start, pause and resume, partition and heal. ":" is the shell's no-op.
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -52,6 +53,7 @@ test("closing the fault injector waits for a running command, undoes its fault, 
     start: logCommand("start"),
   });
   const injected = control.inject("kill", "a");
+  // Lets the kill command start.
   await Promise.resolve();
   await Promise.all([injected, control.close()]);
   await expect(control.inject("kill", "b")).rejects.toThrow("the test is ending");

@@ -1,4 +1,6 @@
 // Runs examples/nemesis with stubs for the programs that they call.
+// A nemesis file gives `kv test run` the shell commands that inject and undo each fault. The stubs log their
+// calls, and remember paused containers and debug containers as files in $STATE.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
@@ -7,7 +9,9 @@ import { loadClusterControl } from "../../../../src/harness/nemesis/cluster-cont
 import { PROJECT } from "../../../support/project.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
+// Logs the program's name and arguments.
 const LOG = 'echo "${0##*/} $*" >>"$STATE/log"';
+// If the command would run nft (the firewall tool) in a container, runs the nft stub.
 const THEN_NFT = 'case "$*" in *" nft -f -") nft ;; esac';
 const STUBS = {
   docker: `case "$*" in
@@ -52,6 +56,7 @@ const NFT_CONTAINER =
 const NFT_EXEC = "kubectl exec -i quorate-0 --container nemesis -- nft -f -";
 const SSH = "ssh kv1.example.com";
 
+// The log after injecting and undoing a network partition, a kill and (except with kubectl) a pause.
 const EXPECTED = {
   "docker-compose": [
     [NFT_CONTAINER, "rules added", NFT_CONTAINER, "rules deleted"],

@@ -30,6 +30,7 @@ function folderWith(
 test("reading a value with no recorded write is a violation, but inconclusive at the end of a killed test run", () => {
   const folder = folderWith(
     [put("a", 1, 2), get("unrecorded", 9 * SECOND_NS, 10 * SECOND_NS)],
+    // A last line that was only partly written.
     '{"process": 3, "k',
   );
   expect(verdictOf(checkRun(folder, KILLED_RUN))).toBe("unknown");
@@ -47,6 +48,7 @@ test("if a test run is killed just after a write ends, an earlier read of that w
 test("a killed test run still fails for a violation that happened well before the kill", () => {
   const folder = folderWith([
     put("a", 1, 2),
+    // The violation: this read misses the acknowledged write.
     get(undefined, 3, 4),
     get("a", 9 * SECOND_NS, 10 * SECOND_NS),
   ]);

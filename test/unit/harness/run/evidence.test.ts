@@ -19,6 +19,7 @@ const VIA_N1 = { node: "n1" };
 const WRITES_DURING_FAULT = [1, 2, 3].map((i) =>
   put("a", 2 * SECOND_NS + i, 2 * SECOND_NS + i + 1, VIA_N1),
 );
+// n1 is certainly down from second 2 to second 5. `begin` and `end` include the kill and start commands.
 const KILL = {
   fault: "kill",
   what: "n1",
@@ -30,7 +31,7 @@ const KILL = {
 const rejected = (error: string, node = "n1"): Operation =>
   put("b", 3 * SECOND_NS, 3 * SECOND_NS + 1, { node, error, outcome: "not-applied" });
 
-test("a fault test needs 10 successes per operation type, and after healing one per type and endpoint", () => {
+test("a fault test needs 10 successes of each operation type, and a success of each type and endpoint after healing", () => {
   const coverage = new Coverage(["put"], ["n1", "n2"]);
   for (let i = 0; i < 9; i++) coverage.add(put("a", i, 200, VIA_N1));
   coverage.add(get("a", 101, 102, VIA_N1));
@@ -44,6 +45,8 @@ test("a fault test needs 10 successes per operation type, and after healing one 
   expect(coverage.missing(100, "later")).toEqual([]);
 });
 
+// "undecided": the faulty node kept working, so the fault command did nothing and the run cannot pass. "warning":
+// nothing shows whether the fault had an effect, or no request succeeded during it.
 test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
   ["the faulty node serves writes", "undecided", WRITES_DURING_FAULT],
   [
@@ -80,7 +83,7 @@ test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
   ],
   ["the faulty node is not an endpoint", "warning", WRITES_DURING_FAULT, { witness: undefined }],
 ])(
-  "if %s, the check that clients noticed a fault gives '%s'",
+  "if %s, the check for a fault's effect on clients gives '%s'",
   (_, expected, operations, fault = {}) => {
     const { neverSeen, warnings } = faultEffects({ operations, replicas: [] }, [
       { ...KILL, ...fault },
@@ -90,7 +93,7 @@ test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
   },
 );
 
-test("witnessOf returns an endpoint only if the fault is certain to affect its requests", () => {
+test("clients of an endpoint must notice a fault only if the fault is certain to affect that endpoint", () => {
   const nodes = ["n1", "n2", "n3"];
   const connections = nodes.map((node) => ({ node }) as Connection);
   const bucket = { mode: "lww", n: 3, r: 2, w: 2 } as const;
@@ -107,6 +110,7 @@ test("witnessOf returns an endpoint only if the fault is certain to affect its r
   expect(witnessOf("partition", "n1", { ...all, nodes: ["n1", "n2"] })).toBeUndefined();
 });
 
+// Columns: the operations besides an initial put, and the missing evidence. The fault is healed at second 6.
 test.each<[Operation[], string[]]>([
   [[put("c", 7 * SECOND_NS, 8 * SECOND_NS)], []],
   [[get("a", 7 * SECOND_NS, 8 * SECOND_NS)], ["a successful write after the last heal"]],
@@ -115,7 +119,7 @@ test.each<[Operation[], string[]]>([
     ["a successful get"],
   ],
 ])(
-  "for a test run saved by 0.6.0, coverage gaps are computed from its history (case %#)",
+  "for a test run saved by 0.6.0, the history shows which required operations never succeeded (case %#)",
   (later, neverSeen) => {
     const folder = temporaryFolder();
     const lines = [put("a", 0, 1), ...later].map((it) => `${operationLine(it)}\n`);

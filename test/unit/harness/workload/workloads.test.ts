@@ -1,4 +1,6 @@
 // Runs the workloads of `kv test run` against an in-memory store, with and without deliberate bugs.
+// The store loses and delays messages until `isReliable` is set. A driver adapts a store to the workloads. A
+// checker's verdict is "true" for a pass and "false" for a violation.
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, test, vi } from "vitest";
 import { checkAll } from "../../../../src/checker/check-all.ts";
@@ -67,6 +69,7 @@ async function run(name: string, bug?: Bug): Promise<readonly Finding[]> {
   while (recorder.operations.length < OPERATIONS) await sleep(10);
   await load.stop();
   memory.isReliable = true;
+  // `readBack` does the final reads, and returns what it could not read.
   expect(await readBack(workload, { store, recorder })).toEqual([]);
   // All three outcomes occur: ok, not-applied and unknown.
   expect(new Set(recorder.operations.map(({ outcome }) => outcome)).size).toBe(3);

@@ -16,7 +16,8 @@ const BUCKET = parseBucketName("default");
 const line = (msg: string, fields: object = {}): string =>
   `${JSON.stringify({ ...fields, msg })}\n`;
 
-test("a hot key's count is never too high, and too low by at most 1/257 of the requests", async () => {
+test("with 256 counters, a hot key's request count is never too high, and at most 1/257 of all requests too low", async () => {
+  // About a third of the requests go to 4 hot keys, and the rest to 5,000 others.
   const key = fc.oneof(fc.nat(3), fc.noBias(fc.nat(5_000)), fc.noBias(fc.nat(5_000))).map(String);
   const streams = fc.array(key, { minLength: 2_000, maxLength: 3_000 });
   const property = fc.asyncProperty(streams, async (keys) => {

@@ -1,4 +1,5 @@
 // Access that is revoked while a request is in flight, and the audit log.
+// Requests come from the user ada, who starts as an operator. `?wait` makes a request a long poll.
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -100,7 +101,7 @@ describe.each([
   ["is removed", {}, 401],
   ["gets another token", { ada: { ...ADA, tokenSha256: "0".repeat(64) } }, 401],
   ["loses access to the bucket", { ada: { ...ADA, role: "writer", buckets: ["other"] } }, 403],
-])("if the user %s", (_, changed, status) => {
+])("when the user %s", (_, changed, status) => {
   test.each([
     "GET /v1/kv/app/k?wait",
     "GET /v1/changes/app?wait",
@@ -145,6 +146,7 @@ test.each([
 );
 
 test.each([
+  // A reader without any buckets is a monitoring account, which may see the sizes of all buckets.
   ["reader", [], SIZE_METRICS],
   ["reader", ["other"], ""],
   ["writer", [], ""],
@@ -191,7 +193,7 @@ describe("the audit log", () => {
     expect(JSON.stringify(telemetry.lines)).not.toContain(ADA.tokenSha256);
   });
 
-  test("reports the number of all rate-limited lines before the node shuts down", async () => {
+  test("accounts for every line suppressed by its rate limit before the node shuts down", async () => {
     for (let count = 0; count < 30; count += 1) await send("DELETE /v1/kv/app/k");
     await api.drain();
     // Each line stands for one request, plus those that it reports as suppressed.
@@ -202,6 +204,7 @@ describe("the audit log", () => {
 
   test("suppresses repeated denials, but never a cluster change or another user's denial", async () => {
     for (let count = 0; count < 30; count += 1) {
+      // Denied without a token, then allowed with ada's.
       await send(`PUT /v1/buckets/b${count}`, { headers: {} });
       await send(`PUT /v1/buckets/b${count}`);
     }

@@ -52,7 +52,10 @@ beforeEach(() => {
 });
 afterEach(() => api?.drain());
 
-/** Opens a node that accepts every write once `gate` resolves. */
+/**
+ * Opens a node whose only bucket is "default", with values of up to 1,000 bytes. Writes are recorded in `written`
+ * and succeed once `gate` resolves. Every read returns LARGE_RESULT.
+ */
 async function open(
   options: Partial<HttpApiOptions> = {},
   extra: { readonly gate?: Promise<void>; readonly telemetry?: RecordingTelemetry } = {},
@@ -100,7 +103,7 @@ describe("input that is not HTTP", () => {
     expect(responses).toMatch(/^KV-Request-Id: n1-\w+\r$/m);
   });
 
-  test("after a write in flight does not prevent the write's response", async () => {
+  test("does not prevent the response to an earlier write that is still in flight", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -115,7 +118,7 @@ describe("input that is not HTTP", () => {
     expect(responses).toContain("Connection: close");
   });
 
-  test("after two pipelined requests does not prevent their responses", async () => {
+  test("does not prevent the responses to two requests pipelined before it", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -137,7 +140,7 @@ describe("input that is not HTTP", () => {
     expect(statuses(await text(socket))).toEqual(["204", "400"]);
   });
 
-  test("inside a chunked body gets a 400, and nothing is written", async () => {
+  test("gets a 400 inside a chunked body, and nothing is written", async () => {
     const chunked = `${PUT}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nZZ\r\n`;
     const responses = await exchange(await open(), chunked);
     expect([statuses(responses), codes(responses)]).toEqual([["400"], ["request-invalid"]]);
@@ -152,7 +155,7 @@ describe("a slow client", () => {
     ["with Content-Length", "Content-Length: 4\r\n", "ab", "cd"],
     ["in chunks", "Transfer-Encoding: chunked\r\n", "2\r\nab\r\n", "2\r\ncd\r\n0\r\n\r\n"],
   ])(
-    "that finishes a body (sent %s) after the 408 writes nothing",
+    "cannot complete a PUT after its 408 by sending the rest of the body (%s)",
     async (_, length, firstPart, rest) => {
       const socket = dial(await open(SHORT_TIMEOUTS));
       socket.write(`${PUT}${length}\r\n${firstPart}`);
@@ -165,29 +168,26 @@ describe("a slow client", () => {
 
   test.each([
     [
-      "part of the headers",
+      "only part of the headers",
       "PUT /v1/kv/default/k HTTP/1.1\r\n",
       `${HOST}Content-Length: 1\r\n\r\nv`,
     ],
     ["nothing", "", `${PUT}Content-Length: 1\r\n\r\nv`],
-  ])(
-    "that sends %s before the 408 and the rest of a PUT afterwards writes nothing",
-    async (_, firstPart, rest) => {
-      const socket = dial(await open(SHORT_TIMEOUTS));
-      socket.write(firstPart);
-      await once(socket, "readable");
-      socket.write(rest);
-      expect(statuses(await text(socket))).toEqual(["408"]);
-      await new Promise((resolve) => setTimeout(resolve, 50));
-      expect(written).toEqual([]);
-    },
-  );
+  ])("cannot complete a PUT after getting a 408 for having sent %s", async (_, firstPart, rest) => {
+    const socket = dial(await open(SHORT_TIMEOUTS));
+    socket.write(firstPart);
+    await once(socket, "readable");
+    socket.write(rest);
+    expect(statuses(await text(socket))).toEqual(["408"]);
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    expect(written).toEqual([]);
+  });
 
   test.each([
     ["before sending anything", ""],
     ["in its headers", "GET /livez HTT"],
     ["in its body", `${PUT}Content-Length: 2\r\n\r\nv`],
-  ])("that stalls %s gets a 408 and is disconnected", async (_, bytes) => {
+  ])("gets a 408 and is disconnected if it stalls %s", async (_, bytes) => {
     const responses = await exchange(await open(SHORT_TIMEOUTS), bytes);
     expect([statuses(responses), codes(responses)]).toEqual([["408"], ["request-timeout"]]);
     expect(written).toEqual([]);
@@ -201,11 +201,11 @@ describe("a slow client", () => {
 
   test("is disconnected if it does not read its responses", async () => {
     const telemetry = new RecordingTelemetry();
-    const late = (): number => telemetry.count("refused", "clientRequestTimeoutMs");
+    const timeoutCount = (): number => telemetry.count("refused", "clientRequestTimeoutMs");
     const socket = dial(await open({ ...SHORT_TIMEOUTS, requestTimeoutMaxMs: 50 }, { telemetry }));
     socket.pause();
     socket.write(`GET /v1/kv/default/long HTTP/1.1\r\n${HOST}\r\n`);
-    await eventually(() => expect(late()).toBeGreaterThan(0));
+    await eventually(() => expect(timeoutCount()).toBeGreaterThan(0));
     socket.resume();
     if (!socket.closed) await once(socket, "close");
   });
@@ -253,6 +253,7 @@ test("a rejected retry of a write has outcome 'unknown', unlike a rejected first
   const rawRequest = (attempt: string): string =>
     `PUT /v1/kv/none/k HTTP/1.1\r\n${HOST}${attempt}Connection: close\r\nContent-Length: 1\r\n\r\nv`;
   expect(await exchange(server, rawRequest(""))).toContain('"outcome":"not-applied"');
+  // The node cannot know whether the first attempt was applied.
   expect(await exchange(server, rawRequest("KV-Attempt: 2\r\n"))).toContain('"outcome":"unknown"');
 });
 
@@ -274,7 +275,7 @@ test("the connection stays open if a write is rejected after its body was read",
   expect(codes(responses)).toEqual(["overloaded", "overloaded"]);
 });
 
-test("the connection stays open if a write is rejected before its fully received body is read", async () => {
+test("the connection stays open if a write is rejected when its body has arrived but is still unread", async () => {
   const rawRequest = (extra = ""): string =>
     `PUT /v1/kv/none/k HTTP/1.1\r\n${HOST}${extra}Content-Length: 1\r\n\r\nv`;
   const responses = await exchange(
@@ -306,6 +307,7 @@ describe("Expect: 100-continue", () => {
   test("gets an error instead of a 100 if the write can be rejected from its headers alone", async () => {
     const server = await open();
     const requests = [
+      // An unknown bucket, an unknown KV header, and a condition outside a strong bucket.
       rawRequest("nothing"),
       rawRequest("default", "KV-Other: x\r\n"),
       rawRequest("default", "If-Match: *\r\n"),
@@ -350,12 +352,13 @@ describe("an oversized body", () => {
   });
 });
 
-describe("large values that clients upload or download slowly", () => {
+describe("the memory budget for values in transit (clientBytesMax)", () => {
   const BUDGET = 64 * 1024;
   const SMALL_PUT = `${PUT}Connection: close\r\nContent-Length: 1\r\n\r\nv`;
   const LARGE_PUT_HEAD = `${PUT}Connection: close\r\nContent-Length: ${2 * BUDGET}\r\n\r\n`;
   const GET = `GET /v1/kv/default/long HTTP/1.1\r\n${HOST}`;
 
+  // The key "long" has a large value, and all others a small one. Writes and reads of "first" wait for `gate`.
   async function openWithBudget(options: Partial<HttpApiOptions> = {}, gate?: Promise<void>) {
     const telemetry = new RecordingTelemetry();
     const server = await startApi({
@@ -374,7 +377,7 @@ describe("large values that clients upload or download slowly", () => {
       scrape: () => Promise.resolve({ body: "# ".repeat(BUDGET), contentType: "text/plain" }),
     });
     api = server;
-    return { to: server, refused: () => telemetry.count("refused", "clientBytesMax") };
+    return { server, refused: () => telemetry.count("refused", "clientBytesMax") };
   }
 
   /** Waits until the byte budget is exhausted, which shows as a 429 for a large read. */
@@ -397,8 +400,8 @@ describe("large values that clients upload or download slowly", () => {
     });
   }
 
-  test("get a 429, unlike small values, until the client that fills clientBytesMax disconnects", async () => {
-    const { to: server, refused } = await openWithBudget();
+  test("when filled by a stalled upload, rejects only large values with 429 until that client disconnects", async () => {
+    const { server, refused } = await openWithBudget();
     const slow = dial(server);
     slow.write(LARGE_PUT_HEAD + "x".repeat(BUDGET + 16 * 1024));
     await untilBudgetExhausted(server);
@@ -412,12 +415,12 @@ describe("large values that clients upload or download slowly", () => {
     await untilBudgetFree(server);
   });
 
-  test("count against clientBytesMax until the write completes, even if the client disconnects", async () => {
+  test("counts an upload until its write completes, even if the client disconnects", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
     });
-    const { to: server } = await openWithBudget({}, gate);
+    const { server } = await openWithBudget({}, gate);
     const disconnecting = dial(server);
     disconnecting.write(LARGE_PUT_HEAD + "x".repeat(2 * BUDGET));
     await untilBudgetExhausted(server);
@@ -430,8 +433,8 @@ describe("large values that clients upload or download slowly", () => {
     await untilBudgetFree(server);
   });
 
-  test("do not block /metrics", async () => {
-    const { to: server } = await openWithBudget();
+  test("does not block /metrics when exhausted", async () => {
+    const { server } = await openWithBudget();
     const slow = dial(server);
     slow.pause();
     slow.write(`${GET}\r\n`);
@@ -441,8 +444,8 @@ describe("large values that clients upload or download slowly", () => {
     slow.resetAndDestroy();
   });
 
-  test("stop counting against clientBytesMax after a 408", async () => {
-    const { to: server } = await openWithBudget({
+  test("is released when a stalled upload gets a 408", async () => {
+    const { server } = await openWithBudget({
       clientHeadersTimeoutMs: 50,
       clientRequestTimeoutMs: 100,
     });
@@ -453,14 +456,15 @@ describe("large values that clients upload or download slowly", () => {
     await untilBudgetFree(server);
   });
 
-  test("get a 429 while small responses, pipelined behind a slow request, fill clientBytesMax", async () => {
+  test("counts small responses while they are queued behind a slow pipelined request", async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
     });
-    const { to: server, refused } = await openWithBudget({}, gate);
+    const { server, refused } = await openWithBudget({}, gate);
     const slow = dial(server);
     const short = `GET /v1/kv/default/short HTTP/1.1\r\n${HOST}\r\n`;
+    // Five queued responses of 16 KiB exceed the budget of 64 KiB.
     slow.write(`GET /v1/kv/default/first HTTP/1.1\r\n${HOST}\r\n${short.repeat(5)}`);
     await untilBudgetExhausted(server);
     expect(refused()).toBeGreaterThan(0);
@@ -469,8 +473,8 @@ describe("large values that clients upload or download slowly", () => {
     slow.resetAndDestroy();
   });
 
-  test("count against clientBytesMax while the client does not read its responses", async () => {
-    const { to: server } = await openWithBudget();
+  test("counts large responses that the client has not read yet", async () => {
+    const { server } = await openWithBudget();
     const slow = dial(server);
     slow.pause();
     slow.write(`${GET}\r\n${GET}\r\n`);
@@ -505,6 +509,7 @@ test("when upload memory is used up, a large upload waits until its timeout but 
     `PUT /v1/kv/default/k${query} HTTP/1.1\r\n${HOST}Connection: close\r\n${extra}Content-Length: ${length}\r\n\r\n`;
   const first = exchange(server, put(bytes) + "x".repeat(bytes));
   await eventually(() => expect(written).toHaveLength(1));
+  // The second large upload gets no "100 Continue" until the first has completed.
   const second = dial(server);
   let received = "";
   second.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
@@ -600,6 +605,7 @@ describe("a request that a proxy could parse differently", () => {
     expect(statuses(await exchange(server, rawRequest("http://elsewhere:1/livez")))).toEqual([
       "200",
     ]);
+    // This reaches the key route, which rejects r=0.
     expect(
       statuses(await exchange(server, rawRequest("HTTP://n1/v1/kv/default/http://x?r=0"))),
     ).toEqual(["400"]);

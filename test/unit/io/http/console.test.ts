@@ -51,7 +51,9 @@ describe.each(PAGES)("the web console page at %s", (page) => {
     expect(policy).toEqual(expect.arrayContaining(["base-uri 'none'", "frame-ancestors 'none'"]));
     expect(policy.join()).not.toMatch(/unsafe|\*|sandbox/);
     const html = await response.text();
+    // No inline scripts, styles or event handlers, which the CSP would block.
     expect(html).not.toMatch(/<script(?![^>]* src=)|<style| style=| on\w+=/);
+    // The API of the same node does require authentication.
     expect((await problemOf(await fetchFullBody("/v1/cluster"))).code).toBe("unauthenticated");
   });
 
@@ -90,6 +92,7 @@ test.each([
     const sent = await fetchFullBody(script, { headers: { "accept-encoding": accepted } });
     expect(sent.headers.get("content-encoding")).toBe(coding);
     const length = ({ headers }: Response): number => Number(headers.get("content-length"));
+    // Compression at least halves the size.
     expect(length(sent) < length(plain) / 2).toBe(coding !== null);
     expect(await sent.text()).toBe(await plain.text());
   },

@@ -1,4 +1,6 @@
 // Checks docs/openapi.yaml against the server: every response must match it, and every response in it must occur.
+// An operation is one method on one path, and `$id` in a title is its operationId. Requests go to a healthy single
+// node unless `on` names another. `failingNode(error)` is an HTTP API whose operations all throw that error.
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { Validator } from "@seriousme/openapi-schema-validator";
@@ -85,10 +87,12 @@ function callOperation(
   });
 }
 
+// Whether the operation changes a key's TTL (touch, a PATCH) or increments it (a POST).
 function isUpdate({ id }: Operation): boolean {
   return /^(touch|increment)Key/.test(id);
 }
 
+// Adds the query parameter that a touch or an increment requires, unless it is there already.
 function withRequired(operation: Operation, query: string): string {
   if (!isUpdate(operation)) return query;
   const name = operation.method === "PATCH" ? "ttl" : "increment";
@@ -178,7 +182,9 @@ function codesOf(status: number): readonly string[] {
 
 describe("a real node", () => {
   let node: TestNode;
+  // A node whose two peers are down.
   let isolated: TestNode;
+  // A node whose disk is full.
   let full: TestNode;
   let shortTimeout: TestNode;
   /** Counts the responses seen, by operation and status. */
@@ -201,6 +207,7 @@ describe("a real node", () => {
       await testNode[Symbol.asyncDispose]();
   });
 
+  // A blind write is one without a causal context.
   const BUCKETS = {
     siblings: { mode: "siblings", blindWrites: "sibling" },
     "one-sibling": { mode: "siblings", blindWrites: "sibling", siblingsMax: 1 },
@@ -224,6 +231,7 @@ describe("a real node", () => {
     response: RawResponse,
     schema?: string,
   ) {
+    // Only the status is compared. The id and the body are there for the failure message.
     expect([operation.id, response.status, response.body.slice(0, 400)]).toEqual([
       operation.id,
       status,
@@ -340,6 +348,7 @@ describe("a real node", () => {
           key,
         });
         await expectResponse(operation, 428, { bucket: "needs-context" });
+        // Reusing a write id for a different write gives 422.
         const headers = { "kv-write-id": `id-of-${operation.id}` };
         await expectResponse(put(operation), 204, { headers, body: "one" });
         const body = operation.method === "PUT" ? { body: "other" } : {};
@@ -400,6 +409,7 @@ describe("a real node", () => {
       const { headers } = await expectResponse(operation, successStatus, conditional);
       expect(headers["kv-expires-at"]).toBeDefined();
       await expectResponse(operation, 412, conditional);
+      // Reusing a write id with a different parameter gives 422.
       const reused = { key, headers: { "kv-write-id": `id-${operation.id}`, "kv-attempt": "1" } };
       await expectResponse(operation, successStatus, reused);
       const query = operation.method === "PATCH" ? "?ttl=none" : "?increment=2";
@@ -411,7 +421,6 @@ describe("a real node", () => {
     test("is rejected in a non-strong bucket, in a missing bucket and on a full disk", async () => {
       await expectResponse(operation, 409, { bucket: "default" });
       await expectResponse(operation, 404, { bucket: "none" });
-      // `failingNode` is an HTTP API whose operations all fail with this error.
       await using on = await failingNode(new KvError("no-space", "it fails"));
       await expectResponse(operation, 507, { on });
     });
@@ -468,6 +477,7 @@ describe("a real node", () => {
     await expectResponse(operation, 200, { on, query: "?values" });
     await expectResponse(operation, 200, { on, headers: { accept: "text/event-stream" } });
     await expectResponse(operation, 410, { on, query: "?since=AAAA" });
+    // The default bucket has its change feed turned off.
     await expectResponse(operation, 409);
     await expectResponse(operation, 404, { bucket: "none" });
   });
@@ -485,6 +495,7 @@ describe("a real node", () => {
     expect(results.map(({ status }) => status)).toEqual([204, expect.any(Number), 404, 400]);
     await expectResponse(batch, 400, { body: "[]" });
     await expectResponse(batch, 409, { headers: { "if-match": "*" } });
+    // A batch may have 256 operations.
     const many = Array.from({ length: 257 }, () => ({ op: "get", key: "k" }));
     await expectResponse(batch, 413, { body: JSON.stringify({ operations: many }) });
   });
@@ -497,6 +508,7 @@ describe("a real node", () => {
     const { body } = await expectResponse(operationById("batch"), 207, {
       body: JSON.stringify({ operations }),
     });
+    // The error for an unknown field lists the fields that are accepted.
     const acceptedFields = [
       ...body.matchAll(/'unheardOf' is not accepted: an? \w+ takes ([\w, ]+)/g),
     ];
@@ -520,6 +532,7 @@ describe("a real node", () => {
     await expectResponse(change, 400, { bucket, body: "[]" });
     await expectResponse(change, 413, { bucket, body: OVERSIZED_BODY });
     for (const operation of [get, head]) await expectResponse(operation, 200, { bucket });
+    // Removal is idempotent, and the removed bucket's name cannot be reused here.
     await expectResponse(drop, 204, { bucket });
     await expectResponse(drop, 204, { bucket });
     await expectResponse(change, 409, { bucket });
@@ -541,6 +554,7 @@ describe("a real node", () => {
     const elsewhere = JSON.stringify({ address: "elsewhere:1" });
     await expectResponse(add, 409, { id, body: elsewhere });
     await expectResponse(drop, 200, { id });
+    // n1, the only member, cannot be removed.
     await expectResponse(drop, 409);
     await expectResponse(add, 400, { body: "[]" });
     await expectResponse(add, 413, { body: OVERSIZED_BODY });
@@ -568,7 +582,7 @@ describe("a real node", () => {
     await expectResponse(make, 413, { on, body: OVERSIZED_BODY });
   });
 
-  test("sets and shows the transfer limit", async () => {
+  test("sets and shows the bandwidth limit for partition transfers", async () => {
     const set = operationById("setTransferLimit");
     await expectResponse(operationById("finaliseUpgrade"), 200);
     await expectResponse(set, 200, { body: '{"bytesPerSecond": 4096}' });
@@ -795,6 +809,7 @@ function withBody(operation: Operation): Operation {
   return operation.method === "HEAD" ? { ...operation, method: "GET" } : operation;
 }
 
+// A request that uses the parameter with a valid value; undefined unless it is in the query or a KV-* header.
 function requestWith(
   { name, in: place, example }: Parameter,
   { id }: Operation,

@@ -21,6 +21,7 @@ test("the HTTP fast path parses a simple GET, PUT or DELETE of a key", () => {
     headers: { host: "n1", "kv-session": "s" },
     rawHeaders: ["Host", "n1", "Kv-Session", "s"],
   });
+  // The 4-byte body looks like the end of a header section.
   const put = parse(`${PUT}${HOST}Content-Length: 4\r\n\r\n\r\n\r\n`);
   expect(put?.method).toBe("PUT");
   expect(latin1Text(put?.takeBody() ?? new Uint8Array())).toBe("\r\n\r\n");
@@ -50,6 +51,7 @@ test("the HTTP fast path reuses the previous request's parsed headers only if th
   };
   expect(headersOf("KV-Session: 1\r\n")).toBe(headersOf("KV-Session: 1\r\n"));
   expect(headersOf("KV-Session: 2\r\n")).toEqual({ host: "n1", "kv-session": "2" });
+  // Headers that the fast path declined are declined again when they are repeated.
   expect(headersOf("Expect: x\r\n")).toBeUndefined();
   expect(headersOf("Expect: x\r\n")).toBeUndefined();
 });
@@ -59,13 +61,16 @@ test.each([
   ["more than one request", `${GET}${HOST}\r\n${GET}${HOST}\r\n`],
   ["a body without Content-Length", `${PUT}${HOST}\r\nv`],
   ["a GET with a body", `${GET}${HOST}Content-Length: 1\r\n\r\nv`],
-  ["two lengths", `${PUT}${HOST}Content-Length: 1\r\nContent-Length: 1\r\n\r\nv`],
-  ["a length in another notation", `${PUT}${HOST}Content-Length: +1\r\n\r\nv`],
+  ["two Content-Length headers", `${PUT}${HOST}Content-Length: 1\r\nContent-Length: 1\r\n\r\nv`],
+  ["a Content-Length with a plus sign", `${PUT}${HOST}Content-Length: +1\r\n\r\nv`],
   ["a chunked body", `${PUT}${HOST}Transfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n`],
-  ["a length and chunks", `${PUT}${HOST}Content-Length: 1\r\nTransfer-Encoding: x\r\n\r\nv`],
+  [
+    "both Content-Length and Transfer-Encoding",
+    `${PUT}${HOST}Content-Length: 1\r\nTransfer-Encoding: x\r\n\r\nv`,
+  ],
   ["Expect", `${PUT}${HOST}Content-Length: 1\r\nExpect: 100-continue\r\n\r\nv`],
   ["Connection: close", `${GET}${HOST}Connection: close\r\n\r\n`],
-  ["another upgrade", `${GET}${HOST}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`],
+  ["a WebSocket upgrade", `${GET}${HOST}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`],
   ["a line folded into the one before", `${GET}${HOST}X: a\r\n b\r\n\r\n`],
   ["a space before the colon", `${GET}${HOST}X : a\r\n\r\n`],
   ["a line that ends with LF", `${GET}Host: n1\nX: a\r\n\r\n`],
@@ -73,12 +78,12 @@ test.each([
   ["a character beyond ASCII", `${GET}${HOST}X: \xe4\r\n\r\n`],
   ["no header", `${GET}\r\n`],
   ["HTTP/1.0", `GET /v1/kv/default/k HTTP/1.0\r\n${HOST}\r\n`],
-  ["another method", `HEAD /v1/kv/default/k HTTP/1.1\r\n${HOST}\r\n`],
+  ["the method HEAD", `HEAD /v1/kv/default/k HTTP/1.1\r\n${HOST}\r\n`],
   ["a non-key route", `GET /v1/buckets HTTP/1.1\r\n${HOST}\r\n`],
   ["a long poll", `GET /v1/kv/default/k?r=1&wait HTTP/1.1\r\n${HOST}\r\n`],
   ["a space in the target", `GET /v1/kv/default/a b HTTP/1.1\r\n${HOST}\r\n`],
-  ["a long header section", `${GET}${HOST}X: ${"x".repeat(4_096)}\r\n\r\n`],
-  ["a long body", `${PUT}${HOST}Content-Length: 16385\r\n\r\n${"x".repeat(16_385)}`],
+  ["over 4 KiB of headers", `${GET}${HOST}X: ${"x".repeat(4_096)}\r\n\r\n`],
+  ["a body over 16 KiB", `${PUT}${HOST}Content-Length: 16385\r\n\r\n${"x".repeat(16_385)}`],
 ])("the HTTP fast path falls back to node:http for input with %s", (_, bytes) => {
   expect(parse(bytes)).toBeUndefined();
 });

@@ -1,4 +1,6 @@
 // Connections on the HTTP fast path (the "direct" path), which serves simple requests without node:http.
+// The loops over `setImmediate` give the node time to read what was sent. `put(key).slice(0, -1)` is a PUT without
+// its one-byte body.
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
@@ -73,7 +75,7 @@ test.each([
   ["another write", put("b"), "204"],
   ["non-HTTP input", "\x16\x03\x01\r\n\r\n", "400"],
 ])(
-  "if a client sends %s and half-closes during a write, it gets both responses in order",
+  "a client that follows a pending write with %s and then half-closes gets both responses in order",
   async (_, rest, next) => {
     const { socket, startedWrites, waitForWrite } = await open();
     socket.write(put("a"));
@@ -136,13 +138,14 @@ test("key requests bypass node:http, even with a separately sent body or after a
   await once(server.close(), "close");
 });
 
-test("a client that reads late receives every response in order", async () => {
+test("a client that pipelines reads until the node applies backpressure still gets every response in order", async () => {
   const value = new Uint8Array(10_000).fill(120);
   const readKeys: string[] = [];
   const node = await startApi({
     operations: {
       read: async ({ key }) => {
         readKeys.push(latin1Text(key));
+        // The Content-Type echoes the key, which identifies the response.
         const content = { value, contentType: latin1Text(key), contentEncoding: undefined };
         const version = { ...WRITTEN.version, actor: parseActorId("a".repeat(24)), content };
         const found = { version: { ...version, expiresAt: undefined }, expired: false };

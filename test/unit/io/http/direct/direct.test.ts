@@ -1,4 +1,5 @@
 // A differential test of the HTTP fast path (the "direct" path) against node:http.
+// The fast path parses simple key requests itself, and hands the connection to node:http for anything else.
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
@@ -85,6 +86,7 @@ async function dialNodeHttp(node: HttpApi): Promise<Socket> {
   return socket;
 }
 
+// Repeating a choice makes it more likely.
 const oneOf = (...texts: string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);
 const target = fc
   .tuple(
@@ -238,9 +240,9 @@ test("the HTTP fast path responds to random requests with the same bytes as node
       for (const isDirect of [true, false]) {
         const node = await openStore();
         // Both nodes serve the same number of requests, so that their request ids match.
-        const other = await dialNodeHttp(node);
-        responses.push(await responsesTo(sent, isDirect ? await dial(node) : other));
-        other.destroy();
+        const viaNodeHttp = await dialNodeHttp(node);
+        responses.push(await responsesTo(sent, isDirect ? await dial(node) : viaNodeHttp));
+        viaNodeHttp.destroy();
         await node.drain();
       }
       expect(responses[0]).toBe(responses[1]);

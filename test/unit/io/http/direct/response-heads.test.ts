@@ -1,3 +1,4 @@
+// `ResponseHeads` formats a status line and headers, and reuses text from earlier responses.
 import { STATUS_CODES } from "node:http";
 import fc from "fast-check";
 import { expect, test } from "vitest";

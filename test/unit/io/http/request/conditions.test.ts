@@ -78,6 +78,7 @@ describe("the condition of a write", () => {
   });
 
   test("must be a well-formed ETag list of at most 8 KiB", () => {
+    // Exactly 8 KiB.
     const many = '"a",'.repeat(2_048);
     expect(parseCondition({ "If-Match": many })?.ifMatch).toHaveLength(2_048);
     expect(outcomeOf(() => parseCondition({ "If-Match": `${many} ` }))).toEqual({
@@ -125,6 +126,7 @@ describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
     (since, isMatch) => {
       const request = requestWith({ "If-Modified-Since": since });
       expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(isMatch);
+      // Without a modification time, no date matches.
       expect(readerHas(request, '"a"')).toBe(false);
       // Only a valid date makes the read conditional.
       expect(namesVersion(request)).toBe(since !== "yesterday");

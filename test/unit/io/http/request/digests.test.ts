@@ -25,6 +25,7 @@ test.each([
   { "Repr-Digest": SHA512 },
   { "Content-Digest": `${SHA256}, ${SHA512}`, "Repr-Digest": `${SHA512},${SHA256}` },
   { "Content-Digest": `${SHA256};made=yesterday` },
+  // If an algorithm is repeated, its last value counts.
   { "Content-Digest": `${WRONG}, ${SHA256}` },
   { "Content-Digest": `md5=:${MD5}:` },
   { "Content-MD5": MD5 },

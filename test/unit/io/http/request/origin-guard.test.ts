@@ -78,7 +78,7 @@ describe("a cross-origin page", () => {
     }
   });
 
-  test("on another port can POST JSON but not plain text if a proxy strips the port from Host", async () => {
+  test("can POST JSON but not plain text if only its port differs and a proxy strips the port from Host", async () => {
     const headers = { ...PROXIED, host: "kv.example.com", origin: "http://kv.example.com:8080" };
     const withType = (type: string) => ({ ...headers, "content-type": type });
     expect(await isAllowed("POST", BATCH, withType("text/plain"))).toBe(false);
@@ -113,7 +113,7 @@ describe("DNS rebinding protection", () => {
   });
 
   test.each(["known.example.com:7080", "kv1:7080", "localhost:7080", "h2:7080", "10.0.0.1"])(
-    "allows the host %s",
+    "allows a configured name, a single-label name or an IP address: %s",
     async (host) => {
       expect(await isAllowed("GET", KEY, { ...headers, host })).toBe(true);
       expect(await isAllowed("PUT", KEY, { ...headers, host, origin: `http://${host}` })).toBe(

@@ -46,6 +46,7 @@ const ALLOWED_PARAMETERS = {
 } as const;
 
 describe("the query string", () => {
+  // `lease` is a boolean, and needs a ttl of at most 60 s.
   test.each(["lease", "lease&ttl=61", "lease=10&ttl=10"])(
     "rejects the invalid lease request ?%s, and the error shows a valid one",
     (query) => {
@@ -243,8 +244,14 @@ test.for([
   expect(() => parsed("=1")).toThrow(`${name} must be true or false`);
 });
 
-test("?explain=true is valid, but ?acceptDataLoss= and ?wait&lease=false are rejected", () => {
+test("?explain=true requests the full explanation", () => {
   expect(parseQuery("explain=true", "explain").explain).toBe("all");
+});
+
+test("?acceptDataLoss= is rejected: an empty value does not count as true", () => {
   expect(() => parseQuery("acceptDataLoss=", "removal")).toThrow("true or false");
+});
+
+test("?wait&lease=false is rejected on a PUT, because waiting implies a lease", () => {
   expect(() => parseQuery("wait&lease=false&ttl=5", "put")).toThrow("wait implies a lease");
 });

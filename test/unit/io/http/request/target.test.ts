@@ -193,6 +193,7 @@ describe("/v1/kv64/{bucket}/{base64url}", () => {
       (it) => {
         const outcome = outcomeOf(() => parseKeyTarget(`/v1/kv64/default/${it}`));
         const again = "value" in outcome ? base64url(outcome.value.key) : outcome.error;
+        // The text is either rejected, or is exactly what encoding its key gives.
         expect(["key-invalid", it]).toContain(again);
         if (again === it) accepted += 1;
       },
@@ -283,7 +284,7 @@ describe("route lookup", () => {
     ["/v1/%63luster", undefined],
     ["/v1/cluster;x", undefined],
     ["/v1/cluster#x", undefined],
-  ])("matches the raw path without decoding it: '%s'", (url, path) => {
+  ])("maps the undecoded path '%s' to the route %s", (url, path) => {
     expect(routeOf(url)?.path).toBe(path);
   });
 });

@@ -1,3 +1,4 @@
+// The W3C traceparent header is version-traceId-parentId-flags. Version ff and all-zero ids are invalid.
 import type { IncomingMessage } from "node:http";
 import fc from "fast-check";
 import { afterEach, describe, expect, test } from "vitest";
@@ -70,11 +71,12 @@ describe("a response", () => {
   let api: HttpApi | undefined;
   afterEach(() => api?.drain());
 
-  test("has Server-Timing and traceparent headers even if the write is rejected", async () => {
+  test("has Server-Timing and traceparent headers even if the write fails with a 500", async () => {
     // Without stubs, every read and write fails with an internal error.
     api = await startApi({});
     const init = { method: "PUT", body: "v", headers: { traceparent: VALID } };
-    const { headers } = await fetchFrom(api, "/v1/kv/default/k", init);
+    const { status, headers } = await fetchFrom(api, "/v1/kv/default/k", init);
+    expect(status).toBe(500);
     expect(headers.get("server-timing")).toMatch(
       /^body;dur=\d+\.\d, quorum;dur=\d+\.\d, total;dur=\d+\.\d$/,
     );

@@ -24,8 +24,9 @@ describe("an error response body (RFC 9457)", () => {
     },
   );
 
+  // "superseded" belongs to another error code, condition-unmet.
   test.each(ERROR_REASONS.filter((reason) => reason !== "superseded"))(
-    "has the reason %s, which the docs explain",
+    "for starting-or-draining includes the reason '%s', which the docs explain",
     (reason) => {
       const error = new KvError("starting-or-draining", "d", { reason });
       expect(JSON.parse(problemBody(error, "r"))).toMatchObject({ code: error.code, reason });

@@ -1,4 +1,5 @@
 // HTTP responses for a key with siblings: concurrent versions, as in Dynamo.
+// In JSON, `version` is a sibling's id (`dotText`), and `value` is base64: "MQ==" is "1" and "Mw==" is "3".
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
 import { DEFAULT_BUCKET, type Mode } from "../../../../../src/core/buckets/bucket.ts";
@@ -13,6 +14,7 @@ import { fetchFrom, startApi } from "../api.ts";
 
 const quorum = { needed: 2, acked: 2, epoch: 1 };
 
+// `name` is the write id, and its length gives the timestamp's milliseconds. No value means a tombstone.
 function sibling(name: string, value: string | undefined): Version {
   const content = value === undefined ? undefined : { value: utf8(value), contentType: "text/x" };
   return {
@@ -98,7 +100,7 @@ describe("siblings", () => {
     ).not.toBe(etag);
   });
 
-  test("HEAD returns the status and context without a body", async () => {
+  test("are reported to a HEAD as a 300 with the causal context and no body", async () => {
     const response = await sendRequest({}, { method: "HEAD" });
     expect([response.status, response.headers.get("kv-context")]).toEqual([300, "the-context"]);
     expect(await response.text()).toBe("");

@@ -1,5 +1,6 @@
 // The batch route with a stubbed coordinator, which records its `requests` and returns the `results` that a test
 // supplies.
+// Binary data goes in `key64` (base64url) and `value64` (base64).
 import { createHash } from "node:crypto";
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
@@ -220,7 +221,7 @@ describe("POST /v1/batch", () => {
     [{ op: "put", key: "k", value: "v", ifMatch: '"a",'.repeat(10_000) }, 400, "header-invalid"],
     [{ op: "get", key: "k", ifNoneMatch: "*" }, 400, "parameter-invalid"],
   ])(
-    "the invalid operation %j fails without affecting the others",
+    "rejects the invalid operation %j without affecting the others",
     async (invalid, status, code) => {
       const get = { op: "get", key: "k" };
       const response = await post(
@@ -295,9 +296,10 @@ describe("POST /v1/batch", () => {
     ["operations that are not a list", { operations: {} }, {}, 400, "request-invalid"],
     ["a null body", "null", {}, 400, "request-invalid"],
     ["an unknown field", { operations: [], atomic: true }, {}, 400, "request-invalid"],
-    ["257 operations", { operations: Array(257).fill(1) }, {}, 413, "batch-too-large"],
+    ["more than 256 operations", { operations: Array(257).fill(1) }, {}, 413, "batch-too-large"],
     [
-      "4 MiB of empty operations, unparsed",
+      // The JSON is unterminated, so parsing it would give a 400.
+      "far too many operations, without parsing them",
       `{"operations":[${"{},".repeat(1_390_000)}{}`,
       {},
       413,
@@ -348,6 +350,7 @@ describe("POST /v1/batch with KV-Write-Id", () => {
   ])(
     "derives missing write ids from the batch id %s and each operation's index",
     async (id, prefix) => {
+      // The invalid operation (null) never reaches the coordinator, but takes up index 0.
       const operations = [null, put, { ...put, writeId: "own" }, put];
       const results = [WRITTEN, WRITTEN, WRITTEN];
       await post({ operations }, { headers: { "KV-Write-Id": id }, results });
@@ -381,6 +384,7 @@ describe("POST /v1/batch with KV-Write-Id", () => {
   );
 
   test.each([
+    // Columns: the operations (null is invalid), the results of the valid ones, and the expected error.
     [[put, null, get], [draining, timedOut], { reason: "draining", outcome: "not-applied" }],
     [[{ ...put, attempt: 2 }], [paused], { code: "starting-or-draining", outcome: "unknown" }],
     [[get], [timedOut], { code: "read-unavailable", outcome: "not-applied" }],
@@ -398,7 +402,7 @@ describe("POST /v1/batch with KV-Write-Id", () => {
     ["a write succeeded", headers, [draining, WRITTEN]],
     ["a first attempt has an unknown outcome", headers, [draining, paused]],
     ["a write timed out", headers, [draining, failed("write-unknown", "late")]],
-    ["the header is absent", {}, [draining, draining]],
+    ["KV-Write-Id is absent", {}, [draining, draining]],
   ])(
     "returns 207 with per-operation results instead of a single 503 if %s",
     async (_why, sent, results) => {

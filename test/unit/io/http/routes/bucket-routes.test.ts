@@ -1,3 +1,4 @@
+// The node is one of three members. `documentVersion` is the version of the cluster configuration, initially 1.
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
@@ -50,15 +51,15 @@ describe("PUT /v1/buckets/{bucket}", () => {
 
   test("only creates with If-None-Match: *, and only updates with If-Match: *", async () => {
     const sendRequest = await open();
-    const absent = { "if-none-match": "*" };
-    const present = { "if-match": "*" };
+    const createOnly = { "if-none-match": "*" };
+    const updateOnly = { "if-match": "*" };
     const codes: unknown[] = [];
     for (const init of [
-      put({}, present),
-      put({}, absent),
-      put({ r: 1 }, absent),
-      put({ r: 1 }, present),
-      put({ r: 1 }, { ...absent, ...present }),
+      put({}, updateOnly),
+      put({}, createOnly),
+      put({ r: 1 }, createOnly),
+      put({ r: 1 }, updateOnly),
+      put({ r: 1 }, { ...createOnly, ...updateOnly }),
       put({ r: 1 }, { "if-match": '"an-etag"' }),
     ]) {
       const { status, code } = await problemOf(await sendRequest("/v1/buckets/b", init));

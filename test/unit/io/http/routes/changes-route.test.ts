@@ -1,3 +1,5 @@
+// The change feed as JSON pages, with a stubbed feed that records its `requests`. `isCurrent` means that the
+// subscriber has caught up. Keys and values that are not UTF-8 are returned as `key64` and `value64`.
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
@@ -10,6 +12,7 @@ import { fetchFrom, startApi, problemOf } from "../api.ts";
 
 const TIMESTAMP = timestampOfMs(1_700_000_000_000);
 
+// The version written by the nth write. Without a text, it is a tombstone.
 function version(text: string | Uint8Array | undefined, n = 0): Version {
   const value = typeof text === "string" ? Buffer.from(text) : text;
   const content = value && { value, contentType: "a/b", contentEncoding: undefined };
@@ -110,6 +113,7 @@ describe("GET /v1/changes/{bucket}", () => {
 
   // The wait ends 250 ms before the timeout, which is 2 s by default and at most 30 s.
   test.each([
+    // Columns: the query, the wait, and the timeout for reading the feed (at most 2 s).
     ["?wait", 1_750, 2_000],
     ["?wait&timeout=20000", 19_750, 2_000],
     ["?wait&timeout=500", 250, 500],

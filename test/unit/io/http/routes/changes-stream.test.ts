@@ -74,6 +74,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     api = await startApi({ operations });
     const subscriber = await subscribe("/v1/changes/b?prefix=x&since=c0");
     await eventually(() => expect(linesOf(subscriber)).toHaveLength(16));
+    // "|" is a line break, so "||" ends an event. The empty page c3 sends only a keep-alive comment, ":".
     expect(linesOf(subscriber).join("|")).toBe(
       'retry: 1000|id: c0|a||id: c1|b||id: c2|c||id: c2|event: current|data: {"cursor":"c2"}||:|',
     );
@@ -142,6 +143,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
       vi.useFakeTimers({ toFake: ["performance"] });
       onTestFinished(() => void vi.useRealTimers());
       const changes = (): Promise<ChangesResult> => {
+        // Each attempt appears to take 5 s, so the node soon stops retrying.
         vi.advanceTimersByTime(5_000);
         return Promise.reject(new KvError(code, "an outage"));
       };
@@ -196,6 +198,7 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     const user = { name: "ada", role: "reader", tokenSha256: undefined } as const;
     let buckets = new Set(["b"]);
     const users = {
+      // Pretends that the users file has changed, so that the user is looked up again.
       isCurrent: () => false,
       userOf: () => ({ ...user, buckets }),
     } as unknown as KnownUsers;

@@ -1,3 +1,4 @@
+// Key listings, with a stubbed coordinator that records its `requests` and returns PAGE by default.
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";

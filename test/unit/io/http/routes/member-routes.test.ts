@@ -1,3 +1,6 @@
+// The cluster has the members n1 to n3, unless a test passes a peer list (id@zone=host:port). In responses,
+// `documentVersion` numbers the cluster configuration, `epoch` the partition layout, and `transfer` is the
+// rebalance in progress.
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
