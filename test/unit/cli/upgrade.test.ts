@@ -9,6 +9,8 @@ import { statusOf } from "../../support/processes/cluster-status.ts";
 import { FakeNode } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
 
+// `final` is the last finalised release, `awaited` says what blocks finalisation, and `finalAt` is
+// when it happens automatically.
 const FINAL: UpgradeStatus = {
   release: "0.2.0",
   final: "0.2.0",
@@ -39,6 +41,7 @@ function statusFrom(
   return statusOf(node, { version, members, upgrade });
 }
 
+// The notes that `kv status` prints when the queried nodes return these statuses.
 function notesOf(...statuses: readonly ClusterStatus[]): readonly string[] {
   const reports = statuses.map((status) => {
     return { endpoint: `http://${status.node}`, state: "ready", status, reason: null } as const;
@@ -72,6 +75,7 @@ describe("the upgrade notes of kv status", () => {
 
   test("do not advise starting a node that another node can reach", () => {
     const n1 = statusFrom("n1", { n1: "0.2.0", n2: "0.1.0", n3: null });
+    // n1 cannot reach n3, but n2 reports every member as reachable.
     expect(notesOf(n1, statusFrom("n2", { n2: "0.1.0" }))).toEqual([
       "An upgrade is in progress. n1 runs 0.2.0, n2 runs 0.1.0: upgrade n2 next.",
     ]);
@@ -117,6 +121,7 @@ describe("the upgrade notes of kv status", () => {
     const all = { n1: "0.2.0", n2: "0.2.0", n3: "0.2.0" };
     expect(notesOf(statusFrom("n1", all, FINAL))).toEqual([]);
     expect(
+      // In a new cluster, finalisation is already due.
       notesOf(statusFrom("n1", all, { ...NOT_FINAL, finalAt: "1970-01-01T00:00:00.000Z" })),
     ).toEqual([]);
   });

@@ -12,6 +12,8 @@ function page(cursor: string, ...changes: readonly object[]): Reply {
   return { status: 200, headers: { "content-type": "application/json" }, body };
 }
 
+// A text key, a binary key with a binary value, a deleted key, and an expired key that contains a
+// terminal escape ("YxtbMzFt" in base64url).
 const CHANGES = [
   { key: "a", value: "text", etag: "1", writeId: "w1" },
   { key64: "_w", value64: "/w==", etag: "1" },
@@ -27,6 +29,7 @@ describe("kv watch without KEY", () => {
     const argv = ["watch", "-b", "news", "--prefix", "x/", "--since", "c0", "-e", node.url];
     const { stdout, stderr, exitCode } = await kv(argv);
     expect(stdout.toString()).toBe("a\ttext\n_w\t/w==\nb\t(deleted)\nYxtbMzFt\t(expired)\n");
+    // Two notes count what had to be encoded: 2 keys and 1 value.
     expect(stderr).toMatch(/base64url.*: 2\n.*: 1\nkv: to resume from here, add --since c1\n/);
     expect(exitCode).toBe(7);
     const [first] = node.requests;
@@ -84,6 +87,7 @@ describe("kv watch without KEY", () => {
     const [first, again] = [() => page("c1", a), () => page("c2", a, { ...a, key: "b" })];
     await using node = await FakeNode.open(first, overloaded, overloaded, again, fatalError);
     const { stdout, stderr } = await kv(["watch", "-e", node.url]);
+    // Both pages contain the same version of "a", which is printed once.
     expect(stdout.toString()).toBe("a\t1\nb\t1\n");
     expect(stderr.match(/retrying the watch/g)).toHaveLength(1);
     expect(node.requests.map(({ query }) => query.get("since"))).toEqual([
@@ -130,8 +134,11 @@ describe("kv watch without KEY", () => {
     [["k", "--prefix", "a"], "--prefix"],
     [["k", "--since", "c", "--no-values"], "--since, --no-values"],
     [["-r", "1"], "-r"],
-  ])("rejects %j, in which a flag would have no effect", async (flags, named) => {
-    const { exitCode, stderr } = await kv(["watch", ...flags]);
-    expect([exitCode, stderr]).toEqual([2, expect.stringContaining(named)]);
-  });
+  ])(
+    "exits with 2 for %j, naming the flags that would have no effect (%s)",
+    async (flags, named) => {
+      const { exitCode, stderr } = await kv(["watch", ...flags]);
+      expect([exitCode, stderr]).toEqual([2, expect.stringContaining(named)]);
+    },
+  );
 });

@@ -1,3 +1,5 @@
+// The adapters let Keyv, unstorage and express-session store their data in Quorate. Callers may not
+// await each call, so the adapters queue the calls for each key.
 import { promisify } from "node:util";
 import session from "express-session";
 import fc from "fast-check";
@@ -27,6 +29,7 @@ const ADAPTERS: Record<string, (client: KvClient) => Calls> = {
   "express-session": (client) => {
     const store = createSessionStore(session, { client, bucket });
     return {
+      // The test's value is stored as the session's cookie path.
       get: async (id) => (await promisify(store.get)(id))?.cookie.path,
       set: (id, path) => promisify(store.set)(id, { cookie: { path } } as session.SessionData),
       delete: (id) => promisify(store.destroy)(id),
@@ -59,6 +62,7 @@ function reorderingClient(scheduler: fc.Scheduler, stored: Map<string, string>):
   } as unknown as KvClient;
 }
 
+// Random [call, key] pairs. "set" is twice as likely, and "pause" lets pending requests progress.
 const STEPS = fc.array(
   fc.tuple(
     fc.constantFrom("get", "set", "set", "delete", "clear", "pause"),
@@ -113,6 +117,7 @@ test("of several concurrent set() calls on one key, the Keyv adapter sends only 
   await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: [node.url] });
   const store = new KeyvQuorate({ client, bucket });
+  // "first" is sent at once. "last" replaces "skipped" in the queue. The fourth value is too large.
   const values = ["first", "skipped", "last", "v".repeat(2 ** 25)];
   const sets = values.map((value) => store.set("k", value).catch(({ code }) => code));
   expect(await Promise.all(sets)).toEqual([true, true, true, "value-too-large"]);

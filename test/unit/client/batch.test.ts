@@ -4,6 +4,8 @@ import { describe, expect, test } from "vitest";
 import { KvClient, type BatchOperation } from "../../../src/client/client.ts";
 import { FakeNode, problem, type Reply, type SeenRequest } from "../../support/fakes/fake-node.ts";
 
+// In the JSON of a batch, `key64` and `value64` hold binary data in base64. A write id is an
+// idempotency key, and `attempt: 2` says that an earlier attempt may have been applied.
 const quorum = { needed: 2, acked: 3, epoch: 1 };
 
 function results(...all: readonly object[]): Reply {
@@ -145,7 +147,7 @@ describe("client.batch()", () => {
     await expect(client.batch([GET])).rejects.toMatchObject({ outcome: "not-applied" });
   });
 
-  test("fails with an unknown outcome if no node is reachable and an operation has isRetry: true", async () => {
+  test("fails with an unknown outcome if no node is reachable and an operation retries an earlier write", async () => {
     await using client = new KvClient({ endpoints: [await FakeNode.closedUrl()], attemptsMax: 1 });
     await expect(client.batch([PUT])).rejects.toMatchObject({ outcome: "not-applied" });
     const again = { ...PUT, writeId: "w-1", isRetry: true };
@@ -159,6 +161,7 @@ describe("client.batch()", () => {
     await expect(client.batch([{ op: "get", key: "" }])).rejects.toMatchObject({
       code: "key-invalid",
     });
+    // A lone surrogate cannot be encoded as UTF-8.
     await expect(client.batch([{ ...PUT, value: "\ud800x" }])).rejects.toMatchObject({
       code: "request-invalid",
     });
@@ -178,7 +181,7 @@ describe("client.batch()", () => {
   test.each([
     ["too few results", results(WRITTEN)],
     ["a result of an unknown form", results(WRITTEN, { status: 200 })],
-    ["another status", { ...results(WRITTEN, WRITTEN), status: 200 }],
+    ["status 200 instead of 207", { ...results(WRITTEN, WRITTEN), status: 200 }],
   ])("rejects a response with %s as answer-invalid", async (_what, reply) => {
     await using node = await FakeNode.open(() => reply);
     await using client = new KvClient({ endpoints: [node.url] });

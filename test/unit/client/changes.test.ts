@@ -1,3 +1,4 @@
+// The change feed: `changesPage()` fetches one page, and `changes()` iterates over all pages.
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response. "reset" drops the connection after the request arrives.
 // `recordedSleeps` records backoffs instead of waiting.

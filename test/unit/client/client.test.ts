@@ -1,5 +1,7 @@
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response.
+// `storesValues()` simulates a store. Its responses have the ETag "e1" and a quorum of 2 with 3
+// acks.
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, WRITTEN, found, storesValues, problem } from "../../support/fakes/fake-node.ts";
@@ -16,6 +18,7 @@ describe("requests", () => {
       const read = await client.get(key);
       expect(textOf(read)).toBe(`value of ${String(key)}`);
     }
+    // "Li4" is ".." in base64url.
     expect(node.requests[0]?.path).toBe("/v1/kv64/default/Li4");
     await client.close();
   });

@@ -1,6 +1,7 @@
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response.
 // `recordedSleeps` records backoffs instead of waiting.
+// `found(value)` is a successful read with the ETag "e1".
 import { describe, expect, test } from "vitest";
 import { KvClient, type Merge } from "../../../src/client/client.ts";
 import {
@@ -16,26 +17,26 @@ import { errorOf, recordedSleeps } from "./support.ts";
 const writeUnknown: Behaviour = () => problem("write-unknown");
 
 /**
- * Simulates a counter in a strong bucket. A competitor writes the next of `changes` before each
+ * Simulates a counter in a strong bucket. A competitor writes the next of `rivalValues` before each
  * write.
  */
 function contendedCounter(
-  changes: readonly number[] = [],
+  rivalValues: readonly number[] = [],
 ): Behaviour & { readonly values: number[] } {
   const values: number[] = [];
-  const changed = [...changes];
+  const pending = [...rivalValues];
   const behave = ({ method, headers, body }: SeenRequest) => {
-    const present = values.length === 0 ? undefined : `"e${values.length}"`;
+    const etagBefore = values.length === 0 ? undefined : `"e${values.length}"`;
     if (method === "GET") {
-      if (present === undefined) return problem("key-not-found");
-      return found(String(values.at(-1)), { etag: present });
+      if (etagBefore === undefined) return problem("key-not-found");
+      return found(String(values.at(-1)), { etag: etagBefore });
     }
-    const other = changed.shift();
+    const other = pending.shift();
     if (other !== undefined) values.push(other);
-    const now = values.length === 0 ? undefined : `"e${values.length}"`;
+    const etag = values.length === 0 ? undefined : `"e${values.length}"`;
     const isMet =
-      headers["if-none-match"] === "*" ? now === undefined : headers["if-match"] === now;
-    if (!isMet) return problem("condition-unmet", { etag: now });
+      headers["if-none-match"] === "*" ? etag === undefined : headers["if-match"] === etag;
+    if (!isMet) return problem("condition-unmet", { etag });
     values.push(Number(body.toString()));
     return WRITTEN;
   };
@@ -55,6 +56,7 @@ describe("conditional writes", () => {
       headers["if-none-match"],
       headers["if-match"],
     ]);
+    // The put, its retry, and the delete.
     expect(sent).toEqual([
       ["*", undefined],
       ["*", undefined],
@@ -143,7 +145,7 @@ describe("client.update() in a strongly consistent bucket", () => {
     // Each round is one read and one conditional write.
     expect(node.requests).toHaveLength(200);
     await errorOf(client.update("hits", plusOne, { roundsMax: 3 }));
-    expect(node.requests).toHaveLength(206);
+    expect(node.requests).toHaveLength(200 + 2 * 3);
   });
 
   test("stops if a write's outcome is unknown, because another round could apply the update twice", async () => {

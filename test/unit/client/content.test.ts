@@ -16,8 +16,8 @@ test.each([
   ["an array", ["a", "b"], "application/json", '["a","b"]'],
   ["a Date", new Date(0), "application/json", '"1970-01-01T00:00:00.000Z"'],
   ["bytes", new Uint8Array([104, 105]), undefined, "hi"],
-  ["a view", new DataView(new Uint8Array([0, 104, 105]).buffer, 1), undefined, "hi"],
-  ["a buffer", new Uint8Array([104, 105]).buffer, undefined, "hi"],
+  ["a DataView", new DataView(new Uint8Array([0, 104, 105]).buffer, 1), undefined, "hi"],
+  ["an ArrayBuffer", new Uint8Array([104, 105]).buffer, undefined, "hi"],
   ["a blob", new Blob(["hi"]), undefined, "hi"],
   ["a stream", Readable.from(["h", Buffer.from("i")]), undefined, "hi"],
 ])("%s round-trips with the matching content type", async (_, value, contentType, text) => {
@@ -42,6 +42,7 @@ test("put sends an explicit contentType unchanged, and no default type for text 
   await using client = new KvClient({ endpoints: node.url });
   await client.put("k", "<p>", { contentType: "text/html" });
   await client.put("k", [1], { contentType: "application/vnd.api+json" });
+  // This may retry an older client's write, which had no content type. A retry must be identical.
   await client.put("k", "v", { writeId: "order-17" });
   const types = node.requests.map(({ headers }) => headers["content-type"]);
   expect(types).toEqual(["text/html", "application/vnd.api+json", undefined]);
@@ -70,6 +71,7 @@ test("text() returns undefined for an absent key, and throws for siblings or non
 });
 
 test("a read result has no enumerable methods and supports structuredClone", async () => {
+  // The value starts with a byte order mark, which json() ignores.
   await using node = await FakeNode.open(() => found("\uFEFF[1]"));
   await using client = new KvClient({ endpoints: node.url });
   const reading = await client.get("k");

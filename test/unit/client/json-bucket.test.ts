@@ -1,3 +1,5 @@
+// A `JsonBucket` is a typed view of one bucket. It encodes values as JSON, and resolves siblings
+// with the `merge` option, which in these tests adds them up.
 import { expect, expectTypeOf, onTestFinished, test } from "vitest";
 import { KvClient, type JsonBucket } from "../../../src/client/client.ts";
 import {
@@ -134,6 +136,7 @@ test("JsonBucket.update stores the callback's result, deletes on null, and write
   await expect(bucket.update("k", () => NaN)).rejects.toThrow(TypeError);
   expect(node.requests.filter(({ method }) => method !== "GET")).toMatchObject([
     {
+      // The merged siblings, 1 + 2, minus 3.
       body: Buffer.from("0"),
       headers: { "kv-context": "context", "content-type": "application/json" },
     },
@@ -185,12 +188,14 @@ test.for(READS)(
 
 test("JsonBucket round-trips long digit strings, fractions and large numbers", async () => {
   const { client } = await connect(storesValues());
+  // None of these may be mistaken for an integer that JSON.parse would round.
   const value = ['"9007199254740993', 0.1 + 0.2, 2 ** 60, 1e21, "\\".repeat(400_000)];
   await client.jsonBucket("b").put("k", value);
   expect(await client.jsonBucket("b").get("k")).toEqual(value);
 });
 
 test("JsonBucket.update does not delete a stored null that the callback returns unchanged", async () => {
+  // The JSON value null, and a tombstone. A callback that returns null normally deletes the key.
   const { node, client } = await connect(servesSiblings("null", null));
   await client.jsonBucket("b").update("k", (value) => value);
   expect(node.requests.map(({ method }) => method)).toEqual(["GET"]);

@@ -43,11 +43,12 @@ test("close() waits only until the call's timeout for a put whose value stream n
   expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
 });
 
-test("a write with isRetry has an unknown outcome if a full queue or a closed client rejects it", async () => {
+test("a retry of an earlier write (isRetry) has an unknown outcome if a full queue or a closed client rejects it", async () => {
   await manualClock();
   await using node = await FakeNode.open(() => WRITTEN);
   const client = new KvClient({ endpoints: node.url, ordered: true, waitingMax: 1 });
   const repeat = () => errorOf(client.put("k", "v", { writeId: "w", isRetry: true }));
+  // `ordered` runs a key's calls one at a time: the first put runs, and the second fills the queue.
   const puts = Promise.all([client.put("k", "1"), client.put("k", "2")]);
   expect(await repeat()).toMatchObject({ code: "overloaded", outcome: "unknown" });
   await Promise.all([puts, client.close()]);
@@ -70,6 +71,7 @@ test("releasing a lock reuses the connection on which it was acquired", async ()
 test("locks, renewals, health checks and writes proceed while long polls are at their limit (watchesMax)", async () => {
   const clock = await manualClock();
   await using node = await FakeNode.open(({ method, query }) => {
+    // Long polls hang. A lock request, which also has `wait` but comes with a TTL, is granted.
     if (query.has("wait") && !query.has("ttl")) return "hang";
     return method === "GET"
       ? found("v")

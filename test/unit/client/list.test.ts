@@ -1,3 +1,4 @@
+// In a page, `key64` and `value64` hold binary data in base64: "AP8" is [0, 255], "/w==" is [255].
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response.
 import { describe, expect, test } from "vitest";

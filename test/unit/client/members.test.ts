@@ -41,6 +41,7 @@ test("a rejected membership change is not-applied, and one without a response ha
     code: "change-unknown",
     outcome: "unknown",
   });
+  // A member id must be lower case.
   expect((await errorOf(client.admin.removeMember("No"))).code).toBe("option-invalid");
   await client.close();
 });

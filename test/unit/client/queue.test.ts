@@ -1,3 +1,5 @@
+// The client queues up to `waitingMax` calls beyond its limits `connectionsMax` and
+// `bytesInFlightMax`. A request of up to 64 KiB counts as small.
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response.
 // `recordedSleeps` records backoffs instead of waiting.
@@ -78,6 +80,7 @@ test("small calls and retries overtake queued large writes", async () => {
   const order = node.requests.map(({ path }) =>
     Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString(),
   );
+  // The first request is large0, which is rejected. Its retry and the small put come next.
   expect(order.indexOf("small")).toBeLessThan(3);
   expect(order.lastIndexOf("large0")).toBeLessThan(3);
 });
@@ -130,13 +133,14 @@ test("a large write is not starved by a continuous stream of small ones", async 
   const large = client.put("large", LARGE).then(() => {
     isWritten = true;
   });
-  let before = 0;
+  let smallWrites = 0;
   const small = async (): Promise<void> => {
-    for (; !isWritten && before < 500; before++) await client.put("small", "v");
+    for (; !isWritten && smallWrites < 500; smallWrites++) await client.put("small", "v");
   };
   await Promise.race([small(), small()]);
+  // Releases the small call that is still in flight.
   await client.put("last", "v");
-  expect(before).toBeLessThan(500);
+  expect(smallWrites).toBeLessThan(500);
   await large;
 });
 

@@ -50,6 +50,7 @@ test("programs can still use the ClientOptions, BatchOperation and Merge types a
 test("a null contentType or contentEncoding sends no header", async () => {
   await using node = await FakeNode.open(() => WRITTEN);
   await using client = new KvClient({ endpoints: [node.url] });
+  // A program that forwards the headers of a fetch response gets null for each missing one.
   const { headers } = new Response();
   const contentOptions = {
     contentType: headers.get("content-type"),
@@ -74,6 +75,7 @@ test("a read result prints and compares like a plain object, and its text proper
 type BatchArguments = Parameters<KvClient["batch"]>;
 type AllResults = readonly (BatchResult | BatchUpdateResult)[];
 
+// Wrappers as users wrote them for 0.5.0 and for 0.6.0.
 const batchOf050 = (kv: KvClient, ...args: BatchArguments): Promise<readonly BatchResult[]> =>
   kv.batch(...args);
 const batchOf060 = (kv: KvClient, ...args: BatchArguments) => kv.batch(...args);
@@ -138,6 +140,7 @@ test("the older option name answerBytesMax still limits the size of a response",
 
 test("every client.admin method can still be called directly on the client", async () => {
   await using client = new KvClient({ endpoints: await FakeNode.closedUrl() });
+  // The first name is "constructor".
   const [, ...names] = Object.getOwnPropertyNames(Object.getPrototypeOf(client.admin));
   expect(names).toContain("putBucket");
   for (const name of names as "putBucket"[]) {

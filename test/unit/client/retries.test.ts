@@ -123,7 +123,7 @@ describe("retrying by error type", () => {
   });
 });
 
-describe("the KV-Attempt request header", () => {
+describe("the KV-Attempt header, which marks a write as possibly applied already,", () => {
   test("is absent from first attempts and from reads", async () => {
     await using node = await FakeNode.open(
       () => WRITTEN,
@@ -194,8 +194,8 @@ describe("the KV-Attempt request header", () => {
   });
 });
 
-describe("the result of a failed call", () => {
-  test("is unknown after a lost connection, even if the retry is rejected as not-applied", async () => {
+describe("a failed call", () => {
+  test("has an unknown outcome after a lost connection, even if the retry is rejected as not-applied", async () => {
     await using node = await FakeNode.open(
       () => "reset",
       () => problem("overloaded", { outcome: "not-applied", retry: "no" }),
@@ -206,7 +206,7 @@ describe("the result of a failed call", () => {
     await client.close();
   });
 
-  test("is unknown for a write and not-applied for a read if the connection is lost", async () => {
+  test("reports a lost connection as write-unknown for a write, and as not-applied for a read", async () => {
     await using node = await FakeNode.open(() => "reset");
     const client = new KvClient({ endpoints: [node.url], attemptsMax: 1 });
     const write = await errorOf(client.put("k", "v", { writeId: "w-1" }));
@@ -216,7 +216,7 @@ describe("the result of a failed call", () => {
     await client.close();
   });
 
-  test("is unreachable and not-applied if every endpoint refuses the connection", async () => {
+  test("reports unreachable and not-applied if every endpoint refuses the connection", async () => {
     const endpoints = [await FakeNode.closedUrl(), await FakeNode.closedUrl()];
     const { slept, modules } = recordedSleeps();
     // Attempts that were never sent do not use the retry budget.
@@ -224,11 +224,12 @@ describe("the result of a failed call", () => {
     const error = await errorOf(client.put("k", "v"));
     expect(error).toMatchObject({ code: "unreachable", outcome: "not-applied" });
     expect(error.message).toContain("ECONNREFUSED");
+    // One backoff before each of the 3 retries.
     expect(slept).toHaveLength(3);
     await client.close();
   });
 
-  test("is unreachable if the TLS handshake never completes", async () => {
+  test("reports unreachable if the TLS handshake never completes", async () => {
     // The TLS handshake never ends, so the client never gets a usable connection.
     const sockets: Socket[] = [];
     const silent = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
@@ -426,6 +427,7 @@ describe("retry budget and deadlines", () => {
       { ...recordedSleeps().modules, now: () => now },
     );
     for (; now < 40_000; now += 2_000) await client.put("k", "v");
+    // Every put succeeded, with more failovers than the initial budget of 2 allows.
     expect(failing.requests.length).toBeGreaterThan(5);
     await client.close();
   });
@@ -520,6 +522,7 @@ test.for([
     process.on("warning", onWarning);
     const control = new AbortController();
     const { signal } = control;
+    // Node.js warns when a signal has more than 10 listeners.
     const calls = Array.from({ length: 11 }, () => client.get("k", { signal, session }));
     control.abort(new Error("cancelled"));
     for (const call of calls) await expect(call).rejects.toThrow("cancelled");
@@ -531,7 +534,7 @@ test.for([
 );
 
 test.for([Infinity, 100_000_000_000])(
-  "a timeout of %d ms does not fire early",
+  "a timeout of %d ms, which would overflow a Node.js timer, does not fire early",
   async (timeoutMs) => {
     await using node = await FakeNode.open(async () => {
       await sleep(50);
@@ -543,7 +546,7 @@ test.for([Infinity, 100_000_000_000])(
   },
 );
 
-describe("a bucket change whose response is lost", () => {
+describe("a request to configure or remove a bucket, if its response is lost,", () => {
   test.each(["reset", "hang"] as const)("fails with change-unknown (%s)", async (reply) => {
     const clock = await manualClock();
     await using node = await FakeNode.open(() => reply);
@@ -575,6 +578,7 @@ describe("a bucket change whose response is lost", () => {
 });
 
 test.each([
+  // One attempt per second, for the 5 s timeout plus `rateLimitWaitMs`.
   { rateLimitWaitMs: 0, attempts: 5 },
   // A sixth attempt would have only 100 ms.
   { rateLimitWaitMs: 100, attempts: 5 },
@@ -634,6 +638,7 @@ test("when a retry is rate-limited again, the retries queued behind it wait inst
   const stop = new AbortController();
   const puts = Array.from({ length: 50 }, () => client.put("k", "v", { signal: stop.signal }));
   const sent: number[] = [];
+  // Two waves, first attempts and then retries. Each ends when all 50 calls are in their backoff.
   for (const isLast of [false, true]) {
     await expect.poll(() => sleepers.length, { timeout: 60_000 }).toBe(50);
     sent.push(node.requests.splice(0).length);

@@ -1,3 +1,5 @@
+// A session gives read-your-writes and monotonic reads through a token in the KV-Session header.
+// Its first request sends "new".
 import { expect, test } from "vitest";
 import { KvClient, Session } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, WRITTEN, type Reply } from "../../support/fakes/fake-node.ts";
@@ -89,6 +91,7 @@ test("a call queued in a session can be aborted, and an update's timeout exclude
   const aborted = client.get("k", { session, signal: controller.signal });
   controller.abort(new Error("cancelled"));
   await expect(aborted).rejects.toThrow("cancelled");
+  // The update has now been queued for longer than its 1 s timeout.
   now = 4_000;
   respond();
   await Promise.all([slow, updated]);

@@ -1,3 +1,6 @@
+// Siblings are concurrent versions of a key. A write that sends a read's causal context replaces
+// the siblings of that read. `siblings(context, items)` is a 300 response, and `problem(code)` an
+// error.
 import { describe, expect, test } from "vitest";
 import { KvClient, hasCode, type SiblingContent } from "../../../src/client/client.ts";
 import {
@@ -80,9 +83,15 @@ describe("reading siblings", () => {
   test.each([
     ["no JSON", "<html>"],
     ["no list", "{}"],
-    ["a list of one", JSON.stringify([item("v1", "a")])],
-    ["no version", JSON.stringify([item("v1", "a"), { ...item("v2", "b"), version: 2 }])],
-    ["no base64", JSON.stringify([item("v1", "a"), { ...item("v2", "b"), value: "%" }])],
+    ["only one sibling", JSON.stringify([item("v1", "a")])],
+    [
+      "a version that is not a string",
+      JSON.stringify([item("v1", "a"), { ...item("v2", "b"), version: 2 }]),
+    ],
+    [
+      "a value that is not base64",
+      JSON.stringify([item("v1", "a"), { ...item("v2", "b"), value: "%" }]),
+    ],
   ])("rejects a 300 response with %s as answer-invalid", async (_name, body) => {
     await using node = await FakeNode.open(() => ({ ...siblings("c", []), body }));
     await using client = new KvClient({ endpoints: [node.url] });
@@ -256,7 +265,7 @@ describe("update(), the client's read-merge-write loop", () => {
     expect(node.requests.map(({ query }) => Number(query.get("timeout")))).toEqual([900, 540, 180]);
   });
 
-  test("fails with bucket-mode-unfit on an lww bucket", async () => {
+  test("fails with bucket-mode-unfit on a last-write-wins bucket", async () => {
     await using node = await FakeNode.open(
       () => found("a"),
       () => problem("conditional-needs-strong-bucket"),

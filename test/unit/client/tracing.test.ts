@@ -32,10 +32,13 @@ test("the client sends a traceparent header only while a span is active", async 
 test.each([
   ["th:8", "ot=th:8"],
   ["a\nb", undefined],
-])("the trace state %j is sent as %j", async (value, header) => {
-  const traceState = createTraceState().set("ot", value);
-  expect(await sentHeaders({ ...SPAN, traceState }, "tracestate")).toEqual([header, undefined]);
-});
+])(
+  "the client sends a tracestate header only if the span's trace state is valid (%j gives %j)",
+  async (value, header) => {
+    const traceState = createTraceState().set("ot", value);
+    expect(await sentHeaders({ ...SPAN, traceState }, "tracestate")).toEqual([header, undefined]);
+  },
+);
 
 test("the client sends an unsampled span with trace flags 00, and does not send an invalid span", async () => {
   expect((await sentHeaders({ ...SPAN, traceFlags: 0 }))[0]).toMatch(/-00$/);

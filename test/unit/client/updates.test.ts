@@ -1,3 +1,5 @@
+// `update()` is a compare-and-set loop. Each round reads the key, calls the merge function, and
+// writes with If-Match.
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
@@ -34,6 +36,7 @@ test("one client's concurrent updates of a key run in sequence and never conflic
   await using client = new KvClient({ endpoints: node.url });
   await Promise.all(Array.from({ length: 100 }, () => client.update("hits", plusOne)));
   expect(value()).toBe(100);
+  // One read and one write per update, so none was repeated.
   expect(node.requests).toHaveLength(200);
 });
 
@@ -97,6 +100,7 @@ test("updates queued behind a hung update can be aborted, and do not each wait f
 test("the backoff between updates grows after conflicts and shrinks after successes", () => {
   // `lose` records a conflict, adds 1.5 × tookMs to the backoff and returns the pause before the
   // retry. `win(now)` records a success. `begin(now)` returns the pause before a new update.
+  // `isFree` means that no backoff is left.
   const backoff = new ContentionBackoff(() => 0.5);
   expect([backoff.begin(0), backoff.isFree]).toEqual([0, true]);
   const [first = 0, second = 0] = [1, 2].map((round) => backoff.lose({ round, tookMs: 0 }));
@@ -105,6 +109,7 @@ test("the backoff between updates grows after conflicts and shrinks after succes
   backoff.win(1_000);
   // The success shrinks the backoff of 60 ms to three quarters.
   expect(backoff.begin(1_000)).toBe(45);
+  // 30 of those 45 ms have passed.
   expect(backoff.begin(1_030)).toBe(15);
   // An update that has lost many rounds retries sooner than one that has lost one.
   const pauses = [1, 20].map((round) => backoff.lose({ round, tookMs: 1 }));

@@ -73,6 +73,7 @@ test("watch backs off while responses alternate between two versions", async () 
     if (yielded.length === 5) break;
   }
   expect(yielded).toEqual(["old", "now", "old", "now", "old"]);
+  // Each return to a version that was already seen causes a pause of 1 s.
   expect(slept).toEqual([1_000, 1_000, 1_000]);
 });
 

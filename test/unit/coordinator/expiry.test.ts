@@ -1,3 +1,5 @@
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes.
 import { describe, expect, test } from "vitest";
 import { msOfTimestamp } from "../../../src/core/hlc.ts";
 import { valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
@@ -55,7 +57,6 @@ describe("a value with a TTL (N=3 R=W=2)", () => {
   test("does not expire when one replica's clock jumps a day ahead, and sessions do not adopt that clock", async () => {
     const cluster = await VirtualCluster.open({ options: { clockOffsetMaxMs: 500 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "v", { ttlSeconds: 3_600 }));
     n1.clock.wallOffsetMs = DAY_MS;
@@ -63,13 +64,15 @@ describe("a value with a TTL (N=3 R=W=2)", () => {
     for (const node of [n2, n3]) {
       const read = await cluster.run(node.get(key, { session: "new" }));
       expect([valueOf(read), read.expired]).toEqual(["v", false]);
+      // A write in a session is timestamped after all that the session has seen, so it would reveal
+      // n1's clock.
       const { version } = await cluster.run(node.put("other", "v", { session: read.session }));
       expect(msOfTimestamp(version.timestamp) - node.clock.wallMs()).toBeLessThan(1_000);
       expect((await cluster.run(node.list())).keys).toHaveLength(2);
     }
   });
 
-  // The coordinator's clock is 400 ms behind; the other two are correct.
+  // n1's clock is 400 ms behind; the other two are correct.
   test("expires as soon as the coordinator's clock or any responding replica's clock passes its expiry time", async () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [-400, 0, 0] });
     const key = cluster.keyReplicatedOn(...cluster.nodes);
@@ -87,6 +90,7 @@ test.each(["lww", "siblings", "strong"] as const)(
       options: { clockOffsetMaxMs: 500 },
       wallOffsetsMs: [DAY_MS, DAY_MS, DAY_MS],
     });
+    // These writes leave each node's hybrid logical clock a day ahead.
     for (const node of cluster.nodes) await cluster.run(node.put(`by ${node.id}`, "v"));
     for (const { clock } of cluster.nodes) clock.wallOffsetMs = 0;
     await cluster.time.advance(60_000);
@@ -105,9 +109,9 @@ test.each(["lww", "siblings", "strong"] as const)(
 
 test("a write made while a clock was a day ahead does not make later values expire early", async () => {
   // The clock offset check is effectively off, as in a two-node cluster.
-  const cluster = await VirtualCluster.open({ options: { clockOffsetMaxMs: 2 * 86_400_000 } });
+  const cluster = await VirtualCluster.open({ options: { clockOffsetMaxMs: 2 * DAY_MS } });
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
-  n1.clock.wallOffsetMs = 86_400_000;
+  n1.clock.wallOffsetMs = DAY_MS;
   await cluster.run(n1.put("other", "v"));
   n1.clock.wallOffsetMs = 0;
   await cluster.time.advance(60_000);

@@ -1,5 +1,8 @@
 // `explain` is a read-only diagnostic: it compares a key's replicas and predicts what a read would
 // return for each R.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 
 import { describe, expect, test } from "vitest";
 import type { ReplicaFacts } from "../../../src/core/explain/explanation.ts";
@@ -32,7 +35,8 @@ function statusOf(replica: ReplicaFacts): string {
 
 /**
  * For each R, the possible outcomes and the replica sets that produce them. `+` marks a read
- * repair.
+ * repair. "found n1n3 n2n3 +" means that a read from n1 and n3, or from n2 and n3, finds a value and
+ * repairs a replica. Index 0 is R=1.
  */
 function predictedReads({ reads }: ExplainResult): readonly (readonly string[])[] | undefined {
   return reads?.map(({ results }) =>
@@ -42,7 +46,7 @@ function predictedReads({ reads }: ExplainResult): readonly (readonly string[])[
   );
 }
 
-describe("the explain diagnostic (N=3 R=W=2)", () => {
+describe("explain, which compares a key's replicas (N=3 R=W=2),", () => {
   test("reports in-sync replicas as equal, and predicts the value without repair for every R", async () => {
     const { cluster, n1, key, explain } = await openCluster();
     const { version } = await cluster.run(n1.put(key, "v", { w: 3 }));
@@ -75,6 +79,7 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
     const [newer, older] = before.reads?.[0]?.results ?? [];
     expect(newer?.versions).toEqual(before.newest);
     expect(older?.versions).not.toEqual(before.newest);
+    // explain has repaired nothing, but the real read below does.
     expect(await explain(n1)).toMatchObject({ replicas: before.replicas.map(withoutClock) });
     await cluster.run(n1.get(key, { r: 3 }));
     expect((await explain(n3)).replicas.map(statusOf)).toEqual(["equal", "equal", "equal"]);
@@ -156,8 +161,8 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
   });
 
   test.each([
-    ["a read's write-back fails if a replica is partitioned (W=3)", "cut", "read-unconfirmed"],
-    ["a read's write-back succeeds over a corrupt record (W=3)", "corruption", "found"],
+    ["a read repair fails if a replica is partitioned (W=3)", "cut", "read-unconfirmed"],
+    ["a read repair succeeds over a corrupt record (W=3)", "corruption", "found"],
   ] as const)("correctly predicts that %s", async (_name, fault, outcome) => {
     const { cluster, n1, n2, n3, key, explain } = await openCluster({ bucket: { w: 3 } });
     await cluster.run(n1.put(key, "old"));
@@ -230,7 +235,6 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
     await cluster.run(n1.put(key, "v"));
     cluster.heal([n3], [n1, n2]);
     await cluster.untilConnected();
-    // `stored` lists the value on each node's disk, in node order.
     const before = cluster.valuesOnDisk(key);
     cluster.requests.length = 0;
     await explain(n1);
@@ -239,7 +243,7 @@ describe("the explain diagnostic (N=3 R=W=2)", () => {
     expect(cluster.valuesOnDisk(key)).toEqual(before);
   });
 
-  test("works on a node that rejects reads with clock-unsafe", async () => {
+  test("works on a node that rejects reads because its clock is skewed", async () => {
     const { cluster, n1, key, explain } = await openCluster({
       wallOffsetsMs: [60_000, 0, 0],
       options: { clockOffsetMaxMs: 500 },

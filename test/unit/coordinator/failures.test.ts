@@ -1,5 +1,8 @@
 // `cluster.cut` breaks connections, so nodes know of the failure at once; `cluster.silence` drops
 // messages unnoticed. `cluster.keyReplicatedOn` finds a key with the given preference list.
+// A write first queries a quorum for the key's newest timestamp ("learn" in metrics), then writes.
+// "spareRequests" counts hedged and replacement requests. On a disk, "getMany" is a read and
+// "batch" a write.
 
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../src/core/encoding/bytes.ts";
@@ -51,7 +54,6 @@ describe("one node of three down (N=3 R=W=2)", () => {
     expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
     expect(error.message).toContain("2 of 3 required replicas are connected (not n3)");
     expect(cluster.requests.filter(({ kind }) => kind === "write")).toEqual([]);
-    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.valuesOnDisk(key)).toEqual([undefined, undefined, undefined]);
     // A retry cannot know whether the first attempt was applied.
     const again = await cluster.errorOf(n1.put(key, "v", { w: 3, attempt: 2 }));
@@ -76,7 +78,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
     },
   );
 
-  test("a read sends a hedged request after spareDelayMs if a replica is unresponsive", async () => {
+  test("a read sends a hedged request after the 50 ms hedge delay if a replica is unresponsive", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyReplicatedOn(n1, n2, n3);
@@ -105,7 +107,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
     expect(cluster.valuesOnDisk(key)).toEqual(["value", undefined, "value"]);
   });
 
-  test("reads avoid a peer that has been unresponsive for peerSilenceMs", async () => {
+  test("reads skip an unresponsive peer once its connection has timed out", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyReplicatedOn(n1, n2, n3);
@@ -117,10 +119,11 @@ describe("one node of three down (N=3 R=W=2)", () => {
     await cluster.run(n1.get(key));
     expect(cluster.requests.map(({ to }) => to)).toEqual(["n3"]);
     expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
+    // Only the first read was hedged.
     expect(n1.telemetry.count("spareRequests", "read")).toBe(1);
   });
 
-  test.each(["getMany", "overload"])(
+  test.each(["disk error", "overload"])(
     "a read immediately tries another replica when one fails (%s)",
     async (fault) => {
       const options = fault === "overload" ? { readQueueMax: 1 } : {};
@@ -128,6 +131,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       const key = cluster.keyReplicatedOn(n1, n2, n3);
       if (fault === "overload") {
+        // One hanging read fills n2's read queue.
         n2.disk.pause = () => new Promise(() => {});
         void n2.get(cluster.keyReplicatedOn(n2, n1, n3), { r: 1 });
         await cluster.time.advance(0);
@@ -146,6 +150,7 @@ describe("one node of three down (N=3 R=W=2)", () => {
   test("a read immediately tries another replica when the coordinator's local replica fails", async () => {
     const cluster = await VirtualCluster.open({ options: { readQueueMax: 1 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    // One hanging read fills n1's read queue.
     n1.disk.pause = () => new Promise(() => {});
     void n1.get(cluster.keyReplicatedOn(n1, n2, n3), { r: 1 });
     await cluster.time.advance(0);
@@ -231,7 +236,7 @@ describe("two nodes of three down (N=3 R=W=2)", () => {
     expect(written.quorum).toMatchObject({ needed: 1, acked: 1 });
   });
 
-  test("with R=3, a w=1 write fails because its timestamp query has no quorum", async () => {
+  test("with R=3, even a w=1 write fails, because it must first query a quorum for the key's newest timestamp", async () => {
     const cluster = await VirtualCluster.open({ bucket: { r: 3, w: 1 } });
     cluster.silence([cluster.node(2), cluster.node(3)]);
     const write = cluster.node(1).put("k", "value", { timeoutMs: TIMEOUT_MS });
@@ -284,7 +289,7 @@ describe("a write without enough acknowledgements", () => {
     expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
   });
 
-  test("fails with write-unknown if the responses to a second attempt are lost", async () => {
+  test("fails with write-unknown if it is marked as a client's retry and the replicas' responses are lost", async () => {
     const cluster = await VirtualCluster.open();
     cluster.deliveryPolicy = dropWriteResponses(cluster);
     const write = cluster.node(1).put("k", "v", { timeoutMs: TIMEOUT_MS, attempt: 2 });
@@ -326,7 +331,7 @@ describe("a write without enough acknowledgements", () => {
     const nonReplica = cluster.node(4);
     const replicas = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
-    // A node's first timestamp waits for its lease to reach the disk. Blocking the disk therefore
+    // A node reserves timestamps on disk before its first write. Blocking the disk therefore
     // pauses the write after its timestamp query.
     let leaseWritten: () => void = () => {};
     nonReplica.disk.pause = () =>

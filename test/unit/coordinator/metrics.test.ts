@@ -1,9 +1,13 @@
+// A round is one phase of an operation: a set of requests to a key's replicas. Durations are in
+// seconds.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message. `cut` breaks
+// the connections between two groups of nodes.
 import { describe, expect, test } from "vitest";
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import { LATENCY_MS, VirtualCluster, writeIdOf } from "../../support/virtual/virtual-cluster.ts";
 
 describe("coordinator metrics (N=3 R=W=2)", () => {
-  test("record each round's duration, labelled with its result", async () => {
+  test("record the duration of each round of replica requests, labelled with its result", async () => {
     const cluster = await VirtualCluster.open();
     const { telemetry } = cluster.node(1);
     await cluster.run(cluster.node(1).put("k", "v"));
@@ -30,7 +34,6 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
       leg === "response" && from === n3.id ? 40 : LATENCY_MS,
     ];
     const before = n1.telemetry.observations("replicaDuration", "n3", "write").length;
-    // `keyOf` picks a key whose replicas are these nodes, in this order.
     await cluster.run(n1.put(cluster.keyReplicatedOn(n1, n2, n3), "v"));
     await cluster.time.advance(100);
     const { telemetry } = n1;
@@ -83,6 +86,7 @@ describe("coordinator metrics (N=3 R=W=2)", () => {
 
   test("count operations rejected because a majority of members is down", async () => {
     const cluster = await VirtualCluster.open();
+    // A coordinator-only node. It stops serving after 8 s without contact with a majority.
     const node = await cluster.coordinator();
     for (const number of [2, 3]) cluster.node(number).kill();
     await cluster.time.advance(10_000);
@@ -128,6 +132,7 @@ describe("node state metrics", () => {
     const gone = [cluster.node(4), cluster.node(5)];
     cluster.cut([node], gone);
     node.showState();
+    // A partition is ok, degraded or without quorum if it has lost 0, 1 or 2 replicas.
     const lost = lists.map((list) => gone.filter(({ id }) => list.includes(id)).length);
     const expected = [0, 1, 2].map((count) => lost.filter((each) => each === count).length);
     expect([gauge("ok"), gauge("degraded"), gauge("no-quorum")]).toEqual(expected);
@@ -141,6 +146,7 @@ describe("node state metrics", () => {
     await cluster.time.advance(1_000);
     await cluster.run(n3.stop());
     n3.disk = new MemoryDisk();
+    // Without n2, n3 cannot finish its resync, and sees only one usable replica: n1.
     cluster.cut([n2], [n3]);
     await cluster.run(n3.start());
     await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));

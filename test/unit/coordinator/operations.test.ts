@@ -1,3 +1,5 @@
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes.
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import {
@@ -105,7 +107,6 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
     expect(onN3).toEqual(onN1);
     const newest = timestamps.toSorted((a, b) => b - a)[0];
     expect(cluster.node(1).record("k")?.version.timestamp).toBe(newest);
-    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.valuesOnDisk("k")[0]).toBe(
       `value ${timestamps.findIndex((timestamp) => timestamp === newest)}`,
     );
@@ -137,7 +138,6 @@ describe("PUT, GET and DELETE (N=3 R=W=2)", () => {
 describe("a coordinator outside the preference list (5 nodes, N=3)", () => {
   test("serves puts, gets and deletes without storing the key itself", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
-    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     const [n4, n5] = [cluster.node(4), cluster.node(5)];
     for (const nonReplica of [n4, n5]) {
@@ -164,8 +164,8 @@ describe("a coordinator outside the preference list (5 nodes, N=3)", () => {
   });
 });
 
-describe("timestamp assignment for lww writes", () => {
-  test("a write is sent only after a quorum has responded to the timestamp query", async () => {
+describe("timestamp assignment in a last-write-wins bucket", () => {
+  test("a write is sent only after a quorum has reported the key's newest timestamp", async () => {
     const cluster = await VirtualCluster.open({ nodes: 5 });
     const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     let responses = 0;
@@ -188,6 +188,7 @@ describe("timestamp assignment for lww writes", () => {
       "write",
       "write",
     ]);
+    // Both timestamp responses came before each of the three write requests.
     expect(responsesBeforeWrite).toEqual([2, 2, 2]);
   });
 
@@ -252,6 +253,7 @@ test.each(["lww", "siblings"] as const)(
   async (mode) => {
     const cluster = await VirtualCluster.open({
       bucket: { mode, r: 3, w: 1 },
+      // n1's clock is ahead, so "old" would win by wall clock time alone.
       wallOffsetsMs: [400, 0, 0],
     });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];

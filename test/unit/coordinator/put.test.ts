@@ -25,7 +25,7 @@ function neverReceive(): Promise<Received> {
   throw new Error("the value should not have been requested");
 }
 
-test("put passes the bucket's limits to the callback that receives the value, then writes the value", async () => {
+test("put passes the size limit and timeout to the callback that reads the request body, then stores the value", async () => {
   const cluster = await VirtualCluster.open();
   const seen: ValueLimits[] = [];
   const receive = async (limits: ValueLimits): Promise<Received> => {
@@ -41,7 +41,7 @@ test("put passes the bucket's limits to the callback that receives the value, th
 test.each([
   ["the bucket does not exist", { bucket: BUCKET }, "bucket-not-found"],
   ["the bucket does not support conditions", { condition: {} }, "conditional-needs-strong"],
-])("put fails without receiving the value if %s", async (_, overrides, code) => {
+])("put fails without reading the request body if %s", async (_, overrides, code) => {
   const cluster = await VirtualCluster.open();
   const written = cluster.node(1).operations.put({ ...REQUEST, ...overrides }, neverReceive);
   expect((await failureOf(cluster.run(written))).code).toContain(code);

@@ -1,5 +1,8 @@
 // An actor id identifies the writer of a version. A node takes a new one whenever it may have lost
 // writes.
+// `disk.fail("batch")` fails the next disk write. With `applied`, its data reaches the disk anyway.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message. `cut` breaks
+// the connections between two groups of nodes.
 
 import { describe, expect, test } from "vitest";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
@@ -32,6 +35,7 @@ describe("stopping and starting", () => {
         expect(version.timestamp).toBeGreaterThan(newest);
         newest = version.timestamp;
         node[crash]();
+        // Timestamps must keep rising even if the clock goes back an hour.
         node.wallOffsetMs -= 3_600_000;
         await cluster.run(node.start());
         await cluster.untilConnected();
@@ -44,9 +48,9 @@ describe("stopping and starting", () => {
   test("writes in flight complete and stay readable when a replica stops", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     const writes = Array.from({ length: 10 }, (_, i) => n1.put(`${key}-${i}`, "v"));
+    // The timestamp queries are done, and the writes are just reaching the replicas.
     await cluster.time.advance(3 * LATENCY_MS);
     const stopped = n2.stop();
     await cluster.run(Promise.all([...writes, stopped]));
@@ -57,7 +61,7 @@ describe("stopping and starting", () => {
     }
   });
 
-  test("idle() resolves for every caller once no operation is in flight", async () => {
+  test("every caller that waits for a node to drain (idle()) resumes once no operation is in flight", async () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
     await cluster.run(node.idle());
@@ -75,7 +79,8 @@ describe("stopping and starting", () => {
 });
 
 describe("power loss", () => {
-  test("an acknowledged sync write survives a power loss on all nodes (N=3 R=W=2)", async () => {
+  test("an acknowledged write with the default durability survives a power loss on all nodes (N=3 R=W=2)", async () => {
+    // Each disk keeps 0, 1 or 2 of the writes that it had not yet fsynced.
     for (let survivingBatches = 0; survivingBatches < 3; survivingBatches++) {
       const cluster = await VirtualCluster.open();
       const written = await cluster.run(cluster.node(1).put("k", "v"));
@@ -88,7 +93,7 @@ describe("power loss", () => {
     }
   });
 
-  test("an async write needs no fsync and may be lost in a power loss (N=3 R=W=2)", async () => {
+  test("a write with durability=async needs no fsync and may be lost in a power loss (N=3 R=W=2)", async () => {
     const cluster = await VirtualCluster.open();
     await cluster.run(cluster.node(1).put("warm-up", "v"));
     await cluster.time.advance(20);
@@ -96,7 +101,6 @@ describe("power loss", () => {
     const before = syncs();
     await cluster.run(cluster.node(1).put("k", "v", { durability: "async" }));
     await cluster.time.advance(20);
-    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
     expect(syncs()).toBe(before);
     for (const node of cluster.nodes) node.losePower();
@@ -105,7 +109,7 @@ describe("power loss", () => {
     expect((await cluster.run(cluster.node(2).get("k"))).version).toBeUndefined();
   });
 
-  test("an async write survives a power loss once a read has repaired it", async () => {
+  test("a write with durability=async survives a power loss once a read has repaired it", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
@@ -124,7 +128,7 @@ describe("power loss", () => {
 
 describe("disk failure", () => {
   test.each([true, false])(
-    "a write succeeds on the other replicas when one reports a storage error (applied: %s)",
+    "a write succeeds on the other replicas when one reports a storage error (data reached its disk: %s)",
     async (applied) => {
       const cluster = await VirtualCluster.open();
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];

@@ -35,10 +35,11 @@ function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]
   return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));
 }
 
-test("a warmed-up client sends 256 concurrent calls as 4 batches, and a single call as a plain request", async () => {
+test("after its first batch, a client sends 256 concurrent calls as 4 batches, and a single call as a plain request", async () => {
   await manualClock();
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
+  // The response to this batch tells the client that the node supports batches larger than 16.
   await times(4, (key) => client.put(key, "v"));
   await times(256, (key) => client.put(key, "v"));
   await client.get("k");
@@ -64,13 +65,14 @@ test("automatic batches have at most 16 calls at first, and for a minute after a
   isOlder = false;
   expect([await largestBatch(), await largestBatch()]).toEqual([16, 16]);
   await clock.advance(60_000);
+  // A response changes the limit only for later calls, so each change shows in the second burst.
   expect([await largestBatch(), await largestBatch()]).toEqual([16, 32]);
   isOlder = true;
   expect([await largestBatch(), await largestBatch()]).toEqual([32, 16]);
 });
 
 test.for(["put", "get"] as const)(
-  "only 5 of 100 concurrent %s calls to one key are batched",
+  "of 100 concurrent %s calls to one hot key, 5 share a batch and the rest are sent individually",
   async (op) => {
     await manualClock();
     await using node = await FakeNode.open(withBatchSupport(succeeds));
@@ -94,7 +96,7 @@ test("if a proxy times out on a batch, writes fail as unknown and reads as not-a
 });
 
 test.for([429, 502, 503, 504])(
-  "a proxy's %i response to a batch of reads counts as an attempt",
+  "a proxy's %i response to a batch of reads uses up one attempt of each read",
   async (status) => {
     await using node = await FakeNode.open(() => ({ status }));
     await using client = new KvClient(
@@ -121,7 +123,7 @@ test.for([
   ["ifMatch", "v", { ifMatch: '"e"' }],
   ["isRetry", "v", { writeId: "w", isRetry: true }],
   ["a session", "v", { session: new Session() }],
-  ["a content type that HTTP trims", "v", { contentType: "text/plain " }],
+  ["a content type with trailing whitespace", "v", { contentType: "text/plain " }],
   ["a large value", "v".repeat(9_000), {}],
 ] as const)("puts with %s are not batched automatically", async ([, value, options]) => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
@@ -163,7 +165,7 @@ test("an explicit connectionsMax limits the calls in flight, including batched c
   expect(batchSizesAt(node)).toEqual([5, 5, 5, 5]);
 });
 
-test("with 16 calls in flight, the client batches new calls across the ticks of one event loop turn", async () => {
+test("a busy client (16 calls in flight) also batches calls that are a process.nextTick() apart", async () => {
   await using node = await FakeNode.open(() => "hang", withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, timeoutMs: 1e7 });
   const control = new AbortController();
@@ -215,17 +217,19 @@ test("aborted calls in a batch are rejected immediately, and close() waits for t
   const client = new KvClient({ endpoints: node.url });
   const [early, late] = [new AbortController(), new AbortController()];
   const unsent = client.put("unsent", "v", { signal: early.signal });
-  const leader = client.put("leader", "v", { signal: late.signal });
+  const inFlight = client.put("leader", "v", { signal: late.signal });
   const others = times(4, (key) => client.put(key, "v"));
   early.abort(new Error("early"));
   await expect(unsent).rejects.toThrow("early");
+  // The node starts to wait at the gate when the batch arrives.
   await new Promise((resolve) => gate.once("newListener", resolve));
   late.abort(new Error("late"));
-  await expect(leader).rejects.toThrow("late");
+  await expect(inFlight).rejects.toThrow("late");
   const closed = client.close();
   gate.emit("open");
   await closed;
   expect((await others).map(({ attempts }) => attempts)).toEqual([1, 1, 1, 1]);
+  // The batch had every call except the one that was aborted before it was sent.
   expect(batchSizesAt(node)).toEqual([5]);
 });
 
@@ -266,6 +270,7 @@ test("after a proxy's 500 response to a batch, its writes are retried as possibl
   await using client = new KvClient({ endpoints: node.url }, recordedSleeps().modules);
   await times(4, (key) => client.put(key, "v"));
   const attempts = node.requests.map(({ headers }) => headers["kv-attempt"]);
+  // The batch, then four individual retries. KV-Attempt: 2 marks a write as possibly applied.
   expect(attempts).toEqual([undefined, "2", "2", "2", "2"]);
 });
 
@@ -282,6 +287,7 @@ test("a read that does not fit into the batch's response is resent alone", async
 });
 
 test("the client stops batching reads after large values make a batch response exceed responseBytesMax", async () => {
+  // One value fits in the 1 MiB limit, but four do not.
   await using node = await FakeNode.open(withBatchSupport(() => found(new Uint8Array(300_000))));
   await using client = new KvClient({
     endpoints: node.url,
@@ -328,6 +334,7 @@ const SCENARIO = fc.record({
   calls: fc.array(
     fc.record({
       op: fc.constantFrom("get", "put", "delete"),
+      // The error for each successive attempt of this call.
       faults: fc.array(FAULT, { maxLength: 4 }),
     }),
     { minLength: 12, maxLength: 24 },
@@ -338,6 +345,7 @@ type Scenario = typeof SCENARIO extends fc.Arbitrary<infer Value> ? Value : neve
 /** Each call's result, and what the node saw of its attempts. */
 async function run({ firstFault, calls, ...scenario }: Scenario, autoBatch: boolean) {
   const seen = calls.map((): unknown[] => []);
+  // A call's key is its index in `calls`.
   const indexOf = ({ path }: SeenRequest): number =>
     Number(Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString());
   const respond = withBatchSupport((one) => {
@@ -345,11 +353,11 @@ async function run({ firstFault, calls, ...scenario }: Scenario, autoBatch: bool
     return fault === undefined ? succeeds(one) : problem(fault);
   });
   await using node = await FakeNode.open((request) => {
-    const counts = splitBatch(request).map((one) => {
+    const attemptNumbers = splitBatch(request).map((one) => {
       const { "kv-write-id": id, "kv-attempt": attempt, "content-type": type } = one.headers;
       return seen[indexOf(one)]?.push([one.method, id, attempt, type, one.body.toString()]);
     });
-    if (firstFault === undefined || counts[0] !== 1) return respond(request);
+    if (firstFault === undefined || attemptNumbers[0] !== 1) return respond(request);
     // Like the supplied proxies, which know from the method that a single read applies nothing.
     const fields = request.method === "GET" ? { outcome: "not-applied" } : {};
     return firstFault === "reset" ? firstFault : problem(firstFault, fields);
@@ -373,6 +381,7 @@ async function run({ firstFault, calls, ...scenario }: Scenario, autoBatch: bool
 function errorFieldsOf(error: unknown): object {
   if (!(error instanceof KvError)) throw error;
   const { code, status, outcome, data, message } = error;
+  // The port in the message differs between runs.
   return { code, status, outcome, data, message: message.replace(/:\d+/, "") };
 }
 

@@ -19,6 +19,7 @@ import {
 } from "../../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps } from "../support.ts";
 
+// A successful increment, whose ETag is "e" followed by the new value.
 const counted =
   (value: number): Behaviour =>
   () =>
@@ -41,6 +42,8 @@ describe("an increment", () => {
     await client.increment("k");
     expect(await client.increment("k")).toMatchObject({ kind: "counted", value: 2, attempts: 2 });
     await client.increment("k", { bucket: "other" });
+    // The first increment, the failing attempt, the overtaking increment, the retry, the other
+    // bucket.
     expect(node.requests.map(attemptAndEtagOf)).toEqual([
       ["1", undefined],
       ["1", '"e1"'],
@@ -61,13 +64,14 @@ describe("an increment", () => {
       ["1", '"e1"'],
     ]);
     const increment = { op: "increment", key: "k" } as const;
+    // The fake node's response is invalid for a batch. Only the request matters here.
     await errorOf(client.batch([increment, { ...increment, writeId: "c" }]));
     const { operations } = JSON.parse(String(node.requests.at(-1)?.body));
     expect(operations).toMatchObject([{ attempt: 1, after: '"e1"' }, { attempt: 2 }]);
     expect(operations[1]).not.toHaveProperty("after");
   });
 
-  test("from a client with exclusiveWriteIds is marked as a retry only if its write id was sent before or isRetry is true", async () => {
+  test("with a write id that no other client uses is marked as a retry only if resent or if isRetry is true", async () => {
     await using node = await FakeNode.open(counted(1), counted(2));
     await using client = new KvClient(
       { endpoints: [node.url], exclusiveWriteIds: true },
@@ -100,7 +104,7 @@ describe("an increment", () => {
     ["write-unknown", ["1", "2", "2"]],
     ["write-unavailable", ["1", "1", "1"]],
   ] as const)(
-    "that the caller repeats is marked as a retry only if it may have been applied (error %s, KV-Attempt %j)",
+    "is marked as a retry when the caller resends it only if it may have been applied (after %s: attempts %j)",
     async (code, attempts) => {
       await using node = await FakeNode.open(
         () => problem(code),
@@ -118,6 +122,7 @@ describe("an increment", () => {
 
   test("stays in the client's write id history longer if its outcome is unknown than if it was acknowledged", async () => {
     const history = new IncrementHistory({ exclusiveWriteIds: true });
+    // Records an increment with this result, and returns whether its write id was already known.
     const isRetry = (writeId: string, kind = "counted"): Promise<boolean> =>
       history.track(
         async (begin) => begin({ key: "k" }, writeId).isRetry,

@@ -1,3 +1,5 @@
+// Limits on the client's memory. `IncrementHistory` keeps each counter's last ETag, which helps a
+// node detect duplicate increments. `OperationOrder` queues the calls of a storage adapter.
 import { expect, test } from "vitest";
 import { OperationOrder } from "../../../../src/client/adapters/operation-order.ts";
 import {
@@ -43,7 +45,7 @@ test("a storage adapter, such as Keyv, merges up to 256 queued writes of a key i
   expect(sent).toEqual([256, 257]);
 });
 
-test("a storage adapter's clear() finishes deleting each page of keys before it continues", async () => {
+test("a storage adapter's clear() finishes deleting each page of keys before it lists the next page", async () => {
   const events: string[] = [];
   await delayedOrder().clear({
     prefix: "",

@@ -46,6 +46,7 @@ class LeaseFixture {
       }),
   });
 
+  // The latest request. It hangs until the test calls `respond` or `fail`.
   get last(): Sent {
     return this.sent.at(-1) as Sent;
   }
@@ -86,7 +87,7 @@ class LeaseFixture {
 const unknown = () => new KvError("write-unknown", "no response");
 const conditionUnmet = (data = {}) => new KvError("condition-unmet", "held", data);
 
-test("lock() retries without server-side waiting if the node responds with upgrade-incomplete", async () => {
+test("lock() falls back to polling if the node cannot queue waiters until its upgrade is finalised", async () => {
   const fixture = new LeaseFixture();
   const locking = fixture.leases.lock("job", {});
   expect(fixture.last.call.target).toContain("wait");
@@ -137,6 +138,7 @@ describe("a lease of 10 s", () => {
     await fixture.last.respond({ etag: '"b-1"' });
     // First attempt at 4 s, valid for 8 s, and it is now 6 s.
     expect(lease.remainingMs()).toBe(6_000);
+    // A renewal changes the ETag, so it stores the original fencing token in the content type.
     const contentType = first.headers["content-type"];
     expect([lease.token, tokenOf({ contentType, etag: '"b-1"' })]).toEqual([10, 10]);
   });
@@ -152,9 +154,9 @@ describe("a lease of 10 s", () => {
   });
 
   test.for([
-    ["deletes the key if that renewal wrote it", true],
-    ["keeps the key if another holder wrote it", false],
-  ] as const)("that is released during a renewal %s", async ([, isOwn]) => {
+    ["deletes its key on release if its own renewal in flight has just changed the ETag", true],
+    ["leaves its key alone on release if another holder took it during a renewal", false],
+  ] as const)("%s", async ([, isOwn]) => {
     const fixture = new LeaseFixture();
     const lease = await fixture.held();
     await fixture.runUntil(4_000);
@@ -162,6 +164,7 @@ describe("a lease of 10 s", () => {
     const released = lease.release();
     expect(lease.signal.aborted).toBe(true);
     await nextTurn();
+    // The delete with the old ETag fails, so the client reads the key to see who wrote it.
     await fixture.last.fail(conditionUnmet());
     await fixture.last.respond({ kind: "value", writeId, etag: '"b-1"' });
     expect(fixture.last.call.headers["if-match"]).toBe(isOwn ? '"b-1"' : undefined);
@@ -186,6 +189,7 @@ describe("acquiring a lease", () => {
     await fixture.last.fail(unknown());
     await fixture.runUntil(11_000);
     await fixture.last.respond({ etag: '"a-1"' });
+    // The grant is too old to use, so the client first tries to renew it.
     expect(fixture.last.call.headers["if-match"]).toBe('"a-1"');
     await fixture.last.fail(conditionUnmet());
     await fixture.runUntil(12_000);
@@ -221,6 +225,9 @@ describe("acquiring a lease", () => {
       .catch((why: unknown) => why);
     const { writeId } = fixture.last.call;
     await nextTurn(abort.abort("cancelled"));
+    // The client cancels its write with a delete that has the same write id, since a node applies
+    // only one write per id. The write came first, so the client reads its ETag and deletes that
+    // version.
     const headers = { "if-none-match": "*" };
     expect(fixture.last.call).toMatchObject({ method: "DELETE", writeId, headers });
     await fixture.last.fail(new KvError("write-id-reused", "applied"));
@@ -241,15 +248,17 @@ describe("acquiring a lease", () => {
     await nextTurn(abort.abort("cancelled"));
     await fixture.last.respond({ kind: "value", writeId: "earlier", etag: '"a-1"' });
     expect(await failed).toBe("cancelled");
+    // The rejected create, the aborted replacement, and a read that finds the earlier registration.
     expect(fixture.sent.map(({ call }) => call.method)).toEqual(["PUT", "PUT", "GET"]);
   });
 
-  test("through withLock does not deadlock or release the lock if the callback itself awaits close()", async () => {
+  test("with withLock() neither deadlocks nor releases the lock if the callback awaits client.close()", async () => {
     const fixture = new LeaseFixture();
     const failed = errorOf(
       fixture.leases.withLock("job", { ttlSeconds: 3_600 }, () => fixture.close()),
     );
     await fixture.last.respond({ etag: '"a-1"' });
+    // close() waits at most 10 s for the callback, then leaves the key to expire.
     await fixture.runUntil(10_000);
     expect((await failed).code).toBe("lease-lost");
     expect(fixture.sent.map(({ call }) => call.method)).toEqual(["PUT"]);
@@ -264,6 +273,7 @@ describe("acquiring a lease", () => {
       await fixture.runUntil(timeoutMs + 500);
       await fixture.last.fail(unknown());
       expect((await failed).code).toBe("write-unknown");
+      // The cleanup request, which undoes the possibly applied write, is still in flight.
       const closed = fixture.close();
       expect(await Promise.race([closed, nextTurn("pending")])).toBe("pending");
       await fixture.last.fail(unknown());
@@ -271,7 +281,7 @@ describe("acquiring a lease", () => {
     },
   );
 
-  test("through withLock fails with lease-lost if the lock is lost before the callback returns", async () => {
+  test("with withLock() fails with lease-lost if the lock is lost before the callback returns", async () => {
     const fixture = new LeaseFixture();
     const failed = errorOf(fixture.leases.withLock("job", {}, () => fixture.pauseUntil(9_000)));
     await fixture.last.respond({ etag: '"a-1"' });
@@ -327,6 +337,7 @@ describe("a service registration", () => {
     const [first, second] = [fixture.register("ready"), fixture.register("draining")];
     expect(fixture.sent).toHaveLength(1);
     await fixture.last.respond({ etag: '"a-1"' });
+    // The second call finds the first one's key, and overwrites it 100 ms later.
     await fixture.last.fail(conditionUnmet({ etag: '"a-1"' }));
     await fixture.runUntil(100);
     await fixture.last.respond({ etag: '"b-1"' });
@@ -347,11 +358,13 @@ describe("a service registration", () => {
     await fixture.registered();
     await fixture.runUntil(4_000);
     const { writeId, headers } = fixture.last.call;
+    // The renewal hangs until the lease lapses. Long after the TTL, the same renewal is retried.
     await fixture.runUntil(8_000);
     await fixture.last.fail(unknown());
     await fixture.runUntil(30_000);
     expect(fixture.last.call).toMatchObject({ method: "PUT", writeId, headers, isRetry: true });
     await fixture.last.respond({ etag: '"b-1"' });
+    // The next renewal is due at once, and finds another writer's version.
     expect(fixture.last.call.headers["if-match"]).toBe('"b-1"');
     await fixture.last.fail(conditionUnmet({ etag: '"c-1"' }));
     await fixture.runUntil(30_100);
@@ -362,7 +375,7 @@ describe("a service registration", () => {
 describe("the client", () => {
   const GRANTED: Reply = { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } };
 
-  test("requests an exclusive lease for a put with lease: true", async () => {
+  test("sends the lease query parameter for a put with lease: true", async () => {
     await using node = await FakeNode.open(() => GRANTED);
     await using client = new KvClient({ endpoints: node.url });
     await client.put("job", "me", { ifAbsent: true, ttlSeconds: 5, lease: true });
@@ -386,6 +399,8 @@ describe("the client", () => {
     const leader = (etag: string, label: string) => () =>
       found("me", { etag, "content-type": `text/plain; lease=10${label}` });
     await using node = await FakeNode.open(
+      // The initial check of the bucket, which is allowed to fail. Then come a leader (token 10),
+      // its renewal, and a new leader (token 12).
       () => problem("forbidden"),
       leader('"a-1"', ""),
       leader('"b-1"', "; token=10"),

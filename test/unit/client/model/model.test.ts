@@ -1,4 +1,7 @@
 // Runs the real client and undici's pools over in-memory sockets, on virtual time, against a model of the cluster.
+// A scenario is a random sequence of calls, a `Program` runs and records it, and each checker
+// yields the violations of one invariant. `ordered` is the client option that keeps each key's
+// calls in order. A tenure is the time for which one caller holds a lock.
 import net from "node:net";
 import process from "node:process";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -50,6 +53,7 @@ test.each([
   },
 );
 
+// Runs the scenario, jumping from timer to timer until none is left.
 async function finished(scenario: Scenario): Promise<Program> {
   const program = new Program(scenario);
   const connect = ({ port }: { port: string }) => program.network.connect(Number(port));

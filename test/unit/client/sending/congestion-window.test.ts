@@ -22,12 +22,13 @@ test("fast responses grow the congestion window up to its maximum", () => {
   }
 });
 
-test("slow or failed responses halve the congestion window, but only once for concurrent requests", () => {
+test("slow or failed responses halve the congestion window, once per set of concurrent requests", () => {
   const window = new CongestionWindow({ start: 16, min: 3, max: 16 });
   for (let call = 0; call < 5; call++) window.observe(1, { from: 0, to: 2_000 + call, ok: true });
   expect(sizeOf(window)).toBe(8);
   window.observe(1, { from: 2_500, to: 2_600, ok: false });
   window.observe(1, { from: 2_700, to: 2_800, ok: false });
+  // Two consecutive failures would halve 8 to 2, but the minimum is 3.
   expect(sizeOf(window)).toBe(3);
   // From now on, it takes a full window of responses to grow the window by one.
   for (let call = 0; call < 3; call++) window.observe(1, QUICK);

@@ -1,3 +1,5 @@
+// `exchange` sends one HTTP request through an undici pool, with a timeout. The pool here is a
+// stub.
 import { stat } from "node:fs";
 import type { Dispatcher } from "undici";
 import { expect, test } from "vitest";
@@ -17,6 +19,7 @@ test("a response that arrives while the event loop is blocked is accepted even a
   const request = { method: "GET", path: "/", headers: {}, body: undefined } as const;
   const pool = { dispatch } as Dispatcher;
   const response = exchange({ pool, headers: {} }, request, { timeoutMs: 20, signal: undefined });
+  // Blocks the event loop for longer than the 20 ms timeout.
   const end = performance.now() + 100;
   while (performance.now() < end);
   expect(await response).toMatchObject({ kind: "responded", response: { status: 204 } });

@@ -1,3 +1,5 @@
+// `KeyQueue` orders a client's calls per key, like a fair read-write lock. `run(key, request,
+// task)` queues a task, which does not time out while the tasks ahead of it keep succeeding.
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { KeyQueue, type KeyRequest } from "../../../../src/client/sending/key-queue.ts";
@@ -36,6 +38,7 @@ test("KeyQueue runs 10,000 queued calls on one key in order, and rejects a call 
   const queue = newQueue();
   let next = 0;
   const count = () => queue.run("a", WRITE, () => Promise.resolve(next++));
+  // One call runs, and 10,000 fill the queue.
   const calls = Array.from({ length: 10_001 }, count);
   expect((await errorOf(count())).code).toBe("overloaded");
   expect(await Promise.all(calls)).toEqual([...calls.keys()]);
@@ -56,6 +59,7 @@ test("aborted KeyQueue calls reject immediately, but a task that is already runn
   const next = queue.run("a", WRITE, taskLasting(1));
   control.abort("cancelled");
   expect(await aborted).toMatchObject([{ reason: "cancelled" }, { reason: "cancelled" }]);
+  // The next task starts at 30 ms: the first aborted task ran to its end, and the second never ran.
   expect(await finished([next])).toEqual([30]);
 });
 
@@ -63,6 +67,7 @@ test("a call queued behind a hung call fails as not-applied at its own timeout",
   const queue = newQueue();
   void queue.run("a", WRITE, taskLasting(5_000));
   const failed = errorOf(queue.run("a", WRITE, taskLasting(1)));
+  // Just past the 100 ms timeout.
   await vi.advanceTimersByTimeAsync(102);
   expect(await failed).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
 });

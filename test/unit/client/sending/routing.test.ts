@@ -1,6 +1,6 @@
 // Token-aware routing. After 100 calls per endpoint, the client asks each endpoint which partitions
 // it serves, and refreshes that at most every 10 s. Discovery checks the members every 60 s. A
-// key's proposer is the replica that should coordinate its writes.
+// key's preferred replica is the one that should coordinate its writes.
 import { expect, onTestFinished, test } from "vitest";
 import { KvClient, type ClientOptions } from "../../../../src/client/client.ts";
 import { memberUrlsIn } from "../../../../src/client/responses/routing.ts";
@@ -22,7 +22,7 @@ function report(node: string, address: string, peerAddress = "127.0.0.1:1"): obj
   return { node, process: { address }, status: { members: [{ id: node, peerAddress }] } };
 }
 
-/** Three fake members. `b` and `c` store the key `k`, and `c` is its proposer. */
+/** Three fake members. `b` and `c` store the key `k`, and `c` is its preferred replica. */
 async function open(options: Partial<ClientOptions> = {}, endpointCount = IDS.length) {
   const routes = new Map<string, Partial<NodeRoutes> | "older">([
     ["b", { reads: PARTITIONS_OF_KEY }],
@@ -53,7 +53,7 @@ async function open(options: Partial<ClientOptions> = {}, endpointCount = IDS.le
   const endpoints = nodes.slice(0, endpointCount).map(({ url }) => url);
   const client = new KvClient({ endpoints, ...options }, { now: () => state.now });
   onTestFinished(() => client.close());
-  /** Makes the calls, and returns the nodes that served the last 30. */
+  /** Makes the calls, and returns the nodes that served the last 30, such as "bc". */
   const nodesServing = async (op: "get" | "put", calls = 30): Promise<string> => {
     for (let at = 0; at < calls; at++)
       await (op === "get" ? client.get("k") : client.put("k", "v"));
@@ -67,9 +67,11 @@ async function open(options: Partial<ClientOptions> = {}, endpointCount = IDS.le
 
 test("a token-aware client sends reads to a key's replicas and writes to its preferred replica, and follows ownership changes", async () => {
   const { routingRequests, routes, nodesServing, state } = await open();
+  // One call short of the 300 (100 per endpoint) after which the client fetches routes.
   expect([await nodesServing("put", 299), routingRequests()]).toEqual(["abc", 0]);
   await expect.poll(() => nodesServing("put"), POLL).toBe("c");
   await expect.poll(() => nodesServing("get"), POLL).toBe("bc");
+  // The key moves from c to a. The client notices only at its next refresh, 10 s later.
   routes.set("a", { writes: PARTITIONS_OF_KEY }).delete("c");
   expect([await nodesServing("put", 350), routingRequests()]).toEqual(["c", 3]);
   state.now += 10_000;
@@ -137,6 +139,7 @@ test("discovery sends no call to a node of another cluster", async () => {
 
 test.each([
   ["10.0.0.2:7080", "https://10.0.0.2:7080"],
+  // A wildcard address is replaced by the host of the member's peer address.
   ["0.0.0.0:7080", "https://n2.example:7080"],
   ["[::]:7080", "https://n2.example:7080"],
   ["127.0.0.1:7080", undefined],

@@ -1,3 +1,5 @@
+// For token-aware routing, `Topology.probe` asks each endpoint which partitions of a bucket it
+// serves, and `Router` caches the result.
 import { expect, onTestFinished, test, vi } from "vitest";
 import { EndpointSet } from "../../../../src/client/endpoints/endpoints.ts";
 import { Router } from "../../../../src/client/endpoints/router.ts";
@@ -36,6 +38,7 @@ test("the client caches routes for up to 1,024 buckets, and clears the cache whe
   onTestFinished(() => probe.mockRestore());
   const endpoints = endpointsOf(await FakeNode.closedUrl());
   const router = new Router({ tokenAware: true, discoverNodes: true }, { endpoints, now: () => 0 });
+  // Routes a read, which also caches the bucket. The bucket was already cached if no probe started.
   const isCached = async (bucket: number): Promise<boolean> => {
     probe.mockClear();
     router.preferred({ method: "GET", target: `/v1/kv64/b${bucket}/aw` });

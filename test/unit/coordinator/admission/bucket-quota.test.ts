@@ -6,10 +6,14 @@ import { BucketQuota } from "../../../../src/coordinator/admission/bucket-quota.
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 test.each([
-  { countedAfterMs: 500, verdicts: ["full", "full"] },
-  { countedAfterMs: Infinity, verdicts: ["reserved", "timed-out"] },
+  { result: "both fail once it is known", countedAfterMs: 500, verdicts: ["full", "full"] },
+  {
+    result: "one passes if it stays unknown",
+    countedAfterMs: Infinity,
+    verdicts: ["reserved", "timed-out"],
+  },
 ])(
-  "if measuring a bucket at its quota takes $countedAfterMs ms, the quota check returns $verdicts for two waiting writes",
+  "of two writes that wait for a full bucket's size to be measured, $result",
   async ({ countedAfterMs, verdicts }) => {
     const cluster = VirtualCluster.stopped();
     const clock = cluster.time.clock();
@@ -19,6 +23,7 @@ test.each([
       return { bytes: isComplete ? 100 : undefined, isComplete };
     };
     const quota = new BucketQuota({ clock, measure });
+    // The allowance is 1/16 of the quota, so the first write of 10 bytes uses it up.
     const waits = verdicts.map(() => quota.wait(10, { quotaBytes: 100, until: startedAt + 2_000 }));
     expect(await cluster.run(Promise.all(waits))).toEqual(verdicts);
   },

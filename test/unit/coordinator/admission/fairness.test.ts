@@ -8,6 +8,7 @@ import { BatchPacer } from "../../../../src/coordinator/admission/batch-pacer.ts
 import { sleep } from "../../../../src/ports/clock.ts";
 
 test("one user's small batch overtakes the large batches that another user has queued", async () => {
+  // Batches may use half of operationsMax, so one batch of 32 items makes the others queue.
   const cluster = await VirtualCluster.open({ options: { operationsMax: 64 } });
   const ended: string[] = [];
   const batches = ["noisy", "noisy", "noisy", "quiet"].map(async (user) => {
@@ -60,7 +61,7 @@ test.each([
   { sliceMs: 2, starts: [0, 2, 4, 6] },
   { sliceMs: 500, starts: [0, 25, 50, 60] },
 ])(
-  "a throttled batch starts its four slices at $starts ms if each takes $sliceMs ms",
+  "each slice of a throttled batch waits at most 25 ms for the previous one (slices take $sliceMs ms)",
   async ({ sliceMs, starts }) => {
     const cluster = VirtualCluster.stopped();
     const clock = cluster.time.clock();

@@ -1,5 +1,7 @@
 // An operation that outlives its node's configuration lease, for example in a process pause, waits for
 // the renewal. It may still succeed only if it is at most one configuration version behind.
+// The configuration lease is a majority's confirmation that a node's cluster configuration is
+// current.
 
 import { expect, test } from "vitest";
 import { checkLease } from "../../../../src/coordinator/admission/lease-check.ts";

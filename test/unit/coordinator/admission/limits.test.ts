@@ -1,3 +1,6 @@
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
@@ -62,14 +65,12 @@ describe("request deadlines", () => {
     expect(readError.code).toBe("read-timeout");
     expect(writeError.code).toBe("write-unavailable");
     await cluster.time.advance(5_000);
-    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.valuesOnDisk("k")).toEqual([undefined, undefined, undefined]);
   });
 
   test("each replica request carries the remaining time, including hedged requests and later rounds", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put("warm-up", "v"));
     await cluster.time.advance(100);
@@ -116,6 +117,7 @@ describe("request deadlines", () => {
     const held = new Promise<void>((resolve) => {
       release = resolve;
     });
+    // Blocks n2's disk writes ("batch") until `release` is called.
     n2.disk.pause = (work) => (work === "batch" ? held : Promise.resolve());
     await cluster.run(n1.put(first, "v", { timeoutMs: TIMEOUT_MS }));
     await cluster.run(n1.put(second, "v", { timeoutMs: TIMEOUT_MS }));
@@ -136,7 +138,7 @@ describe("request deadlines", () => {
       }
       const startedAt = cluster.time.now();
       await cluster.run(cluster.node(1).put("k", "v", { timeoutMs: 5_000 }));
-      // One fsync for the lease, one for the record, and at most one that either had to wait for.
+      // One fsync to reserve timestamps, one for the record, and at most one already in progress.
       expect(cluster.time.now() - startedAt).toBeLessThanOrEqual(3 * fsyncMs + 50);
     },
   );
@@ -145,6 +147,7 @@ describe("request deadlines", () => {
     const cluster = await VirtualCluster.open({ nodes: 4 });
     const nonReplica = cluster.node(4);
     const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
+    // Before its first write, a coordinator must reserve a range of timestamps on its own disk.
     nonReplica.disk.pause = () => new Promise((resolve) => cluster.time.after(10_000, resolve));
     const startedAt = cluster.time.now();
     const error = await cluster.errorOf(nonReplica.put(key, "v", { timeoutMs: 50 }));
@@ -156,6 +159,7 @@ describe("request deadlines", () => {
   });
 
   test("a read times out without hedging if the hedge delay exceeds its timeout", async () => {
+    // `spareDelayMs` is the hedge delay.
     const cluster = await VirtualCluster.open({ options: { spareDelayMs: 1_000 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const key = cluster.keyReplicatedOn(n1, n2, n3);
@@ -169,7 +173,7 @@ describe("request deadlines", () => {
 });
 
 describe("the limit on concurrent operations (operationsMax)", () => {
-  test("with a limit of 2, rejects and counts a third operation without sending any message", async () => {
+  test("rejects an excess operation as overloaded without contacting a replica, and counts it in the metrics", async () => {
     const cluster = await VirtualCluster.open({ options: { operationsMax: 2 } });
     const node = cluster.node(1);
     cluster.deliveryPolicy = () => [100];
@@ -180,6 +184,7 @@ describe("the limit on concurrent operations (operationsMax)", () => {
       expect(error).toMatchObject({ code: "overloaded", status: 429, outcome: "not-applied" });
       expect(error.data.retryAfterMs).toBeGreaterThan(0);
     }
+    // A rejected retry has an unknown outcome, because its first attempt may have been applied.
     const again = await failureOf(node.put("c", "v", { attempt: 2 }));
     expect(again).toMatchObject({ code: "overloaded", status: 429, outcome: "unknown" });
     expect(cluster.requests.length).toBe(sent);
@@ -190,7 +195,7 @@ describe("the limit on concurrent operations (operationsMax)", () => {
     expect(node.telemetry.gauge("inflightRequests")).toBe(0);
   });
 
-  test("a failed operation no longer counts towards the limit", async () => {
+  test("does not count operations that have already failed", async () => {
     const cluster = await VirtualCluster.open({ options: { operationsMax: 1 } });
     const node = cluster.node(1);
     cluster.cut([node], [cluster.node(2), cluster.node(3)]);
@@ -202,7 +207,7 @@ describe("the limit on concurrent operations (operationsMax)", () => {
   });
 });
 
-describe("invalid requests are rejected before any message is sent", () => {
+describe("request validation, before any replica is contacted,", () => {
   const invalidCounts = [0, -1, 4, 1.5, Number.NaN, Number.POSITIVE_INFINITY];
 
   test.each(invalidCounts)("rejects r=%f when N=3", async (r) => {

@@ -1,3 +1,6 @@
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 import { describe, expect, test } from "vitest";
 import { keyHash, partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import type { LogLine } from "../../../../src/testing/recording-telemetry.ts";
@@ -16,7 +19,6 @@ async function openCluster(options = {}) {
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await cluster.run(n1.put("warm-up", "v"));
   await cluster.time.advance(100);
-  // `keyOf` picks a key whose replicas are these nodes, in this order.
   return { cluster, n1, n2, n3, key: cluster.keyReplicatedOn(n1, n2, n3) };
 }
 
@@ -53,6 +55,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
         ...traced,
         traceId: "a",
         spanId: "b",
+        // 2 ms for the timestamp query, 1 ms to send the write, and 500 ms for n2's response.
         durationMs: 503,
         result: "ok",
         slowReplicas: [n2.id, n3.id],
@@ -116,6 +119,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     cluster.deliveryPolicy = () => [200];
     await cluster.run(n3.get(key, { r: 3, timeoutMs: 5_000 }));
     const phases = operationLines(n3).at(-1)?.fields["phases"] as { phase: string }[];
+    // Compare digests, fetch the newer record, and repair the stale replica.
     expect(phases.map(({ phase }) => phase)).toEqual(["read", "read", "write-back"]);
   });
 
@@ -129,7 +133,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     expect(operationLines(n1)).toEqual([]);
   });
 
-  test("logs a failed write to a siblings bucket twice: for the coordinator and for the replica that creates the version", async () => {
+  test("logs a failed write to a siblings bucket both as coordinator and as the replica that runs the write", async () => {
     const { cluster, n1, n2, n3, key } = await openCluster({ bucket: { mode: "siblings" } });
     cluster.silence([n2, n3]);
     await cluster.errorOf(n1.put(key, "v", { timeoutMs: 200 }));
@@ -166,7 +170,7 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     );
   });
 
-  test("rate-limits log lines and reports how many were suppressed", async () => {
+  test("logs a burst of at most 50 lines, and later reports how many were suppressed", async () => {
     const { cluster, n1, n2, n3 } = await openCluster();
     cluster.silence([n2, n3]);
     const all = Array.from({ length: 80 }, (_, i) =>

@@ -13,7 +13,7 @@ test.each([
   [1024 * 1024, 4],
   [1_000, 32],
 ])(
-  "when 32 batches each read 100 values of %i bytes, %i run concurrently",
+  "of 32 batches that each read 100 values of %i bytes, the response byte budget admits %i at a time",
   async (bytes, expectedPeak) => {
     const time = new VirtualTime({ drain });
     const clock = time.clock();

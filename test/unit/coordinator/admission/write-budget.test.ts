@@ -1,5 +1,7 @@
 // `WriteBudget` limits the bytes of large writes in flight. The limit grows while writes finish
 // quickly and shrinks when they are slow.
+// It starts at 2 MiB. A write is large above 16 KiB, and slow above 500 ms. The metric label
+// "writeRoomBytesMax" counts the writes that it rejects.
 
 import { describe, expect, test } from "vitest";
 import { WriteBudget } from "../../../../src/coordinator/admission/write-budget.ts";
@@ -19,6 +21,7 @@ function setUp(bytesPerMs: number) {
   const options = { requestTimeoutMs: 2_000, requestTimeoutMaxMs: 30_000 };
   const budget = new WriteBudget(options, { clock, telemetry });
   const tookMs: number[] = [];
+  // One entry per admitted write: what is left of its timeout, or undefined for the full default.
   const admittedTimeouts: (number | undefined)[] = [];
   let diskFreeAt = 0;
   const put = (timeoutMs?: number, bytes = MiB): Promise<void> =>
@@ -63,9 +66,9 @@ describe("the byte budget for concurrent large writes", () => {
 
   test("does not grow when writes fail immediately", async () => {
     const { time, budget, put, admittedTimeouts } = setUp(MiB / 400);
-    const refused = { size: MiB, timeoutMs: undefined, refused: "not-applied" } as const;
+    const request = { size: MiB, timeoutMs: undefined, refused: "not-applied" } as const;
     const failures = Array.from({ length: 32 }, () =>
-      failureOf(budget.run(refused, () => Promise.reject(new KvError("write-unavailable", "")))),
+      failureOf(budget.run(request, () => Promise.reject(new KvError("write-unavailable", "")))),
     );
     await time.settled(Promise.all(failures));
     const writes = Array.from({ length: 8 }, () => put());

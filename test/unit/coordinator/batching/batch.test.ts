@@ -89,7 +89,7 @@ describe("a batch (N=3 R=W=2)", () => {
     );
   });
 
-  test("is queued once batches use half of operationsMax, and rejected if it times out in the queue", async () => {
+  test("is queued once batches use half of the node's concurrency limit, and rejected if it times out there", async () => {
     const cluster = await VirtualCluster.open({ options: { operationsMax: 64 } });
     const node = cluster.node(1);
     const batch = (timeoutMs?: number) => node.operations.batch({ items: [get("k")], timeoutMs });
@@ -108,6 +108,7 @@ describe("a batch (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
     cluster.silence([cluster.node(2), cluster.node(3)]);
+    // The first batch of 2 MiB hangs, and fills the initial budget for writes in flight.
     const items = ["a", "b"].map((key) => put(key, new Uint8Array(2 ** 20)));
     const stuck = node.operations.batch({ items, timeoutMs: undefined });
     const error = await cluster.errorOf(node.operations.batch({ items, timeoutMs: 100 }));

@@ -1,5 +1,8 @@
 // A batch sends each replica one message for all of its keys (the "-many" requests). A key that needs
 // more work falls back to an individual operation.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
@@ -56,6 +59,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     expect(sentKinds(cluster)).toEqual(["digest-many"]);
     await runBatch(
       cluster,
+      // A put without content is a delete.
       KEYS.map((key) => ({ ...put(key, ""), content: undefined })),
     );
     expect(sentKinds(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
@@ -71,6 +75,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
   test("counts increments and TTL updates (touches) as writes, not as deletes", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
     const increment = { kind: "increment", delta: 1, attempt: "first" } as const;
+    // Two increments, two touches, and two deletes (neither content nor an update).
     for (const update of [increment, { kind: "touch" } as const, undefined]) {
       await runBatch(
         cluster,
@@ -109,8 +114,8 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
 
   test("applies two puts of one key in order, and honours each item's own W", async () => {
     const cluster = await VirtualCluster.open();
+    // The write ids "z" and "a" sort against the order of the puts.
     await runBatch(cluster, [put("k", "1", "z"), put("k", "2", "a")]);
-    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.valuesOnDisk("k")).toEqual(["2", "2", "2"]);
     cluster.cut([cluster.node(1)], [cluster.node(3)]);
     const items = [put("a", "v", "w-a"), { ...put("b", "v"), w: 3 }];
@@ -193,6 +198,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
       await runBatch(cluster, PUTS, { timeoutMs: 200 }),
       await runBatch(cluster, GETS, { timeoutMs: 200 }),
     ];
+    // Some keys are moving, and some are not.
     expect(new Set(KEYS.map(isMoving)).size).toBe(2);
     // Only a failed item is an array.
     expect(puts.map(Array.isArray)).toEqual(KEYS.map(isMoving));
@@ -208,9 +214,11 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     expect(sentKinds(cluster)).toEqual(["timestamp-many", "write-many", "write-many"]);
   });
 
-  test("reports a failed retry as unknown, not as not-applied, if a replica already stores the write", async () => {
+  test("reports write-unknown, not not-applied, if it is resent after succeeding and then times out", async () => {
     const cluster = await VirtualCluster.open();
     await runBatch(cluster, PUTS);
+    // Keys whose write id is already stored fall back to individual writes. Drop their timestamp
+    // queries.
     cluster.deliveryPolicy = ({ leg, request }) =>
       leg === "request" && decodeRequest(request).request.kind === "timestamp" ? [] : [LATENCY_MS];
     const results = await runBatch(cluster, PUTS, { timeoutMs: 300 });
@@ -225,12 +233,13 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     expect(cluster.node(1).telemetry.gauge("hints", "n3")).toBe(64);
   });
 
-  test("sends one request per key to an older peer that lacks the key-groups feature", async () => {
+  test("sends one request per key to an older peer that does not support multi-key messages", async () => {
     const cluster = await VirtualCluster.open();
     const older = cluster.node(3);
     older.handshakeOverrides = {
       features: Object.keys(FEATURES).filter((name) => name !== "key-groups"),
     };
+    // Reconnect, so that the handshake announces the reduced features.
     cluster.cut([cluster.node(1)], [older]);
     cluster.heal([cluster.node(1)], [older]);
     await cluster.untilConnected();
@@ -295,6 +304,7 @@ describe("a batch on 7 nodes (N=3)", () => {
     await cluster.time.advance(LATENCY_MS / 2);
     cluster.cut([cluster.node(1)], [cluster.node(2)]);
     expect((await cluster.run(reading)).map(summaryOf)).toEqual(VALUES);
+    // "spareRequests" counts requests to additional replicas.
     expect(cluster.node(1).telemetry.count("spareRequests", "read")).toBeGreaterThan(0);
   });
 

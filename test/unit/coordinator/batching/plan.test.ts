@@ -1,3 +1,5 @@
+// The planner splits a batch into groups, whose keys share one message per replica. A put that is
+// in no group runs individually.
 import { expect, test } from "vitest";
 import { Planner } from "../../../../src/coordinator/batching/plan.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";

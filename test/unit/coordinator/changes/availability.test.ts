@@ -52,11 +52,13 @@ test("a page of a change feed's initial snapshot waits only 1 s for an unrespons
   expect(cluster.time.now() - startedAt).toBeLessThan(1_100);
 });
 
-test("a change feed request fails if the node loses its configuration lease while serving it", async () => {
+test("a change feed request fails if a suspend meanwhile leaves the node unsure that its configuration is current", async () => {
   const cluster = await VirtualCluster.open();
   await enableChanges(cluster);
   await cluster.time.advance(1_000);
   const n1 = cluster.node(1);
+  // n1's configuration lease lasts 8 s. Suspend n1 for 60 s at its first request to a replica, and
+  // drop the heartbeats that would renew the lease.
   let isSuspended = false;
   cluster.deliveryPolicy = ({ from, leg, payload }) => {
     if (leg !== "request" || from !== n1.id) return [1];
@@ -75,6 +77,7 @@ test("turning off a bucket's change feed deletes its change log", async () => {
   await enableChanges(cluster);
   await fill(cluster, 3, 10);
   const { disk } = cluster.node(1);
+  // All storage keys of the change log start with this byte.
   const [logKind] = changeKey(DEFAULT_BUCKET, 0);
   let removed = 0;
   disk.onRemoved = (key) => void (removed += key[0] === logKind ? 1 : 0);
@@ -96,7 +99,7 @@ describe("the change feed with all nodes up", () => {
   });
 
   test.each(["now", undefined])(
-    "responds on every node right after changes=on is acknowledged (since=%s)",
+    "responds on every node as soon as it has been enabled (since=%s)",
     async (since) => {
       const cluster = await VirtualCluster.open();
       slowDisks(cluster, 100);
@@ -121,6 +124,7 @@ describe("the change feed with all nodes up", () => {
       Promise.all(requests.map((request) => cluster.node(1).changes(request))),
     );
     expect(pages.map(({ changes }) => changes.length)).toEqual(requests.map(() => 2));
+    // The default request timeout is 2 s.
     expect(cluster.time.now() - startedAt).toBeGreaterThan(2_000);
   });
 
@@ -141,7 +145,7 @@ describe("the change feed with all nodes up", () => {
     expect(pages.filter(({ changes }) => changes.length > 0)).toHaveLength(40);
   });
 
-  describe.each(["initial snapshot", "change log"])("from the %s", (source) => {
+  describe.each(["initial snapshot", "change log"])("when serving the %s,", (source) => {
     async function subscribe(cluster: VirtualCluster): Promise<FeedSubscriber> {
       const subscriber = new FeedSubscriber(cluster);
       await enableChanges(cluster);
@@ -164,7 +168,6 @@ describe("the change feed with all nodes up", () => {
     test("limits each page to 2 MiB when five members each hold a value of 1 MiB (N=1)", async () => {
       const cluster = await VirtualCluster.open({ nodes: 5, bucket: { n: 1, r: 1, w: 1 } });
       const subscriber = await subscribe(cluster);
-      // `keyOf` picks a key whose replicas are these nodes, in this order.
       const keys = cluster.nodes.map((node) => cluster.keyReplicatedOn(node));
       for (const key of keys) await cluster.run(cluster.node(1).put(key, "x".repeat(2 ** 20)));
       const sizes: number[] = [];

@@ -1,5 +1,10 @@
 // A change feed is like an etcd watch on a bucket. `FeedSubscriber` keeps a local copy of the bucket
 // by polling the given nodes until it has caught up.
+// Its `values` are that copy, with siblings joined by "+", and `deliveredKeys` lists every
+// delivery.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
@@ -83,7 +88,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     },
   );
 
-  test("gets a startCursor with the first page only, in a bucket whose first key is deleted", async () => {
+  test("gets a cursor that replays the first page (startCursor) with that page only, even after a tombstone", async () => {
     const { cluster } = await open();
     const n1 = cluster.node(1);
     await cluster.run(n1.delete("a"));
@@ -135,7 +140,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     expect(cluster.time.now() - startedAt).toBeLessThan(3_100);
   });
 
-  test("shares log reads with identical subscribers, so all 600 waiting requests are served", async () => {
+  test("shares one read of the change logs with all subscribers that wait with an identical request", async () => {
     const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);
     await subscriber.follow([n1]);
@@ -174,7 +179,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
     ["siblings", true],
     ["strong", false],
   ] as const)(
-    "is notified when a value expires (%s, written before changes=on: %s)",
+    "is notified when a value expires (%s, written before the feed was enabled: %s)",
     async (mode, predatesFeed) => {
       const cluster = await VirtualCluster.open({ bucket: { mode } });
       const subscriber = new FeedSubscriber(cluster);
@@ -219,6 +224,7 @@ describe("a change feed subscriber (N=3 R=W=2)", () => {
 
   test("receives all siblings, and then the value that replaces them", async () => {
     const { cluster, subscriber } = await open({
+      // With this setting, a write without a causal context adds a sibling.
       bucket: { mode: "siblings", blindWrites: "sibling" },
     });
     await cluster.run(cluster.node(1).put("k", "a"));
@@ -247,6 +253,7 @@ test("the change feed and a read return the same value after a write to a strong
   await cluster.time.advance(50);
   cluster.deliveryPolicy = deliveryPolicy;
   await subscriber.follow([n3]);
+  // The write may or may not have been applied. Either value is correct, provided that both agree.
   const delivered = subscriber.values.get("k");
   const found = await cluster.run(n2.get("k"));
   expect(utf8Text(found.version?.content?.value ?? new Uint8Array())).toBe(delivered);
@@ -295,7 +302,7 @@ test.each([
   { second: "milk", shown: 1 },
   { second: "eggs", shown: 2 },
 ])(
-  "the change feed and a read both show $shown sibling(s) after 'milk' and $second are written with one write id",
+  "the change feed, like a read, merges siblings with one write id only if their values match ('milk', $second)",
   async ({ second, shown }) => {
     const { cluster } = await open({ bucket: { mode: "siblings", r: 1, w: 1 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];

@@ -68,7 +68,7 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
   });
 
   test.each(["lww", "siblings", "strong"] as const)(
-    "when each member's disk is replaced in turn, with limited redelivery (%s)",
+    "when each member's disk is replaced in turn, and gets each key at most once per replacement (%s)",
     async (mode) => {
       const { cluster, subscriber } = await open({}, { bucket: { mode } });
       await writeAll(cluster, "1");
@@ -137,7 +137,7 @@ describe("a change feed subscriber misses no change (N=3 R=W=2)", () => {
   });
 });
 
-describe("tombstones in a bucket with a change feed (deletesKeptSeconds=3600)", () => {
+describe("tombstones in a bucket with a change feed that retains them for an hour", () => {
   const HOUR_MS = 3_600_000;
 
   /** Moves all wall clocks forward, which is faster than simulating the elapsed time. */
@@ -181,6 +181,7 @@ describe("tombstones in a bucket with a change feed (deletesKeptSeconds=3600)", 
     await replaceTwoDisks(cluster);
     const error = await cluster.errorOf(cluster.node(2).changes({ since: subscriber.cursor }));
     expect(error.code).toBe("cursor-too-old");
+    // The subscriber recovers by starting again with a new snapshot.
     subscriber.cursor = undefined;
     subscriber.values.clear();
     await subscriber.follow([cluster.node(2)]);

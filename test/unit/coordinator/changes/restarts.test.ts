@@ -45,6 +45,7 @@ describe("a change feed subscriber resumes without a new snapshot after a member
     subscriber: FeedSubscriber,
   ): Promise<void> {
     const { length } = subscriber.deliveredKeys;
+    // With n3 down, the quorum needs the cursor's position in the log of the restarted n2.
     cluster.node(3).kill();
     await cluster.run(cluster.node(1).put("new", "v"));
     // `follow` polls the given nodes until the subscriber has caught up.
@@ -72,6 +73,7 @@ describe("a change feed subscriber resumes without a new snapshot after a member
 
   test("if the member lost its last log entry in a power failure", async () => {
     const { cluster, subscriber } = await open();
+    // The "async" write is not fsynced, so the power failure loses it.
     for (const durability of ["sync", "async"] as const)
       await cluster.run(cluster.node(1).put("new", durability, { durability, w: 3 }));
     await subscriber.follow([cluster.node(1)]);
@@ -93,10 +95,11 @@ describe("a change feed subscriber resumes without a new snapshot after a member
 });
 
 test.each([
+  // A first page of 1 key leaves the snapshot of 3 keys unfinished. A page of 10 completes it.
   { phase: "its snapshot", limit: 1, fault: "dead" },
   { phase: "the logs", limit: 10, fault: "hanging" },
 ])(
-  "a change feed subscriber whose cursor depends on a $fault member resumes after 60 s, and blocks no other subscriber (reading $phase)",
+  "a subscriber that needs a $fault member to read $phase resumes without it after 60 s, and blocks no others",
   async ({ limit, fault }) => {
     const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);

@@ -1,3 +1,5 @@
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes.
 import { describe, expect, test } from "vitest";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import type { ListResult } from "../../../../src/ports/operations.ts";
@@ -47,8 +49,8 @@ describe("a listing with values (N=3 R=W=2)", () => {
 
   test("ends a page before its values exceed 4 MiB, and resumes there on the next page", async () => {
     const cluster = await VirtualCluster.open();
-    const sizes = [1, 700, 1_024, 1_024, 1_000, 1_024, 1, 1_024, 1_024, 1_024, 1_024, 5];
-    for (const [i, size] of sizes.entries()) {
+    const sizesKiB = [1, 700, 1_024, 1_024, 1_000, 1_024, 1, 1_024, 1_024, 1_024, 1_024, 5];
+    for (const [i, size] of sizesKiB.entries()) {
       await cluster.run(
         cluster.node(1).put(`k${String.fromCharCode(97 + i)}`, "x".repeat(size * KiB)),
       );
@@ -57,7 +59,7 @@ describe("a listing with values (N=3 R=W=2)", () => {
     const found = pages.map(({ values = [] }) =>
       values.map(({ version }) => (version?.content?.value.length ?? 0) / KiB),
     );
-    expect(found.flat()).toEqual(sizes);
+    expect(found.flat()).toEqual(sizesKiB);
     expect(found.map((page) => page.reduce((sum, size) => sum + size, 0))).toEqual([
       // KiB per page. One more value would bring the second page to 4,097 KiB.
       3_749,
@@ -67,7 +69,7 @@ describe("a listing with values (N=3 R=W=2)", () => {
   });
 });
 
-describe("in a listing of a last-write-wins bucket, small values (N=3 R=W=2)", () => {
+describe("small values in a listing of a last-write-wins bucket (N=3 R=W=2)", () => {
   const keys = Array.from({ length: 900 }, (_, i) => `key-${String(i).padStart(3, "0")}`);
   const fill = (cluster: VirtualCluster) =>
     cluster.run(Promise.all(keys.map((key) => cluster.node(1).put(key, "old", { w: 3 }))));
@@ -93,7 +95,6 @@ describe("in a listing of a last-write-wins bucket, small values (N=3 R=W=2)", (
     cluster.silence([n3]);
     const page = await cluster.run(n1.list({ withValues: true }));
     expect(entriesOf(page).map(([, value]) => value)).toEqual(["old", "new", "old"]);
-    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.valuesOnDisk("b")).toEqual(["new", "new", "new"]);
   });
 
@@ -103,6 +104,7 @@ describe("in a listing of a last-write-wins bucket, small values (N=3 R=W=2)", (
     const node = cluster.node(1);
     const pageAfter = (cursor: string | undefined) =>
       cluster.run(node.list({ cursor, limit: 300, withValues: true }));
+    // After two consecutive pages, the replicas prefetch the third, which starts at key 600.
     const second = await pageAfter((await pageAfter(undefined)).cursor);
     const changed = keys.slice(600, 620);
     await cluster.run(Promise.all(changed.map((key) => node.put(key, "new", { w: 3 }))));
@@ -111,7 +113,7 @@ describe("in a listing of a last-write-wins bucket, small values (N=3 R=W=2)", (
     );
   });
 
-  test("are not requested inline from a member that runs release 0.5.0", async () => {
+  test("are not requested inline from an older member (0.5.0) that does not support it", async () => {
     const cluster = VirtualCluster.stopped();
     const n3 = cluster.node(3);
     n3.handshakeOverrides = {

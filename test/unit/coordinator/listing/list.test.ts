@@ -1,3 +1,6 @@
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
@@ -16,7 +19,7 @@ function putAll(cluster: VirtualCluster, keys: readonly string[] = KEYS): Promis
   return cluster.run(Promise.all(puts));
 }
 
-function deleteAll(cluster: VirtualCluster, count: number): Promise<unknown> {
+function writeTombstones(cluster: VirtualCluster, count: number): Promise<unknown> {
   const keys = Array.from({ length: count }, (_, i) => `a-${String(i).padStart(3, "0")}`);
   return cluster.run(Promise.all(keys.map((key) => cluster.node(1).delete(key))));
 }
@@ -169,6 +172,7 @@ describe("a listing with stale or failed replicas (N=3 R=W=2)", () => {
     // There are ten replica sets. Six include n1, which sends no request to itself.
     const lists = cluster.requests.filter(({ kind }) => kind === "list");
     expect(lists).toHaveLength(6 * 1 + 4 * 2);
+    // The listing must succeed after n2 is killed, and fail once n5 is killed too.
     for (const down of [2, 5]) {
       cluster.node(down).kill();
       await cluster.run(cluster.node(1).list()).then(
@@ -192,7 +196,7 @@ describe("a listing with stale or failed replicas (N=3 R=W=2)", () => {
 describe("listing cost and limits", () => {
   test("a page skips 400 tombstones with a single request to another replica", async () => {
     const cluster = await VirtualCluster.open();
-    await deleteAll(cluster, 400);
+    await writeTombstones(cluster, 400);
     await cluster.run(cluster.node(1).put("z", "value"));
     cluster.requests.length = 0;
     expect(keysOf(await cluster.run(cluster.node(2).list({ limit: 1 })))).toEqual(["z"]);

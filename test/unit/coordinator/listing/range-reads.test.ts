@@ -1,5 +1,7 @@
 // With `partitionSegments: 2`, the first two segments of a key ("user/4") are its partition key, as in
 // Cassandra. A listing within one partition key reads a single partition.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes.
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
@@ -17,6 +19,7 @@ import type { ListOptions } from "../../../support/virtual/virtual-node.ts";
 
 const bucket = parseBucketName("items");
 const prefix = "user/4/";
+// Keys that sort just before or after the prefix.
 const NEIGHBOURS = ["user", "user/3/x", "user/4", "user/40/x"];
 const itemsOf = (count: number): string[] =>
   Array.from({ length: count }, (_, at) => `${prefix}${100 + at}`);
@@ -64,6 +67,8 @@ test.each<Partial<BucketProperties>>([
     const cluster = await open(properties);
     const items = itemsOf(70);
     await putAll(cluster, [...NEIGHBOURS, ...items.slice(5)]);
+    // n3, which coordinates the listings, misses the puts of items 100 to 104 and the deletes of
+    // 120 to 159. `splice` also removes the deleted keys from `items`.
     cluster.node(3).kill();
     await putAll(cluster, items.slice(0, 5));
     await cluster.run(
@@ -75,6 +80,7 @@ test.each<Partial<BucketProperties>>([
       [{ prefix, limit: 12 }, items],
       [
         { start: keyOf("user/4/103"), end: keyOf("user/4/162"), limit: 9, withValues: true },
+        // Items 103 to 119, 160 and 161: the end is exclusive.
         items.slice(3, 22),
       ],
       [{ start: keyOf("user/4/103"), end: keyOf("user/4/103") }, []],

@@ -1,5 +1,8 @@
 // A session token gives one client read-your-writes and monotonic reads, even at R=1. Passing
 // `session: "new"` starts a session, and each response returns the updated token.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 
 import { describe, expect, test } from "vitest";
 import type { KvError } from "../../../../src/core/errors.ts";
@@ -52,6 +55,7 @@ describe("a session that reads through a replica that missed its writes (N=3 W=2
     cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.cut([n1], [n2, n3]);
     const error = await cluster.errorOf(n3.get(key, { r: "one", session }));
+    // Only a read of all 3 replicas is sure to include a write that was acknowledged by 1.
     expect([error.code, error.data.needed]).toEqual(["read-unavailable", 3]);
     cluster.heal([n1], [n2, n3]);
     await cluster.untilConnected();
@@ -103,7 +107,7 @@ describe("a session that reads through a replica that missed its writes (N=3 W=2
   });
 });
 
-describe("a session of reads at R=1", () => {
+describe("a session that reads at R=1", () => {
   test("still reads and lists with one node down after reading more keys than its token can track", async () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
@@ -129,7 +133,6 @@ describe("a session of reads at R=1", () => {
     await cluster.run(n3.start());
     await cluster.untilConnected();
     await cluster.untilInSync();
-    // `stored` lists the value on each node's disk, in node order.
     expect(cluster.valuesOnDisk(key)).toEqual(["v", "v", "old"]);
     expect(valueOf(await cluster.run(n3.get(key, { r: "one", session })))).toBe("v");
   });
@@ -138,6 +141,7 @@ describe("a session of reads at R=1", () => {
     const cluster = await VirtualCluster.open({ wallOffsetsMs: [400, 0, 0] });
     const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(cluster.node(2).put(key, "v", { w: "all", ttlSeconds: 1 }));
+    // The 1 s TTL has then elapsed only on n1, whose clock is 400 ms ahead of the others.
     await cluster.time.advance(700);
     const expiredRead = await cluster.run(cluster.node(1).get(key, { r: "one", session: "new" }));
     const plain = await cluster.run(cluster.node(2).get(key, { r: "one" }));
@@ -154,7 +158,7 @@ describe("a session of reads at R=1", () => {
 });
 
 describe("a write in a session", () => {
-  test("gets a higher timestamp than the session's previous write, which only an unreachable node with a fast clock stores", async () => {
+  test("is ordered after the session's previous write, even if only an unreachable node with a fast clock has that", async () => {
     for (const [w, outcome] of [
       ["one", "acknowledged"],
       ["quorum", "indeterminate"],
@@ -164,6 +168,8 @@ describe("a write in a session", () => {
       const key = cluster.keyReplicatedOn(n1, n2, n3);
       cluster.deliveryPolicy = ({ leg }) =>
         leg === "request" && cluster.requests.at(-1)?.kind === "write" ? [] : [LATENCY_MS];
+      // Only n1 stores this write, so it succeeds at w=one and times out at w=quorum. The error,
+      // too, has the session token and the timestamp (`stamp`).
       const first = n1.put(key, "v", { w, session: "new", timeoutMs: 200 });
       const { session, stamp = Infinity } = await cluster.run(
         first.then(
@@ -176,10 +182,10 @@ describe("a write in a session", () => {
       await cluster.time.advance(2_000);
       const { version } = await cluster.run(n2.put(key, "w", { w: "one", session }));
       // The fast clock affects other keys only if the first write's outcome is unknown.
-      const plain = await cluster.run(
+      const otherKey = await cluster.run(
         n2.put(cluster.keyReplicatedOn(n1, n3, n2), "w", { session }),
       );
-      const isAbove = [version, plain.version].map((it) => it.timestamp > stamp);
+      const isAbove = [version, otherKey.version].map((it) => it.timestamp > stamp);
       expect([outcome, ...isAbove]).toEqual([outcome, true, w !== "one"]);
     }
   });
@@ -198,6 +204,7 @@ describe("a write in a session", () => {
     await cluster.run(n1.put(key, "b"));
     const read = await cluster.run(n1.get(key, { session: old.session }));
     const { session } = read;
+    // Retrying "a" must not make the session forget "b", which n3 has missed.
     const again = await cluster.run(n1.put(key, "a", { writeId, attempt: 2, session }));
     const last = n3.get(key, { r: "one", session: again.session });
     expect([valueOf(read), valueOf(await cluster.run(last))]).toEqual(["b", "b"]);

@@ -1,3 +1,5 @@
+// `new Deadline(clock, ms)` is an operation's timeout. `race(promise, phase)` also records how long
+// the named phase took.
 import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";

@@ -1,3 +1,7 @@
+// As in Cassandra, a read fetches one full record ("read") and compares it with the other replicas'
+// digests ("digest").
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes.
 import { describe, expect, test } from "vitest";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -14,7 +18,6 @@ async function openWithStaleN1(): Promise<{
   n1: VirtualNode;
 }> {
   const cluster = await VirtualCluster.open();
-  // `keyOf` picks a key whose replicas are these nodes, in this order.
   const key = cluster.keyReplicatedOn(...cluster.nodes);
   await cluster.run(cluster.node(2).put(key, "old", { w: 3 }));
   const n1 = cluster.node(1);
@@ -52,6 +55,7 @@ describe("digest reads (N=3)", () => {
   test("fetch the full record only from the replica whose digest differs", async () => {
     const { cluster, key, n1 } = await openWithStaleN1();
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("new");
+    // n1 repairs itself without a message. n3 was not queried, so it gets the repair too.
     expect(sentRequests(cluster)).toEqual(["digest n2", "read n2", "repair n3"]);
     expect(valueOf({ version: n1.record(key)?.version })).toBe("new");
   });
@@ -158,6 +162,7 @@ describe("reads of a bucket that repairs in the background (N=3 R=W=2)", () => {
         : Promise.resolve();
     const reads = await cluster.run(Promise.all(keys.map((key) => n1.get(key))));
     expect(reads.map(valueOf)).toEqual(keys.map(() => "v"));
+    // 5 stale keys, of which 2 are repaired.
     expect(n1.telemetry.count("refused", "backgroundRepairsMax")).toBe(3);
   });
 });

@@ -32,6 +32,7 @@ test.each([
     {
       name: "write",
       deadline,
+      // One key on one replica. The stub verdict says that its quorum can no longer be reached.
       quorums: [
         {
           items: ["k"],

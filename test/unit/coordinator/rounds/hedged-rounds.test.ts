@@ -1,5 +1,9 @@
 // Hedged requests (Cassandra's speculative retry). A round is one set of requests to a key's replicas;
 // if one is slow, the coordinator also asks another, within a budget.
+// The hedge delay is the p99 latency within 5 to 50 ms, or 50 ms until there are 100 samples.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 
 import { describe, expect, test } from "vitest";
 import { sleep } from "../../../../src/ports/clock.ts";
@@ -34,7 +38,7 @@ function delayResponsesOf(cluster: VirtualCluster, node: string, forMs: number):
 }
 
 describe("a read with a slow replica", () => {
-  test("hedges after the adaptive delay once there are 100 latency samples", async () => {
+  test("hedges after the minimum delay of 5 ms if the previous 100 reads were fast", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 40);
     const startedAt = cluster.time.now();
@@ -55,13 +59,14 @@ describe("a read with a slow replica", () => {
     };
     const startedAt = cluster.time.now();
     expect((await cluster.run(reader.get(key))).quorum.acked).toBe(2);
+    // 1 ms for the request, and 8 ms for n2's response.
     expect(cluster.time.now() - startedAt).toBe(9);
     await cluster.time.advance(100);
     expect(reader.telemetry.count("hedges", "wasted")).toBe(1);
     expect(reader.telemetry.count("hedges", "won")).toBe(0);
   });
 
-  test("derives the hedge delay from the latency of the original requests, not of the hedged rounds", async () => {
+  test("derives the hedge delay from the slow replica's latency, even though hedging kept the reads fast", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 40);
     for (let i = 0; i < 3; i++) {
@@ -70,6 +75,7 @@ describe("a read with a slow replica", () => {
     }
     // 3 of 104 original requests took 41 ms, although hedging finished every round within 7 ms.
     delayResponsesOf(cluster, "n2", LATENCY_MS);
+    // The delay is recomputed only every 32 samples.
     for (let i = 0; i < 28; i++) await cluster.run(reader.get(key));
     delayResponsesOf(cluster, "n2", 200);
     cluster.requests.length = 0;
@@ -81,7 +87,7 @@ describe("a read with a slow replica", () => {
     ]);
   });
 
-  test("keeps a short hedge delay after slow forwarded writes", async () => {
+  test("still hedges after 5 ms if only writes, which the coordinator forwarded to a replica, were slow before", async () => {
     const cluster = await VirtualCluster.open({ nodes: 4, bucket: { mode: "siblings" } });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
@@ -101,7 +107,7 @@ describe("a read with a slow replica", () => {
     ]);
   });
 
-  test("stays within the hedge budget: a burst of 10, then 1 per 20 rounds", async () => {
+  test("stays within the hedge budget: a burst of 10, then 1 per 20 reads", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 20);
     const reads = 60;
@@ -113,18 +119,19 @@ describe("a read with a slow replica", () => {
     expect(reader.telemetry.count("spareRequests", "read")).toBe(hedgeCount);
   });
 
-  test("ignores the hedge budget within 50 ms of the failure detector suspecting the replica", async () => {
+  test("hedges despite an exhausted budget soon after the failure detector suspects the replica", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 20);
+    // Exhausts the budget of 10.
     for (let i = 0; i < 12; i++) await cluster.run(reader.get(key));
     cluster.silence([cluster.node(2)]);
     const reads = Array.from({ length: 30 }, () => reader.get(key));
     const startedAt = cluster.time.now();
     await cluster.run(Promise.all(reads));
     expect(reader.telemetry.count("suspicions", "n2")).toBe(1);
-    const suspectAt = cluster.time.now() - startedAt;
+    const elapsedMs = cluster.time.now() - startedAt;
     // The failure detector suspects a peer after 300 ms without a response, at the earliest.
-    expect(suspectAt).toBeLessThan(300 + 50 + HEDGE_DELAY_MAX_MS + 2 * LATENCY_MS);
+    expect(elapsedMs).toBeLessThan(300 + 50 + HEDGE_DELAY_MAX_MS + 2 * LATENCY_MS);
   });
 
   test("hedges beyond the budget if the coordinator's own disk hangs", async () => {
@@ -135,11 +142,12 @@ describe("a read with a slow replica", () => {
     for (let i = 0; i < 2 * BUDGET_MAX; i++) {
       const startedAt = cluster.time.now();
       expect(valueOf(await cluster.run(reader.get("k")))).toBe("value");
+      // Without budget, a read waits 300 ms for the local disk before it hedges.
       expect(cluster.time.now() - startedAt).toBeLessThanOrEqual(300 + HEDGE_DELAY_MAX_MS);
     }
   });
 
-  test("stays within the hedge budget if all disks stall for 1.5 s, so that latency recovers afterwards", async () => {
+  test("is fast again after all disks stall for 1.5 s, because hedged requests do not keep them overloaded", async () => {
     const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
     const { nodes, time } = cluster;
     const readMs = 20;
@@ -152,7 +160,7 @@ describe("a read with a slow replica", () => {
         return sleep(clock, freeAt - time.now());
       };
     }
-    // Keeps each disk 60% busy.
+    // Keeps each disk 60% busy, so hedging every read would overload it for good.
     const everyMs = readMs / 0.6;
     const reads: Promise<unknown>[] = [];
     for (const end = time.now() + 8_000; time.now() < end; await time.advance(everyMs)) {

@@ -25,7 +25,7 @@ describe("the hedge delay", () => {
     expect(withLatencies([...repeat(98, 10), 40, 40]).delayMs).toBe(40);
   });
 
-  test("stays between spareDelayMinMs and spareDelayMs", () => {
+  test("stays between its configured minimum and maximum, and the maximum wins if they conflict", () => {
     expect(withLatencies(repeat(100, 0.2)).delayMs).toBe(5);
     expect(withLatencies(repeat(100, 900)).delayMs).toBe(50);
     const hedging = new Hedging({ spareDelayMs: 3, spareDelayMinMs: 5 });
@@ -34,6 +34,7 @@ describe("the hedge delay", () => {
   });
 
   test("adapts when latency rises and when it falls again", () => {
+    // The delay is recomputed every 32 samples, from the last 512.
     const hedging = withLatencies(repeat(600, 10));
     for (const ms of repeat(64, 30)) hedging.recordResponse(ms);
     expect(hedging.delayMs).toBe(30);
@@ -51,6 +52,7 @@ describe("the hedge budget", () => {
       return taken;
     };
     expect(takeAll()).toBe(10);
+    // `begun` records the start of one quorum request.
     for (let round = 0; round < 101; round++) hedging.begun();
     expect(takeAll()).toBe(5);
     for (let round = 0; round < 100_000; round++) hedging.begun();

@@ -1,3 +1,8 @@
+// A read that finds differing replicas writes the newest version back before it returns. If too few
+// replicas confirm this write-back, the read fails with read-unconfirmed.
+// The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
+// `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
+// groups of nodes.
 import { describe, expect, test } from "vitest";
 import {
   failureOf,
@@ -10,12 +15,11 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const TIMEOUT_MS = 400;
 
-/** A cluster in which "new" replaced "old" only at the replicas given; the others missed it. */
+/** A cluster in which "new" replaced "old" only on the nodes numbered in `holders`. */
 async function openDiverged(
   opts: VirtualClusterOptions & { readonly holders: readonly number[]; readonly n: number },
 ): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await VirtualCluster.open({ nodes: opts.n, ...opts });
-  // `keyOf` picks a key whose replicas are these nodes, in this order.
   const key = cluster.keyReplicatedOn(...cluster.nodes);
   await cluster.run(cluster.node(1).put(key, "old", { w: "all" }));
   const missing = new Set(
@@ -34,7 +38,6 @@ async function openDiverged(
 }
 
 function holders(cluster: VirtualCluster, key: string): readonly string[] {
-  // `stored` lists the value on each node's disk, in node order.
   return cluster.nodes.filter((_, i) => cluster.valuesOnDisk(key)[i] === "new").map(({ id }) => id);
 }
 
@@ -81,8 +84,10 @@ describe("replicas that differ", () => {
     const read = await cluster.run(n3.get(key));
     expect(valueOf(read)).toBe("new");
     expect(n3.record(key)?.version.timestamp).toBe(read.version?.timestamp);
+    // "met" means that the write-back reached its quorum.
     expect(readRepairCount(n3, "met")).toBe(1);
     expect(n3.telemetry.count("staleReplies", "n3")).toBe(1);
+    // The repair was fsynced before the read returned.
     n3.losePower();
     expect(await cluster.run(n3.start().then(() => n3.record(key)?.version.timestamp))).toBe(
       read.version?.timestamp,
@@ -173,7 +178,7 @@ describe("replicas that differ", () => {
   });
 });
 
-describe("a read whose write-back cannot reach enough replicas (N=5 R=W=2)", () => {
+describe("a read whose read repair cannot reach the 4 replicas that it needs (N=5 R=W=2)", () => {
   const bucket = { n: 5, r: 2, w: 2 };
 
   test("fails immediately with 503 read-unconfirmed if two replicas are unreachable", async () => {
