@@ -37,6 +37,7 @@ async function yieldToEventLoop(): Promise<void> {
   for (let turn = 0; turn < 20; turn += 1) await new Promise(setImmediate);
 }
 
+// Every write succeeds (204) and every key is absent (404). A change feed sends the cursor c1, then stays silent.
 const OPERATIONS: Partial<Operations> = {
   write: async () => {
     await yieldToEventLoop();
@@ -146,6 +147,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
         const { client, connections } = await open(transport);
         client.end(bytes);
         expect(await readStatuses(client)).toEqual(expected);
+        // The test times out unless the node closes its side too.
         while (connections() !== 0) await yieldToEventLoop();
       },
     );
@@ -188,7 +190,7 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
       ["an invalid chunk", `${PUT}Transfer-Encoding: chunked\r\n\r\nZZ\r\n`, 400],
       ["headers that are too large", `${PUT}X: ${"y".repeat(20_000)}\r\n${HUGE_LENGTH}`, 431],
     ])(
-      "a client that sends 10 MiB before reading still receives the error for %s",
+      "the error for %s reaches a client that sends 10 MiB before it reads",
       async (_, head, status) => {
         const { client } = await open(transport);
         await send(client, head);
@@ -211,8 +213,9 @@ describe.skipIf(!needs("openssl"))("client connections", () => {
   });
 
   test.each([
+    // Each step sends `piece` and advances the clock by `stepMs`. Only the last step reaches the limit.
     { limit: "2 s of silence", piece: "", stepMs: 500, steps: 4 },
-    { limit: "30 s", piece: "x", stepMs: 1_000, steps: 30 },
+    { limit: "30 s in total", piece: "x", stepMs: 1_000, steps: 30 },
     { limit: "256 MiB", piece: HUGE, stepMs: 100, steps: 26 },
   ])(
     "the node discards the body of a rejected request, and closes the connection after $limit",

@@ -39,7 +39,7 @@ test("LevelStorage reclaims the disk space of a key that was deleted just before
 });
 
 test.each(["[[1,", "{}", '[null,[1],[1,"2"],[-1,2]]'])(
-  "a corrupt garbage.json containing %s is ignored",
+  "garbage.json (the record of reclaimable bytes) is ignored if it has the corrupt content %s",
   async (text) => {
     const path = temporaryFolder();
     await writeFile(join(path, "garbage.json"), text);
@@ -47,7 +47,7 @@ test.each(["[[1,", "{}", '[null,[1],[1,"2"],[-1,2]]'])(
   },
 );
 
-test("repeated trial compactions find a corrupt LevelDB table, even with a time limit of 0 ms each", async () => {
+test("trial compactions in a child process make progress with a 0 ms time limit, and reach a corrupt table", async () => {
   const path = temporaryFolder();
   const ranges = 6;
   const db = new Level<string, Uint8Array>(path, { valueEncoding: "buffer" });
@@ -66,7 +66,7 @@ test("repeated trial compactions find a corrupt LevelDB table, even with a time 
   bytes.write("/z", bytes.indexOf("/key-", bytes.length / 2));
   await writeFile(lastTable, bytes);
 
-  // Each trial has a time limit of 0 ms. Repeat until the child process crashes.
+  // Each trial must compact at least one range despite its limit of 0 ms, so one of them crashes on the corrupt table.
   let trials = 1;
   while (trials <= ranges && !(await diesCompacting(path, { maxFileSize: MiB }, 0))) trials += 1;
   expect(trials).toBeLessThanOrEqual(ranges);

@@ -1,5 +1,5 @@
 // The key filter lets reads of absent keys skip LevelDB. It is built by scanning a partition, once that partition has
-// had enough misses for its size. It must never report a stored key as absent.
+// had one miss per 512 KiB of its size. It must never report a stored key as absent.
 import { randomBytes } from "node:crypto";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -81,7 +81,7 @@ test("100 reads of absent keys are too few to build the key filter of a 100 MB p
   expect(ABSENT_KEYS.every((key) => filter.mayHave(key))).toBe(true);
 });
 
-test("100 reads of absent keys build the key filter of a 12 MB partition", async () => {
+test("100 reads of absent keys are enough to build the key filter of a 12 MB partition", async () => {
   const filter = await filterAfterMisses(await createDatabase(STORED_ENTRIES), 12e6);
   expect(ABSENT_KEYS.some((key) => filter.mayHave(key))).toBe(false);
 });
@@ -100,7 +100,7 @@ test.each([
   ["deletion marker", "after its partition", PARTITION_OFFSET, HIGH_BYTE],
   ["deletion marker", "at the end of its partition", BUCKET_OFFSET, HIGH_BYTE],
 ])(
-  "the key filter hides no intact key if corruption makes the key of a %s sort %s",
+  "the key filter reports no intact key as absent if a %s has a corrupt key that sorts %s",
   async (kind, _, offset, byte) => {
     // The corruption falls within entries 100 to 149, which are records or LevelDB deletion markers.
     const writes = STORED_ENTRIES.map(({ key, value }, at) => ({

@@ -61,8 +61,8 @@ describe.skipIf(!needs("openssl"))(
       socket.destroy();
     });
 
-    test("closes connections that send nothing", async () => {
-      const { server, port } = await listen(100);
+    test("closes connections that send nothing, and keeps listening if a client resets one", async () => {
+      const { server, port } = await listen(/* headersTimeout */ 100);
       const [silent, ended] = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
       ended.end();
       await Promise.all([silent, ended].map((socket) => once(socket.resume(), "close")));

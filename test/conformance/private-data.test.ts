@@ -37,11 +37,11 @@ test("a new data directory has mode 700, and its parent has the default mode", a
 });
 
 test.each([
-  ["that is world-readable becomes private", 0o755, "700"],
+  ["with mode 755 makes it private", 0o755, "700"],
   ["with mode 750 keeps its group access", 0o750, "750"],
-  ["on a setgid volume keeps group access and loses world access", 0o2775, "2770"],
+  ["on a setgid volume removes only world access", 0o2775, "2770"],
 ])(
-  "when opened, a database %s, and its parent directory is unchanged",
+  "opening a database %s, and leaves its parent directory unchanged",
   async (_what, mode, expectedMode) => {
     const data = join(folder, "data");
     await mkdir(join(data, "db"), { recursive: true });

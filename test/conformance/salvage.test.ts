@@ -1,5 +1,7 @@
 // A salvage copies the intact records of a corrupt database into a new one, and archives the old one as db.damaged-N.
 // If LevelDB aborts on the database as a whole, its files are salvaged separately ("in parts").
+// `markForSalvage` requests a salvage at the next open. `Directory` is the node's own metadata in the database. In the
+// report, `damaged` counts corrupt records and `gaps` unreadable ranges.
 import { mkdir, readdir, readFile, rename, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -152,6 +154,7 @@ describe("an intact database", () => {
       gaps: 0,
       setAside: "db.damaged-1",
     });
+    // Of the node's metadata, only the clock lease is carried over.
     expect(await Directory.ownership(OWNER, storage)).toBe("unknown");
     const directory = await Directory.open(OWNER, {
       clock: systemClock,
@@ -208,6 +211,7 @@ describe("a database that LevelDB cannot open", () => {
       });
       await storage.close();
     }
+    // The database and its 8 archives.
     expect(await readdir(data)).toHaveLength(9);
     await writeFile(join(data, "db", "CURRENT"), "no more");
     await expect(openStorage()).rejects.toMatchObject({ code: "directory-damaged" });
@@ -223,10 +227,10 @@ describe("salvage of corrupt data", () => {
     let lost = 0;
     for (let round = 1; round <= 20; round++) {
       const copy = temporaryFolder();
-      const before = data;
+      const original = data;
       data = join(copy, "data");
       await mkdir(data);
-      await copyFolder(join(before, "db"), join(data, "db"));
+      await copyFolder(join(original, "db"), join(data, "db"));
       for (const file of await filesMatching(/\.ldb$/)) {
         // A different position in each round, within the first 80% of the file.
         await flipBits(file, (size) => (size * ((round * 37) % 80)) / 100);
@@ -237,7 +241,7 @@ describe("salvage of corrupt data", () => {
       lost += RECORD_COUNT - kept;
       expect(kept).toBeGreaterThan(0.9 * RECORD_COUNT);
       await storage.close();
-      data = before;
+      data = original;
     }
     expect(lost).toBeGreaterThan(0);
   });
@@ -309,6 +313,7 @@ describe("salvage of corrupt data", () => {
     await fillDatabase(1);
     const [log = ""] = await filesMatching(/\.log$/);
     const content = await readFile(log);
+    // This damages only the last write, which is the clock lease and not a record.
     await writeFile(log, content.subarray(0, content.length - 20));
     const storage = await openStorage({ salvage: true });
     expect(await countRecords(storage)).toBe(RECORD_COUNT);
@@ -316,6 +321,7 @@ describe("salvage of corrupt data", () => {
   });
 });
 
+// A salvage renames db to db.damaged, copies it into db.salvaging, renames that to db, and archives db.damaged.
 describe("an interrupted salvage", () => {
   test.each([
     ["before anything was copied", async () => rename(join(data, "db"), join(data, "db.damaged"))],
@@ -376,7 +382,7 @@ describe("a salvage that fails", () => {
   });
 });
 
-test("if a salvage fails after LevelDB's repair, the next start retries it", async () => {
+test("a failed salvage is retried at the next start, even if LevelDB's repair has made the database open again", async () => {
   await fillDatabase();
   for (const file of await filesMatching(/^CURRENT/)) await writeFile(file, "no more");
   const modules = {
@@ -414,13 +420,13 @@ describe("database ownership", () => {
 
   test("a database that is in use is left untouched", async () => {
     await fillDatabase();
-    const user = await openStorage();
+    const inUse = await openStorage();
     await expect(openStorage({ salvage: true })).rejects.toMatchObject({
       code: "directory-in-use",
     });
     expect(await readdir(data)).toEqual(["db"]);
-    expect(await countRecords(user)).toBe(RECORD_COUNT);
-    await user.close();
+    expect(await countRecords(inUse)).toBe(RECORD_COUNT);
+    await inUse.close();
   });
 
   test("a database cannot be opened while it is being salvaged", async () => {
@@ -534,7 +540,7 @@ test.each([
   [["LOG"], 0],
   [["LOG", "LOG.old"], 1],
 ])(
-  "if the LevelDB logs %j show an unfinished compaction, opening a large database runs %i trial compactions",
+  "if LevelDB's logs %j end mid-compaction, opening a large database runs %i trial compactions in a child process",
   async (logs, trials) => {
     await fillDatabase();
     const padding = join(data, "db", "padding");
@@ -566,6 +572,8 @@ test("salvage keeps the newer version of a key found in two files, in either ord
 });
 
 describe("salvage with key-value separation", () => {
+  const FILE_BY_FILE = true;
+  const WHOLE_DATABASE = false;
   const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
   const KEYS = Array.from({ length: 40 }, (_, i) => `large-${i}`);
 
@@ -622,7 +630,7 @@ describe("salvage with key-value separation", () => {
     return [metadata, value];
   }
 
-  /** The key's value after salvaging these parts in order. */
+  /** The key's value after salvaging these parts in order. `isPart`: each is one file, not a whole database. */
   async function valueAfterSalvage(
     parts: readonly (readonly Entry[])[],
     isPart: boolean,
@@ -648,24 +656,25 @@ describe("salvage with key-value separation", () => {
       [[older, olderValue], [value], [metadata]],
       [[metadata], [value], [older], [olderValue]],
     ];
-    for (const parts of orders) expect(await valueAfterSalvage(parts, true)).toBe(`${LARGE}2`);
+    for (const parts of orders)
+      expect(await valueAfterSalvage(parts, FILE_BY_FILE)).toBe(`${LARGE}2`);
   });
 
   test("restores a value whose metadata is corrupt, but nothing from metadata alone", async () => {
     const [metadata, value] = await entriesOf(LARGE, 1);
     const corrupt = Uint8Array.from(metadata[1]).fill(0, 20, 24);
-    expect(await valueAfterSalvage([[[metadata[0], corrupt], value]], false)).toBe(LARGE);
-    expect(await valueAfterSalvage([[metadata]], false)).toBeUndefined();
+    expect(await valueAfterSalvage([[[metadata[0], corrupt], value]], WHOLE_DATABASE)).toBe(LARGE);
+    expect(await valueAfterSalvage([[metadata]], WHOLE_DATABASE)).toBeUndefined();
   });
 
   test("restores a value whose metadata key is corrupt or unreadable", async () => {
     const [metadata, value] = await entriesOf(LARGE, 1);
     const corrupt = Uint8Array.from(metadata[0]);
     corrupt[corrupt.length - 1] = 0;
-    expect(await valueAfterSalvage([[[corrupt, metadata[1]], value]], false)).toBe(LARGE);
-    expect(await valueAfterSalvage([[value]], false, (disk) => disk.breakBlock(metadata[0]))).toBe(
-      LARGE,
-    );
+    expect(await valueAfterSalvage([[[corrupt, metadata[1]], value]], WHOLE_DATABASE)).toBe(LARGE);
+    expect(
+      await valueAfterSalvage([[value]], WHOLE_DATABASE, (disk) => disk.breakBlock(metadata[0])),
+    ).toBe(LARGE);
   });
 
   test("restores a value when the table with its metadata is missing", async () => {
@@ -685,8 +694,8 @@ describe("salvage with key-value separation", () => {
     await storage.close();
   });
 
-  test("does not resurrect an orphaned value from an otherwise intact database", async () => {
+  test("does not resurrect a value that has no metadata if the database is otherwise intact", async () => {
     const [, value] = await entriesOf(LARGE, 1);
-    expect(await valueAfterSalvage([[value]], false)).toBeUndefined();
+    expect(await valueAfterSalvage([[value]], WHOLE_DATABASE)).toBeUndefined();
   });
 });

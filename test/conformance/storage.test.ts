@@ -1,3 +1,5 @@
+// Runs the contract of Storage against LevelDB and the simulator's in-memory disk, then tests corruption. LevelDB
+// appends writes to a .log file, and later moves them into tables (.ldb), which consist of blocks.
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -146,6 +148,7 @@ test.each([
   expect(storage.isDamaged).toBe(true);
   const lost = keys.filter((key) => !found.includes(key));
   expect(lost.length).toBeGreaterThan(0);
+  // Only the keys around the corrupt bytes are lost, of 1,000.
   expect(lost.length).toBeLessThan(40);
   expect(found).toEqual(keys.filter((key) => !lost.includes(key)));
 });
@@ -188,6 +191,7 @@ test.each([
         const isComplete = found.map(utf8Text).join() === keys.slice(at, at + size).join();
         states.add(page.damaged ? "damaged" : isComplete ? "intact" : "incomplete");
       }
+      // No page is "incomplete", which would mean that keys are missing without the `damaged` flag.
       expect([size, ...[...states].toSorted()]).toEqual([size, "damaged", "intact"]);
     }
     expect(storage.isDamaged).toBe(true);

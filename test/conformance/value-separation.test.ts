@@ -1,5 +1,7 @@
 // Key-value separation stores a large value under its own storage key, as WiscKey does. The wrapper that does so must
 // meet the contract of Storage, and keep a record's two entries consistent.
+// The wrapper separates values of at least `apartBytesMin` bytes, and only while `isFinal()` (the upgrade is
+// finalised).
 import { randomBytes } from "node:crypto";
 import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -29,6 +31,7 @@ import { storageKeyOf, writeOf } from "../unit/node/support.ts";
 import { storageSuite } from "./storage.suite.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
+/** The start of a record's storage key: "r", partition 0 and the bucket "b". */
 const PREFIX = utf8("r\0\0b\0");
 const VERSION = {
   timestamp: timestampOfMs(1),
@@ -191,6 +194,7 @@ test("LevelDB: a corrupt value block affects only its own records, and scans con
   expect(new Set(states)).toEqual(new Set([7, "corruption"]));
   expect(intact).toBeGreaterThan(50);
   const { entries } = await storage.scan(ALL, PAGE);
+  // A scan returns a corrupt record with an empty value.
   expect(entries).toHaveLength(keys.length);
   expect(entries.filter(({ value }) => value.length > 0)).toHaveLength(intact);
   await storage.close();

@@ -93,7 +93,7 @@ test("kv watch misses no change while each node is killed in turn, and resumes f
 });
 
 describeEachProxy("a browser's EventSource", (program) => {
-  test("receives each change on one connection, after a silence longer than the proxy's read timeout", async () => {
+  test("receives changes without reconnecting, although the gaps between them exceed the proxy's read timeout", async () => {
     const [kv1 = "", kv2 = "", kv3 = ""] = cluster.urls.map((url) => new URL(url).host);
     const upstreams = [kv1, kv2, kv3] as const;
     const proxy = await startProxy(program, { upstreams, readTimeoutMs: 500 });

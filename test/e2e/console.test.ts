@@ -102,6 +102,7 @@ describe.skipIf(!needs("openssl"))(
         (await nodesOf("n1", token)).nodes.map(({ status }) =>
           status?.buckets?.map(({ name }) => name),
         );
+      // Only the responding node, n1, lists buckets.
       expect(await visibleBuckets(operatorToken)).toEqual([
         ["default", "carts"],
         undefined,

@@ -1,3 +1,4 @@
+// A coordinator-only node (c1) stores no data. It serves clients by sending their requests to the members.
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

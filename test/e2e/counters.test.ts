@@ -70,10 +70,11 @@ describe("counters and TTLs on three nodes", () => {
       6,
       expect.stringContaining("--new-write-id"),
     ]);
-    const first = ["incr", "orders", "--new-write-id", "mine"];
-    expect(await run(...first)).toEqual([0, "1101\n"]);
-    expect(await run(...first, "--write-id", "mine")).toEqual([0, "1101\n"]);
-    expect(await run(...first, "--write-id", "other")).toEqual([
+    // --new-write-id declares that the id was never sent before. 1,100 increments have been counted so far.
+    const incrementWithNewId = ["incr", "orders", "--new-write-id", "mine"];
+    expect(await run(...incrementWithNewId)).toEqual([0, "1101\n"]);
+    expect(await run(...incrementWithNewId, "--write-id", "mine")).toEqual([0, "1101\n"]);
+    expect(await run(...incrementWithNewId, "--write-id", "other")).toEqual([
       2,
       expect.stringContaining("different ids"),
     ]);
@@ -172,6 +173,7 @@ describeEachProxy("increments without write ids through the proxy", (program) =>
     await cluster.recoverNodes();
     const total = Number((await client.get(key, { bucket })).text());
     console.info(`${total} counted, ${results.length} acknowledged, ${unknown} unknown`);
+    // Each acknowledged increment returned a different value. Those with an unknown outcome may have been counted.
     expect(new Set(results).size).toBe(results.length);
     expect(total).toBeGreaterThanOrEqual(results.length);
     expect(total).toBeLessThanOrEqual(results.length + unknown);

@@ -1,3 +1,4 @@
+// On SIGTERM, which `node.stop()` sends, a node drains: it finishes the requests in flight and then exits.
 import { afterEach, describe, expect, test } from "vitest";
 import { startCluster, type Cluster, type ClusterOptions } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
@@ -138,7 +139,7 @@ describe("a draining node", () => {
     expect(await stopping).toEqual(CLEAN_EXIT);
   });
 
-  test(`fails /readyz but keeps serving new and existing connections for --drain-notice-ms`, async () => {
+  test(`responds to /readyz with 503 during --drain-notice-ms, but still serves new and existing connections`, async () => {
     const [node] = await start(1, { drainTimeoutMs: NEVER_MS, drainNoticeMs: "4000" });
     const idle = await idleConnections(node);
     node?.signal("SIGTERM");

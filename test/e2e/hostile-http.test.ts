@@ -165,6 +165,7 @@ const oddPaths = oneOf(
   "ü",
 );
 const getOf = (path: string): string => `GET /v1/kv/default/${path} HTTP/1.1\r\n${HOST}\r\n`;
+// /v1/kv64 takes the key in base64url.
 const key64 = fc
   .oneof(
     oneOf("", "=", "YQ==", "Y Q", "Y", "YR", "-_-_", "../metrics", "%2e%2e", "Lg", "Li4", "AA"),
@@ -182,6 +183,7 @@ const longHeaders = fc
   .integer({ min: 10_000, max: 100_000 })
   .map((length) => `${GET}X: ${"x".repeat(length)}\r\n\r\n`);
 
+// 1,048,577 bytes is one more than the value limit of 1 MiB.
 const oversized = oneOf(
   `${PUT}Content-Length: 9999999999\r\n\r\nx`,
   `${PUT}Content-Length: 1048577\r\n\r\n${"x".repeat(1_048_577)}`,
@@ -209,6 +211,7 @@ const mutated = fc
 const garbage = fc.oneof(
   bytes(200),
   oneOf(
+    // The start of a TLS handshake.
     "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03",
     "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
     "\r\n".repeat(500),
@@ -403,7 +406,7 @@ test("300 forged causal contexts are all rejected without a write", async () => 
   await expectServing();
 });
 
-test("300 forged cursors are all rejected with cursor-invalid", async () => {
+test("300 forged cursors for key listing are all rejected with cursor-invalid", async () => {
   for (const key of ["page/1", "page/2", "side/1", "side/2"]) {
     const put = { port, target: `/v1/kv/default/${key}`, method: "PUT", body: "v" };
     expect((await send(put)).status).toBe(204);

@@ -1,4 +1,6 @@
 // Fuzzes the peer port of n1 in a real cluster. The test stops n3 and connects under its id.
+// A handshake is two HTTP requests: an offer, which gets a challenge (200), and an upgrade with a proof of the secret
+// (101 if accepted). Frames follow: length, checksum and correlation id (4 bytes each), then the request.
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -83,6 +85,7 @@ async function expectServing(): Promise<void> {
   expect(node.running).toBe(true);
 }
 
+/** One to three bits to flip, each as [byte offset, bit]. */
 const flips = (length: number) =>
   fc.array(fc.tuple(fc.nat(length - 1), fc.nat(7)), { minLength: 1, maxLength: 3 });
 const bytes = fc.uint8Array({ maxLength: 300 }).map((it) => Buffer.from(it).toString("latin1"));

@@ -1,5 +1,6 @@
 // How the peer transport finds members whose address has changed. `reach(members)` gives it a new member list, as a
 // configuration change does. Nothing listens on port 1, so it stands for a wrong address.
+// `openPeer(self, members)` starts a node's transport. Its `peers` option stands for the flag --peers.
 import { createServer } from "node:net";
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../src/core/ids.ts";
@@ -26,7 +27,7 @@ test("a node connects to a member once the member's wrong address is corrected",
   await using _listener = await openPeer(member2, members, { handler: echo });
   const wrongMembers = withMemberAddress(members, N2, { host: "127.0.0.1", port: 1 });
   await using dialler = await openPeer(member1, wrongMembers, { peers: [] });
-  // The join was cancelled and repeated with the right address, while the old link still exists.
+  // As if an operator had cancelled n2's join and repeated it with the right address.
   dialler.transport.reach(members);
   await untilConnected(dialler.transport, N2);
   expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
@@ -51,6 +52,7 @@ test("a node distinguishes a stopped member from an unresponsive one", async () 
     const state = dialler.transport.peerState(N2);
     return state.kind === "unreachable" ? state.hasEnded : undefined;
   };
+  // Nothing listens at n2's address yet, so the connection is refused.
   await until("the peer is seen as stopped", () => hasEnded() === true);
   const silent = createServer().listen(member2.address.port, member2.address.host);
   await until("the peer is seen as unresponsive", () => hasEnded() === false);
@@ -100,7 +102,7 @@ test("a connection to a member's new address stays open when that address is add
   dialler.transport.reach(members);
   expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
   expect(dialler.telemetry.count("peerConnections", N2, "lost")).toBe(0);
-  // A process at any other address may predate a leave and rejoin, so its connection is closed.
+  // In contrast, a third address closes the connection: n2 may have left, and rejoined there as another process.
   const [port = 0] = await freePorts(1);
   dialler.transport.reach(withMemberAddress(members, N2, { host: "127.0.0.1", port }));
   await until(

@@ -76,7 +76,7 @@ describe("the peer handshake", () => {
     expect(sendRequest(dialler.transport, three, "hello")).toEqual([{ kind: "not-sent" }]);
   });
 
-  test("is rejected when the peer lists differ", async () => {
+  test("is rejected when the two nodes were started with different member lists", async () => {
     const { members, member1, member2 } = await twoMembers();
     const more = [...members, { id: parseNodeId("n3"), zone: undefined, address: member2.address }];
     await using _listener = await openPeer(member2, more, { handler: echo });
@@ -87,7 +87,7 @@ describe("the peer handshake", () => {
     expect(unreachableReason(dialler.transport, N2)).toMatch(/^refused: epoch 1-/);
   });
 
-  test("rejects a non-member, and believes its newer epoch only if it knows the secret", async () => {
+  test("rejects a non-member, and trusts its claim of a newer layout only if it knows the secret", async () => {
     const { members, member1, member2 } = await twoMembers();
     // `onLaterEpoch` warns a node that its own member list may be out of date. Nodes start at epoch 1.
     let laterEpochCalls = 0;
@@ -100,6 +100,7 @@ describe("the peer handshake", () => {
     };
     await dialUntilRejected("wrong", 2);
     expect(laterEpochCalls).toBe(0);
+    // The same epoch is reported only once.
     await dialUntilRejected("right", 2);
     await dialUntilRejected("right", 2);
     expect(laterEpochCalls).toBe(1);
@@ -107,19 +108,28 @@ describe("the peer handshake", () => {
 
   // The columns: the case, what the dialler announces about the listener, and the expected calls of `onLaterEpoch`.
   test.each([
-    ["only asks this node to join, and ignores its newer epoch", { established: false }, 0],
-    ["counts this node as a member, and believes its newer epoch", { established: true }, 1],
-    ["runs 0.5.0 and has never met this node, and ignores its newer epoch", {}, 0],
     [
-      "runs 0.5.0 and remembers this node, and believes its newer epoch",
+      "ignores its claim of a newer layout if it only invites the receiver to join",
+      { established: false },
+      0,
+    ],
+    [
+      "trusts its claim of a newer layout if it lists the receiver as a member",
+      { established: true },
+      1,
+    ],
+    ["ignores its claim of a newer layout if it runs 0.5.0 and never met the receiver", {}, 0],
+    [
+      "trusts its claim of a newer layout if it runs 0.5.0 and has met the receiver",
       { remembered: ["c".repeat(16)] },
       1,
     ],
-  ])("rejects a node of another cluster that %s", async (_name, fields, expectedCalls) => {
+  ])("rejects a node of another cluster, and %s", async (_name, fields, expectedCalls) => {
     const { members, member1, member2 } = await twoMembers();
     let laterEpochCalls = 0;
     await using _listener = await openPeer(member2, [member2], {
       onLaterEpoch: () => void (laterEpochCalls += 1),
+      // `identity` identifies the cluster, and differs from the dialler's below.
       finality: () => ({ release: "0.5.0", identity: "b".repeat(16) }),
     });
     const handshakeData = {
@@ -147,6 +157,7 @@ describe("the peer handshake", () => {
     "classifies the rejection as '%s' when the accepting node is configured with %j",
     async (kind, differing) => {
       const { members, member1, member2 } = await twoMembers();
+      // An id or a weight belongs in the member list; a secret or a cluster id in the transport's options.
       const other = {
         ...member2,
         ...("id" in differing || "weight" in differing ? differing : {}),
@@ -297,6 +308,7 @@ describe("challenge-response authentication", () => {
       await untilConnected(dialler.transport, N2);
       expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
     }
+    // The recording has three parts: the offer, the upgrade (both "GET /peer"), and the frames.
     const handshakeData = proxy.sentBytes();
     const upgradeAt = handshakeData.indexOf("GET /peer", 1);
     const framesAt = handshakeData.indexOf("\r\n\r\n", upgradeAt) + 4;
@@ -315,6 +327,7 @@ describe("challenge-response authentication", () => {
       await until("the connection is closed", () => raw.closed);
       expect(raw.received.includes("101 Switching")).toBe(false);
     }
+    // Only the original request reached the handler.
     expect(seen).toHaveLength(1);
   });
 

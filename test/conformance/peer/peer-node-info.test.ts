@@ -1,5 +1,7 @@
 // In the handshake each node announces its release, features and cluster identity. Once an upgrade is finalised, nodes
 // of earlier releases are rejected.
+// The option `nodeInfo` is what a node announces. `finality` returns its finalised release, if any; without that option
+// a node checks neither release nor identity.
 import { expect, test } from "vitest";
 import type { NodeInfo } from "../../../src/core/releases/features.ts";
 import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
@@ -78,20 +80,22 @@ test("nodes of two clusters with the same name reject each other and log it once
   const { members, member1, member2 } = await twoMembers();
   await using first = await openPeer(member1, members, finalised(OWN_CLUSTER_IDENTITY));
   await using second = await openPeer(member2, members, finalised(OTHER_CLUSTER_IDENTITY));
-  const another = /^refused: 'n\d' belongs to another cluster of the same name .* correct --peers/;
+  const otherClusterRefusal =
+    /^refused: 'n\d' belongs to another cluster of the same name .* correct --peers/;
   for (const [{ transport, telemetry }, peer] of [
     [first, N2],
     [second, N1],
   ] as const) {
     await until("the handshake is rejected", () =>
-      another.test(unreachableReason(transport, peer)),
+      otherClusterRefusal.test(unreachableReason(transport, peer)),
     );
     const dials = telemetry.count("peerConnections", peer, "failed");
     await until("it has retried three times", () => {
       return telemetry.count("peerConnections", peer, "failed") > dials + 2;
     });
     const reasons = telemetry.lines.map(({ fields }) => String(fields["reason"]));
-    expect(reasons.filter((reason) => another.test(reason))).toHaveLength(1);
+    expect(reasons.filter((reason) => otherClusterRefusal.test(reason))).toHaveLength(1);
+    // A node logs its own failed dial, and does not log the peer's dial as well.
     expect(telemetry.lines.filter(({ message }) => message === "peer refused")).toEqual([]);
   }
 });

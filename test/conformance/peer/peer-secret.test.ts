@@ -18,6 +18,7 @@ import {
   type OpenPeer,
 } from "../support/peers.ts";
 
+/** The current secret, then the previous ones. */
 type Secrets = readonly [Secret, ...Secret[]];
 
 /** Session tokens as a node with this secret signs and verifies them. */
@@ -71,6 +72,7 @@ test.each<[string, Secret]>([
         await restart(index, secrets);
         await expectHealthy();
         if (secrets.length > 1) {
+          // Old tokens stay valid while the old secret is listed. `parse` would throw otherwise.
           for (const { secret } of peers.values()) tokensOf(secret).parse(tokenBeforeRotation);
         }
       }
@@ -99,7 +101,7 @@ test.each(["new", "old"])(
   },
 );
 
-test("signing switches to the new secret when the last member with the old one leaves", async () => {
+test("a node signs tokens with the new secret once the last member that has only the old one leaves", async () => {
   const { members, member1, member2 } = await twoMembers();
   await using _old = await openPeer(member2, members, { secret: "old" });
   await using dialler = await openPeer(member1, members, { secret: "new", previous: ["old"] });

@@ -1,3 +1,4 @@
+// --tls-optional says who may still use plaintext: "all" (peers and clients), "clients" or "none".
 import { beforeAll, describe, expect, test } from "vitest";
 import type { Config } from "../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";

@@ -1,5 +1,7 @@
 // The peer transport over real sockets. A failed request is `not-sent` if it cannot have reached the peer, and
 // `unknown` if it may have.
+// A frame is a length, a checksum and a correlation id (4 bytes each), then the payload. `openPeer` starts a real
+// transport. `RawDialler` and `openFakePeer` are the connecting and the accepting side as raw sockets.
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -41,6 +43,7 @@ import {
 import { tickClock } from "../support/tick-clock.ts";
 
 const MiB = 1024 * 1024;
+const CORRELATION_ID_OFFSET = 8;
 const PAYLOAD_BYTES_MAX = payloadBytesMax(VALUE_BYTES_MAX);
 
 async function closeAndWait(transport: PeerTransport): Promise<boolean> {
@@ -86,7 +89,7 @@ describe("a peer port under invalid or excessive input", () => {
   );
 
   test.each(INVALID_FRAMES)(
-    "%s in a response fails that connection's requests as connection-lost",
+    "a request fails with connection-lost if the peer responds with %s",
     async (_name, bytes) => {
       const { members, member1 } = await twoMembers();
       await using fake = await openFakePeer({
@@ -129,18 +132,18 @@ describe("a peer port under invalid or excessive input", () => {
       return raw.received.length > 0;
     });
     expect(at).toBeLessThan(long.length);
-    // A frame's correlation id is at byte 8. A keepalive has an id that no request uses.
-    expect(raw.received.readUInt32BE(8)).toBe(NOT_IN_FLIGHT);
+    // A keepalive has a correlation id that no request uses.
+    expect(raw.received.readUInt32BE(CORRELATION_ID_OFFSET)).toBe(NOT_IN_FLIGHT);
     raw.socket.write(long.subarray(at));
     await until("the reply arrives", () => raw.received.length >= long.length);
   });
 
   test("pauses request handling while large responses are backed up, then resumes", async () => {
     const { members, member1, member2 } = await twoMembers();
-    let asked = 0;
+    let requestCount = 0;
     const value = new Uint8Array(MiB).fill(7);
     const handler: RequestHandler = (_, answer) => {
-      asked += 1;
+      requestCount += 1;
       answer((writer) => writer.bytes(value));
     };
     await using _listener = await openPeer(member2, members, { handler });
@@ -151,11 +154,11 @@ describe("a peer port under invalid or excessive input", () => {
     raw.socket.pause();
     const request = frame(1, utf8("give"));
     raw.socket.write(Buffer.concat(Array.from({ length: 300 }, () => request)));
-    await until("a request arrives", () => asked > 0);
+    await until("a request arrives", () => requestCount > 0);
     await drain();
-    expect(asked).toBeLessThan(100);
+    expect(requestCount).toBeLessThan(100);
     raw.socket.removeAllListeners("data").resume();
-    await until("every request has a reply", () => asked === 300);
+    await until("every request has a reply", () => requestCount === 300);
   });
 
   test("ignores unsolicited and duplicate responses", async () => {
@@ -163,7 +166,7 @@ describe("a peer port under invalid or excessive input", () => {
     await using fake = await openFakePeer({
       serve: (socket) =>
         socket.on("data", (chunk: Buffer) => {
-          const correlation = chunk.readUInt32BE(8);
+          const correlation = chunk.readUInt32BE(CORRELATION_ID_OFFSET);
           socket.write(
             Buffer.concat([
               frame((correlation + 7) >>> 0, utf8("a stranger's")),
@@ -211,7 +214,7 @@ describe("a peer port under invalid or excessive input", () => {
 
   describe.each(INVALID_REQUESTS)("after a client sends %s", (_name, bytes) => {
     test.each(["keeps its end open", "closes its end", "resets the connection"])(
-      "the node keeps serving and can shut down if the client then %s",
+      "and then %s, the node keeps serving and can shut down",
       async (then) => {
         const { members, member1, member2 } = await twoMembers();
         const listener = await openPeer(member2, members, { handler: echo });
@@ -253,9 +256,13 @@ describe("peer connections", () => {
       },
     );
     await untilConnected(dialler.transport, N2);
-    const asked = [1, 2, 3].map((i) => sendRequest(dialler.transport, N2, `request ${i}`));
-    await until("every request has a reply", () => asked.every((replies) => replies.length > 0));
-    for (const replies of asked) {
+    const repliesByRequest = [1, 2, 3].map((i) =>
+      sendRequest(dialler.transport, N2, `request ${i}`),
+    );
+    await until("every request has a reply", () =>
+      repliesByRequest.every((replies) => replies.length > 0),
+    );
+    for (const replies of repliesByRequest) {
       expect(replies).toEqual([{ kind: "unknown", reason: "connection-lost" }]);
     }
     await until("the connection is closed", () => silentPeer.sockets[0]?.destroyed === true);
@@ -268,6 +275,7 @@ describe("peer connections", () => {
 
   test("a response that arrives slowly does not trigger the silence timeout", async () => {
     const { members, member1 } = await twoMembers();
+    // At 30 ms per byte, the whole response takes over 1 s, well beyond the timeout of 300 ms.
     const sendSlowly = async (socket: Socket, answer: Buffer): Promise<void> => {
       for (const byte of answer) {
         socket.write(Buffer.of(byte));
@@ -276,7 +284,7 @@ describe("peer connections", () => {
     };
     await using slow = await openFakePeer({
       serve: (socket) =>
-        void socket.once("data", (asked: Buffer) => void sendSlowly(socket, asked)),
+        void socket.once("data", (request: Buffer) => void sendSlowly(socket, request)),
     });
     await using dialler = await openPeer(member1, withMemberAddress(members, N2, slow.address), {
       peerSilenceMs: 300,
@@ -309,8 +317,12 @@ describe("peer connections", () => {
     await untilConnected(dialler.transport, N2);
     await untilConnected(listener.transport, N1);
     writes.byLocalPort.clear();
-    const asked = Array.from({ length: 300 }, (_, i) => sendRequest(dialler.transport, N2, `${i}`));
-    await until("every request has a reply", () => asked.every((replies) => replies.length > 0));
+    const repliesByRequest = Array.from({ length: 300 }, (_, i) =>
+      sendRequest(dialler.transport, N2, `${i}`),
+    );
+    await until("every request has a reply", () =>
+      repliesByRequest.every((replies) => replies.length > 0),
+    );
     const { port } = member2.address;
     const counts = [...writes.byLocalPort].toSorted(([a], [b]) => +(a === port) - +(b === port));
     // [local port, writes] of the requesting socket, then of the responding one.
@@ -362,6 +374,7 @@ describe("peer connections", () => {
     expect(bytesAhead).toBeLessThan((large.length / 2) * MiB);
     await until("every request has a reply", () => large.every((replies) => replies.length === 1));
     const kinds = large.map(([reply]) => reply?.kind);
+    // When the connection closed, the first large request had been written and the last was still queued.
     expect([kinds[0], kinds.at(-1)]).toEqual(["unknown", "not-sent"]);
   });
 
@@ -395,11 +408,12 @@ describe("peer connections", () => {
     nonReader.socket.pause();
     // Far more than the queue and the kernel buffers hold together.
     const requests = 200;
-    let asked = 0;
+    let requestCount = 0;
     await until("all are sent or the connection closes", () => {
-      asked += 1;
-      if (asked <= requests) nonReader.socket.write(frame(asked, utf8("more")));
-      return nonReader.closed || responseCount === requests || asked === 2 * requests;
+      requestCount += 1;
+      if (requestCount <= requests) nonReader.socket.write(frame(requestCount, utf8("more")));
+      // After the last request, poll as many times again, to give the node time to respond.
+      return nonReader.closed || responseCount === requests || requestCount === 2 * requests;
     });
     expect(responseCount).toBeLessThan(requests);
   });

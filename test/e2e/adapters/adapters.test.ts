@@ -60,6 +60,7 @@ test.each([
   expect(() => createSessionStore(session, options)).toThrow(new TypeError(message));
 });
 
+// The last column is what Keyv puts between a namespace and a key.
 describe.each([
   ["Keyv 5", (store: KeyvQuorate, namespace: string) => new Keyv({ store, namespace }), ":"],
   // The calls that these tests make are the same in both versions.
@@ -228,13 +229,14 @@ describe("unstorage", () => {
     expect({ ...meta }).toEqual({
       size: 3,
       mtime: expect.any(Date),
+      // Within 500 s.
       ttl: expect.closeTo(7200, -3),
     });
   });
 });
 
 describe("express-session", () => {
-  /** An application with one logged-in user, whose `/slow` requests wait until the test lets them finish. */
+  /** An application with one logged-in user, whose session has the colour red. Requests return the session's colour. */
   async function startLoggedInApp(cookie: session.CookieOptions = { maxAge: HOUR_MS }) {
     const options = isolatedOptions();
     const store = createSessionStore(session, options);
@@ -266,6 +268,7 @@ describe("express-session", () => {
     const headers = { cookie: login.headers.get("set-cookie")?.split(";")[0] ?? "" };
     const get = async (path: string): Promise<string> =>
       (await fetch(url + path, { headers })).text();
+    // Starts a request that loads the session and then waits. The returned function lets it finish.
     const startSlow = async (query = ""): Promise<() => Promise<string>> => {
       const response = get(`/slow${query}`);
       const [next] = (await once(app, "waiting")) as [() => void];
@@ -312,7 +315,7 @@ describe("express-session", () => {
     ["touch", ""],
     ["save", "?colour=blue"],
   ])(
-    "a slow request that ends with a session %s does not undo a concurrent logout",
+    "a slow request does not undo a concurrent logout when it finally calls %s() on the session",
     async (_, query) => {
       const { get, startSlow } = await startLoggedInApp();
       const finish = await startSlow(query);
@@ -340,7 +343,7 @@ describe("express-session", () => {
     expect(await promisify(store.get)("id")).toMatchObject({ colour: "red" });
   });
 
-  test("get() sees the renewed expiry after an unawaited touch() with a stale copy of the session", async () => {
+  test("touch() with a stale copy of the session renews the expiry, and a get() right behind it sees that", async () => {
     const { store, get, key, id } = await startLoggedInApp();
     const stale = await promisify(store.get)(id);
     await get("/?colour=blue");

@@ -12,7 +12,7 @@ const cluster = useCluster({ sessions: { mode: "strong" } });
 
 // express-session sends the redirect's headers before the save has finished, and a browser follows them at once.
 test.skipIf(!needs("chromium"))(
-  "200 logins with a redirect in Chromium lose no session",
+  "with express-session, Chromium is logged in on the page that a login redirects to (200 times)",
   async () => {
     const store = createSessionStore(session, { client: cluster.client, bucket: "sessions" });
     const app = express().use(

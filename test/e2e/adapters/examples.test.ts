@@ -83,12 +83,12 @@ async function valuesOf(bucket: string, prefix: string): Promise<string[]> {
 
 test("session store: a login survives the loss of a node, and a logout is not undone when the node restarts", async () => {
   const readme = await Readme.of("session-store");
-  await readme.start();
-  await readme.run();
+  await readme.start(); // The server.
+  await readme.run(); // Log in.
   const [id = ""] = (await cluster.client.listPage({ bucket: "sessions" })).keys;
   await killNodeOf("sessions", String(id));
-  await readme.run();
-  await readme.run();
+  await readme.run(); // GET /me, which must still print the user's name.
+  await readme.run(); // Log out.
   await cluster.processes.recoverNodes();
   const headers = { cookie: readme.cookie() };
   expect(headers.cookie).toContain(id);
@@ -98,13 +98,13 @@ test("session store: a login survives the loss of a node, and a logout is not un
 test("rate limiter: two servers admit at most 10 requests per window while the counter's node is killed", async () => {
   const [bucket, key] = ["rate-limits", "address/127.0.0.1"];
   const readme = await Readme.of("rate-limiter");
-  await readme.start();
-  await readme.start();
+  await readme.start(); // The first server.
+  await readme.start(); // The second server.
   // Lengthens the window, so that it cannot end during the test.
   const openWindow = () => cluster.client.put(key, "0", { bucket, ttlSeconds: 3600 });
   await openWindow();
-  expect(await readme.run()).toBe(Array(6).fill("ok").join("\n"));
-  expect(await readme.run()).toMatch(/^(ok\n){4}too many requests\ntoo many requests$/);
+  expect(await readme.run()).toBe(Array(6).fill("ok").join("\n")); // Six requests to the first server.
+  expect(await readme.run()).toMatch(/^(ok\n){4}too many requests\ntoo many requests$/); // Six to the second.
 
   await openWindow();
   const remaining: number[] = [];
@@ -123,6 +123,7 @@ test("rate limiter: two servers admit at most 10 requests per window while the c
     }
   };
   await Promise.all([...readme.urls, ...readme.urls].map(requestUntilLimited));
+  // Each admitted request got its own count. A failed request may have used up one of the 10.
   expect(new Set(remaining).size).toBe(remaining.length);
   expect(remaining.length).toBeLessThanOrEqual(10);
   expect(remaining.length + failed).toBeGreaterThanOrEqual(10);
@@ -131,7 +132,7 @@ test("rate limiter: two servers admit at most 10 requests per window while the c
 test("job queue: every job gets one result although a node and a busy worker are killed", async () => {
   const readme = await Readme.of("job-queue");
   const workers = [await readme.start(), await readme.start()];
-  const added = readme.run();
+  const added = readme.run(); // Add five jobs.
   const victim = await waitFor("a job", () => workers.find(({ stdout }) => /started/.test(stdout)));
   victim.child.kill("SIGKILL");
   await added;
@@ -148,12 +149,12 @@ test("job queue: every job gets one result although a node and a busy worker are
 test("feature flags: the application receives every flag change while a node is dead", async () => {
   const readme = await Readme.of("feature-flags");
   const app = await readme.start();
-  await readme.run();
+  await readme.run(); // Set dark-mode.
   await app.waitForOutput(/flags: {"dark-mode":"on"}\n$/);
   await cluster.processes.node("n1").kill();
-  await readme.run();
+  await readme.run(); // Set new-checkout.
   await app.waitForOutput(/flags: {"dark-mode":"on","new-checkout":"10%"}\n$/);
-  await readme.run();
+  await readme.run(); // Delete dark-mode.
   await app.waitForOutput(/flags: {"new-checkout":"10%"}\n$/);
   expect([app.child.exitCode, app.stderr]).toEqual([null, ""]);
 });
@@ -170,13 +171,15 @@ test("leader election: with one node down, a paused leader is replaced and canno
   const ada = await readme.start();
   const first = await reportBy("ada");
   const grace = await readme.start();
-  expect(JSON.parse(await readme.run())).toHaveProperty("token");
+  expect(JSON.parse(await readme.run())).toHaveProperty("token"); // Read the leader's report.
 
+  // "reporter" is the key of the election.
   await killNodeOf(bucket, "reporter");
   ada.child.kill("SIGSTOP");
   const second = await reportBy("grace");
   expect(second.token).toBeGreaterThan(first.token);
   ada.child.kill("SIGCONT");
+  // ada prints "is a candidate" a second time once it has noticed that it no longer leads.
   await ada.waitForOutput(/candidate\n[^]*candidate\n/);
   const { token } =
     (await cluster.client.get("report", { bucket })).json<{ token: number }>() ?? {};

@@ -1,3 +1,5 @@
+// One scenario: back up three nodes while `Writers` writes continuously, restore into one node, and compare. A backup
+// is not a point-in-time snapshot: each key has a value from the backup's window, between its start and its end.
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { BackupFile } from "../../../src/cli/backup/backup-file.ts";
@@ -56,6 +58,7 @@ async function writeInitialData(client: KvClient): Promise<void> {
   await Promise.all(STATIC_KEYS.map((key) => client.put(key, key, { bucket: "notes" })));
   await client.put("both", "zero", { bucket: "carts" });
   const { context } = await client.get("both", { bucket: "carts" });
+  // Two writes with the same causal context become siblings.
   for (const one of ["one", "two"]) await client.put("both", one, { bucket: "carts", context });
   await client.admin.putBucket("sessions", { changes: "on", ttlSeconds: 3_600 });
   await client.put("long", "v", { bucket: "sessions" });
@@ -104,11 +107,11 @@ async function restoreWithInterruption(cluster: Cluster, file: string): Promise<
     file,
     ...(resumeFlags?.[1]?.split(" ") ?? []),
   );
-  const [before = 0, after = 0] = [stdout.toString(), rest].map((text) =>
+  const [restoredAtFirst = 0, restoredOnResume = 0] = [stdout.toString(), rest].map((text) =>
     Number(/^restored (\d+), kept \d+, expired \d+, refused 0,/.exec(text)?.[1]),
   );
-  expect(before).toBeGreaterThan(0);
-  expect(after).toBeGreaterThan(0);
+  expect(restoredAtFirst).toBeGreaterThan(0);
+  expect(restoredOnResume).toBeGreaterThan(0);
 }
 
 test("full and incremental backups taken under load restore into a smaller cluster (N=3 to N=1)", async () => {
@@ -141,6 +144,7 @@ test("full and incremental backups taken under load restore into a smaller clust
     const found = textOf(await restoredClient.get(key, { bucket }));
     expect(allowed, `${bucket}/${key} is ${String(found)}`).toContain(found);
     const liveValue = textOf(await client.get(key, { bucket }));
+    // The source has moved on since the backup, so the check above could have failed.
     expect(liveValue === null || !allowed.has(String(liveValue))).toBe(true);
   }
   const { buckets } = await restoredClient.buckets();

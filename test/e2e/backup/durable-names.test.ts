@@ -17,6 +17,7 @@ const canTrace =
 /** Runs `kv` and returns its successful mkdir, rename and fsync calls in order, such as `fsync DIR/file`. */
 async function fileCalls(directory: string, argv: readonly string[]): Promise<readonly string[]> {
   const log = join(directory, "calls");
+  // -f follows threads, -y prints the paths of file descriptors, and -z omits failed calls.
   const strace = ["-fyz", "-o", log, "-e", "trace=/^(fsync|rename|mkdir)"];
   const env = { XDG_CONFIG_HOME: directory };
   const result = await kv([...strace, KV_PATH, ...argv], { command: "strace", env });
@@ -42,6 +43,7 @@ describe.skipIf(!canTrace)("a finished file survives a power cut", () => {
   test("kv profile save also fsyncs the parent of a directory that it creates", async () => {
     const directory = await realpath(temporaryFolder());
     const calls = await fileCalls(directory, ["profile", "save", "p", "-e", "127.0.0.1:1"]);
+    // NEW is the directory that kv creates in DIR, and FILE any file in it.
     expect(calls.map((call) => call.replace(/DIR\/[^/]+/, "NEW").replace(/\/.*/, "/FILE"))).toEqual(
       ["mkdir NEW", "fsync DIR", "fsync NEW/FILE", "rename NEW/FILE", "fsync NEW"],
     );

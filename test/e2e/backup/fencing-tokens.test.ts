@@ -58,13 +58,16 @@ describe.skipIf(!needs("faketime"))("fencing tokens across a restore", () => {
     await backup(corrected, "create", file);
     expect((await backup(corrected, "restore", file)).exitCode).toBe(0);
 
+    // A new cluster with a correct clock is about 3,600 s behind, and restores nothing.
     await using newCluster = await startCluster({ nodes: 1 });
     const refused = await backup(newCluster, "restore", file);
     expect(refused.exitCode).toBe(4);
     expect(refused.stderr).toMatch(/clocks are 3\d{3} s behind the fencing token/);
     expect((await fetch(`${newCluster.urls[0]}/v1/buckets/${bucket}`)).status).toBe(404);
+    // A floor of 0 overrides the check.
     expect((await backup(newCluster, "restore", file, "--token-floor", "0")).exitCode).toBe(0);
 
+    // A cluster whose clock is equally far ahead needs no override.
     await using newClusterAhead = await startCluster({ nodes: 1, wrap: () => HOUR_AHEAD });
     const restored = await backup(newClusterAhead, "restore", file);
     expect(restored.exitCode).toBe(0);

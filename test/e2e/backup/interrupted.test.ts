@@ -41,6 +41,7 @@ test.each<[string, readonly NodeJS.Signals[]]>([
     onTestFinished(() => void script.kill("SIGKILL"));
     const exited = once(script, "exit");
     await Promise.race([halted, exited]);
+    // The script's own file is named after the cluster, "test".
     expect(readdirSync(backups)).toContainEqual(expect.stringMatching(/^test-.*\.part$/));
     for (const signal of signals) script.kill(signal);
 

@@ -30,6 +30,7 @@ test.skipIf(!needsPreviousReleases())(
     const created = await kv(["backup", "create", full, ...endpoints], { command: previous.kv });
     expect(created.exitCode).toBe(0);
 
+    // Upgrade the node to the current build.
     main = kvMain(undefined);
     await cluster.node("n1").restart();
     await cluster.recoverNodes();
@@ -45,6 +46,7 @@ test.skipIf(!needsPreviousReleases())(
       "json",
       ...endpoints,
     ];
+    // `files` counts a backup and those that it builds on.
     expect(JSON.parse((await kv(incrementalArgs)).stdout.toString())).toMatchObject({ files: 2 });
 
     await using other = await startCluster({ nodes: 1 });
@@ -64,7 +66,7 @@ test.skipIf(!needsPreviousReleases())(
 );
 
 test.skipIf(!needsCommit(RELEASE_0_3_0))(
-  "a 0.3.0 cluster can be restored into, but cannot be backed up",
+  "the current kv restores a backup into a 0.3.0 cluster, but refuses to back that cluster up",
   async () => {
     const folder = temporaryFolder();
     const file = join(folder, "backup");

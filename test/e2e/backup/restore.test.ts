@@ -1,3 +1,6 @@
+// Backed-up values are "old", and clients write "new". --existing says whether a restore keeps or replaces keys that
+// the target has. --apply-deletes deletes previously restored keys that the backup no longer has. `changes` is the
+// bucket's change feed, from which an incremental backup learns of deletes.
 // Exit codes of kv: 2 = usage error, 130 = interrupted.
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -190,12 +193,13 @@ describe("a resumed restore", () => {
     expect(await pair.values("k")).toEqual(["old", "other"]);
   });
 
-  test("leaves the properties of a bucket in use unchanged, and rejects an invalid resume point in --from", async () => {
+  test("rejects an invalid resume point (--from), and does not change the properties of a bucket that clients use", async () => {
     const pair = await BucketPair.of({ changes: "on" }, ["a"]);
     await pair.backUp();
     await client.put("b", "old", { bucket: pair.source });
     await client.admin.putBucket(pair.source, { ttlSeconds: 60 });
     await pair.backUp();
+    // --from resumes at a numbered part of the restore. This one has two parts.
     const from = (part: string) => pair.restore("--existing", "keep", "--from", part);
     expect(await from("2")).toMatchObject({
       exitCode: 2,
@@ -218,12 +222,12 @@ describe("a resumed restore", () => {
   });
 });
 
-describe("restoring an incremental backup on top of its parent", () => {
+describe("restoring an incremental backup after the backup that it builds on", () => {
   test.for([
     ...MODES.map((mode) => ({ mode, changes: "on" as const })),
     { mode: "lww", changes: "off" },
   ] as const)(
-    "deletes restored keys only with --apply-deletes, and never a key that a client wrote ($mode, changes $changes)",
+    "applies deletes only with --apply-deletes, and never to a key that a client rewrote ($mode, change feed $changes)",
     async (properties) => {
       const keys = ["stays", "deleted", "rewritten"];
       const pair = await BucketPair.of(properties, keys);

@@ -20,6 +20,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const SECRET = "planted-cluster-secret-0123456789";
 const PREVIOUS_SECRET = "planted-former-secret-0123456789";
+/** Ends with the terminal escape sequence that clears the screen. */
 const KEY = "planted-key\u001B[2J";
 const VALUE = "planted-value";
 
@@ -118,6 +119,7 @@ describe("debug tools on a cluster with authentication, a coordinator-only node 
 
   test("a debug bundle names the dead node, and contains no secret, token, key or value", async () => {
     await client.put(KEY, VALUE);
+    // Two failing requests, whose details could leak into the logs: W=3 with n3 dead, and an invalid token.
     await client.put(KEY, VALUE, { w: 3, timeoutMs: 500 }).catch(() => undefined);
     await fetch(`${urls[0]}/v1/kv/default/k`, {
       headers: { authorization: "Bearer planted-token" },
@@ -154,6 +156,7 @@ describe("debug tools on a cluster with authentication, a coordinator-only node 
       "n1",
       "n2",
     ]);
+    // After the three live nodes, n3 is listed twice: as an endpoint that did not respond, and as a member.
     expect(JSON.parse(read("manifest.json")).nodes.slice(3)).toMatchObject([
       { endpoint: cluster.node("n3").url, collected: "nothing" },
       { node: "n3", collected: "nothing" },

@@ -87,6 +87,7 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
     const cwd = temporaryFolder();
     const summary = await runDocumentedCommand("heap", cwd);
     console.info(summary);
+    // The first row below the table's header: share, function, location, callers.
     expect(summary).toMatch(/CALLED FROM\n.*% +plantedLeak +\S+\.js:\d+ +handleKey < /);
     expect(summary).not.toContain("plantedGarbage");
     expect(JSON.parse(readFileSync(join(cwd, "kv1.heapprofile"), "utf8"))).toMatchObject({

@@ -1,3 +1,4 @@
+// Checks that the consistency tester, `kv test run`, notices defects, using in-memory stores with one defect each.
 // Runs every workload against every broken store. A run passes if and only if it does not use the broken operation.
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";

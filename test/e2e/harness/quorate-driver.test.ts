@@ -21,6 +21,7 @@ test("the Quorate driver of kv test run creates and removes its own bucket, and 
   await client.put("key", "precious");
   const existing = { ...target, namespace: "default", workload: "register" };
   await expect(quorateDriver().open(existing)).rejects.toMatchObject({ code: "bucket-exists" });
+  // One node cannot hold three replicas.
   await expect(quorateDriver({ n: 3 }).open(target)).rejects.toMatchObject({
     code: "bucket-property-invalid",
   });
@@ -38,6 +39,7 @@ test("the Quorate driver of kv test run creates and removes its own bucket, and 
   expect(await connection?.increment?.("counter")).toBe(1);
   expect(await connection?.get("counter")).toEqual({ value: "1" });
 
+  // The cleanup is idempotent.
   await store.cleanUp();
   await store.cleanUp();
   await store.close();

@@ -4,7 +4,7 @@ import { kv, waitFor } from "../../support/processes/real-kv.ts";
 import { metricsOf } from "../../support/processes/scrape.ts";
 
 test.for(["register", "cas"])(
-  "kv test run passes the workload %s on seven nodes while an eighth joins",
+  "kv test run finds no consistency violation in the %s workload while an eighth node joins seven",
   async (workload) => {
     await using cluster = await startCluster({ nodes: 7, joiners: 1 });
     const options = { env: { KV_ENDPOINTS: cluster.urls.join() }, cwd: cluster.folder };

@@ -56,6 +56,7 @@ test.skipIf(!needs("openssl"))(
       await run(source.urls[0], backUp);
       await using target = await startCluster({ nodes: 1, nodeEnv });
       await run(target.urls[0], restore);
+      // The slice drops what the setup commands printed before `inspect`.
       expect(await run(target.urls[0], inspect)).toBe(
         before.slice(before.indexOf('{"name":"carts"')),
       );

@@ -79,6 +79,7 @@ describe.skipIf(!needs("chromium"))("browser security", () => {
     await page.goto(`${nodeUrl}/v1/kv/default/page`);
     expect(await page.getByText("shown").isVisible()).toBe(true);
     expect(await page.title()).toBe("still");
+    // The page is sandboxed, so it does not share the node's origin.
     expect(await page.evaluate("origin")).toBe("null");
   });
 

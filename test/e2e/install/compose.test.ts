@@ -114,7 +114,7 @@ describe.skipIf(!HAS_COMPOSE)("docker-compose config", () => {
     });
   });
 
-  test("tags the logs of nodes and proxy for shipping, but not the shipper's own", () => {
+  test("tags only the logs of the nodes and nginx for the log shipper", () => {
     const tagged = Object.entries(servicesOf("*")).filter(
       ([, { logging }]) => logging.options.tag !== undefined,
     );
@@ -138,6 +138,7 @@ describe.skipIf(!HAS_COMPOSE)("node options under Compose", () => {
   const values: Texts = Object.fromEntries(names.map((name) => [name, name.toLowerCase()]));
   const text = names.map((name) => `${name}=${values[name]}\n`).join("");
 
+  // The columns: the source, the flags of docker-compose, its environment, and added files.
   test.each<[string, readonly string[], Texts, Texts]>([
     [".env", [], {}, { ".env": text }],
     ["--env-file", ["--env-file", "other.env"], {}, { "other.env": text }],
@@ -158,7 +159,7 @@ describe.skipIf(!HAS_COMPOSE)("node options under Compose", () => {
   );
 
   test.each(FIXED_OPTIONS)(
-    "setting the fixed option %s in .env fails with an error that names it",
+    "%s, which the Compose file sets itself, is rejected in .env with an error that names it",
     (name) => {
       const { status, stderr } = compose(CONFIG, SECRET, { ".env": `${name}=x` });
       expect(status).not.toBe(0);

@@ -79,7 +79,7 @@ async function load(urls: readonly string[], signal: AbortSignal): Promise<void>
   }
 }
 
-test("every query in EMPTY_WHEN_HEALTHY exists in the Grafana dashboard", () => {
+test("every query that this file exempts from returning data still exists in the Grafana dashboard", () => {
   for (const query of EMPTY_WHEN_HEALTHY.keys()) expect(QUERIES).toContain(query);
 });
 
@@ -92,6 +92,7 @@ describe.skipIf(!needs("prometheus"))("Prometheus on three nodes under load", ()
       body: JSON.stringify({ mode: "siblings" }),
     });
     expect(created.ok).toBe(true);
+    // Mirror the bucket to a second cluster, so that the mirror metrics have data too.
     await using target = await startCluster({ nodes: 1 });
     await addMirror("side", cluster.urls, target.urls);
     await using prometheus = await startPrometheus({

@@ -11,7 +11,7 @@ import { folderPrefix } from "../../support/processes/leftovers.ts";
 import { run } from "../../support/processes/run.ts";
 import { PROJECT } from "../../support/project.ts";
 
-/** These commands change the image outside /app, so here they would change this machine. */
+/** Matches a RUN line with an absolute path. It is skipped, because it would change this machine outside /app. */
 const OUTSIDE_APP = / \/\w/;
 
 let scratch = "";
@@ -53,6 +53,7 @@ function unpackedTarball(): string {
 /** @returns the folder of the last stage. */
 async function runStages(source: string): Promise<string> {
   const context = join(scratch, "context");
+  // .dockerignore is an allowlist: its `!` lines name the build context.
   const admitted = readFileSync(join(source, ".dockerignore"), "utf8").match(/(?<=^!).+/gm);
   copyExisting(admitted ?? [], source, context);
 
@@ -60,6 +61,7 @@ async function runStages(source: string): Promise<string> {
   for (const line of readFileSync(join(source, "Dockerfile"), "utf8").split("\n")) {
     const [instruction, ...words] = line.split(" ");
     if (instruction === "FROM") {
+      // `FROM base AS name`. The last stage has no name.
       app = join(scratch, words[2] ?? "image");
       mkdirSync(app);
     } else if (instruction === "COPY") {

@@ -143,7 +143,7 @@ describe("the package that npm pack builds", () => {
     }
   });
 
-  test("import and require share one KvError", async () => {
+  test("exports the same KvError class to import and to require", async () => {
     const same = `import("quorate").then((m) => console.log(m.KvError === require("quorate").KvError))`;
     expect(await project.run(process.execPath, "-e", same)).toBe("true\n");
   });
@@ -159,6 +159,7 @@ describe("the package that npm pack builds", () => {
 
   describe("a program that uses the client", () => {
     const runBundle = async (file: string): Promise<string> => {
+      // No node_modules is reachable from this folder.
       const alone = join(tarballFolder, file);
       await writeFile(alone, readFileSync(join(project.folder, "out", file)));
       return run(process.execPath, alone, url);
@@ -221,6 +222,7 @@ describe("the package that npm pack builds", () => {
     >;
     const composePaths = Object.values(services).flatMap(({ build, volumes = [] }) => [
       ...(build === undefined ? [] : [join(build, "Dockerfile")]),
+      // The host side of each relative bind mount.
       ...volumes.flatMap((volume) => /^\.[^:]*/.exec(volume) ?? []),
     ]);
     const dockerfilePaths = [
@@ -234,6 +236,7 @@ describe("the package that npm pack builds", () => {
       // The prefix `deploy/` also names a Deployment to kubectl.
       .filter((path) => existsSync(join(PROJECT, path)));
     const named = [".dockerignore", ...composePaths, ...dockerfilePaths, ...documentedPaths];
+    // Guards against patterns above that match nothing.
     expect(named).toEqual(expect.arrayContaining(["Dockerfile", "./bench/k6", "dist/kv"]));
     expect(named.filter((path) => !existsSync(join(folder, path)))).toEqual([]);
   });
@@ -262,6 +265,7 @@ describe("the package that npm pack builds", () => {
     ).toEqual([]);
 
     const pages = files.filter((file) => file.endsWith(".md") && !file.includes("node_modules"));
+    // The pattern finds relative Markdown links, without their #fragment.
     const brokenLinks = pages.flatMap((page) =>
       [...text(page).matchAll(/\]\((?![a-z]+:|#)([^)#\s]+)/g)]
         .map(([, link = ""]) => normalize(join(page, "..", link)))

@@ -53,6 +53,7 @@ class Run {
 async function expectSuccess(k6: Run): Promise<void> {
   expect(await k6.exitCode, k6.output).toBe(0);
   expect(k6.output).not.toContain("level=error");
+  // In k6's summary: all iterations succeeded, and there was at least one.
   expect(k6.output).toMatch(/iterations_ok\.+: 100\.00% [1-9]/);
 }
 
@@ -110,11 +111,12 @@ describe.skipIf(!HAS_K6)("k6 against three nodes", () => {
     await expectThresholdFailure(composeService(copy, cluster.node("n1").url), "iterations_ok");
   });
 
-  test("outage: a node stops during the run, and no acknowledged write is missing", async () => {
+  test("the outage script finds every acknowledged write although a node stops during the run", async () => {
     const outage = bench("outage", cluster.urls.join(","), ["--seconds", "6"]);
     await waitFor("the load to begin", () => /[1-9]\d* complete/.exec(outage.output) ?? undefined);
     await cluster.node("n1").stop();
     await expectSuccess(outage);
+    // At least one request was retried, so the outage did affect the run.
     expect(outage.output).toMatch(/kv_second_tries\.+: \S+ +[1-9]/);
   });
 });
@@ -141,7 +143,7 @@ describe.skipIf(!HAS_K6)("k6 against a faulty server", () => {
       return { status: 503 };
     });
     await expectThresholdFailure(bench("smoke", url), "checks, kv_unavailable");
-    // The KV-Attempt headers of each write: none at first, then 2.
+    // The KV-Attempt headers of each of the script's 20 writes: none at first, then 2.
     expect([...tries.values()]).toEqual(Array.from({ length: 20 }, () => ["undefined", "2"]));
   });
 

@@ -30,6 +30,7 @@ test.skipIf(!needs("chromium"))(
       page.on("dialog", (dialog) => events.push(dialog.message()));
       page.on("request", (request) => events.push(request.url()));
       await page.goto(pathToFileURL(file).href);
+      // The only event is the request for the report itself.
       expect(events).toEqual([pathToFileURL(file).href]);
       expect(await page.locator("h1").innerText()).toContain("violated");
       expect(await page.locator("img, script").count()).toBe(0);

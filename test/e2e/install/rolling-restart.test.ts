@@ -1,3 +1,5 @@
+// The manual's scripts loop over the nodes. Before each restart they run `kv member ok-to-stop NODE --wait`, which
+// blocks until the cluster can do without that node.
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
@@ -6,7 +8,7 @@ import { startCluster } from "../../support/processes/cluster.ts";
 import { KV_PATH, kv, Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { untilFinalised } from "../backup/until-final.ts";
 
-/** Stand-ins for ssh and docker. To restart a node, they print its id and wait until the test has done it. */
+/** Stand-ins for ssh and docker. To restart a node, they print its id and wait for a line on stdin. */
 const SHELL_STUBS = `
 kv() { '${KV_PATH}' "$@" </dev/null; }
 ssh() { echo "restart $1"; read -r _; }
@@ -39,6 +41,7 @@ test.each(["With systemd", "With Docker Compose"])(
           expect(response.ok, await response.text()).toBe(true);
         }
       }
+      // Lets the script move on to the next node while this one is still down.
       stdin.write("\n");
       // The node starts only once the loop has noticed that it is missing.
       if (node !== nodes.at(-1))
@@ -58,7 +61,7 @@ test.each(["With systemd", "With Docker Compose"])(
 test("kv member ok-to-stop --wait waits for the removal of a dead member instead of failing", async () => {
   await using cluster = await startCluster({ nodes: 4 });
   const env = { KV_ENDPOINTS: cluster.node("n2").url };
-  // A new cluster needs all members until it has decided a change after its finalisation.
+  // A new cluster needs every member for its first configuration change after finalisation, so make one before n4 dies.
   await using client = new KvClient({ endpoints: [...cluster.urls] });
   await untilFinalised(cluster, client);
   expect(await kv(["bucket", "create", "b"], { env })).toMatchObject({ exitCode: 0 });

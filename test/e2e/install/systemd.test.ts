@@ -53,6 +53,7 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
       const salvage = { ...env, KV_SALVAGE: "true", KV_ACCEPT_DATA_LOSS: "true" };
       const trace = crash + (await traceNode(folder, salvage, "SIGTERM"));
 
+      // Each line of the trace is `PID call(arguments) = result`.
       const calls = matches(trace, /^\d+ +(\w+)\(/gm);
       expect(calls).toEqual(
         expect.arrayContaining(["fdatasync", "accept4", "rename"].map(startingWith)),
@@ -69,6 +70,7 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
       expect(written.length).toBeGreaterThan(outside.length);
       expect(outside.filter((path) => !["/dev/null", "/dev/tty"].includes(path))).toEqual([]);
 
+      // V8's JIT compiler makes memory executable, so the unit must not forbid that.
       expect(trace).toMatch(/mprotect\(.*PROT_EXEC/);
       expect(directiveWords("MemoryDenyWriteExecute")).toEqual([]);
     });
@@ -80,7 +82,9 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
       const exitCode = (changes: NodeJS.ProcessEnv): string =>
         String(spawnSync(kv, args, { env: { ...env, ...changes }, timeout: 60_000 }).status);
 
+      // A peer without an address is an invalid option.
       expect(directiveWords("RestartPreventExitStatus")).toEqual([exitCode({ KV_PEERS: "n1" })]);
+      // "secret" is a file, so no data directory can be created below it.
       expect(exitCode({ KV_DATA: join(folder, "secret", "data") })).toBe("1");
     });
   },
@@ -135,6 +139,7 @@ async function environment(folder: string): Promise<NodeJS.ProcessEnv> {
     ...directiveValues("Environment"),
     ...matches(ENVIRONMENT_FILE, /^(KV_.*)$/gm),
   ]
+    // %d is systemd's credentials directory.
     .map((line) => line.replace("%d", folder).replace("/var/lib", folder))
     .map((line) => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)] as const);
   const [client, peer] = await freePorts(2);

@@ -52,6 +52,7 @@ test("from the installed package, kv test run finds a stale read at R=W=1, and n
   );
   expect(await runWithQuorum("2")).toEqual({ exitCode: 0, stdout });
 
+  // The runs have removed their temporary buckets.
   expect((await kv(["bucket", "ls"], installed)).stdout.toString()).not.toContain("kv-test");
   const examples = readdirSync(join(project.folder, "node_modules/quorate/examples/nemesis"));
   expect(examples).toEqual(readdirSync(join(PROJECT, "examples/nemesis")));

@@ -95,6 +95,7 @@ test.skipIf(!needs("curl"))("each command of the tutorial prints what the page s
   for (const step of steps) {
     const { command } = step;
     if (command.startsWith("export ")) exported.push(command);
+    // The tutorial ends by deleting its data. A reader would press Ctrl-C first.
     if (command.startsWith("rm ")) await stopServers();
     if (SERVER.test(command)) {
       const server = shell(`exec ${command}`);

@@ -59,7 +59,7 @@ describe.skipIf(!canRun)("a Helm release", () => {
     await namespace.helm("upgrade", "quorate", CHART, ...ALL_FEATURES, "--set=image.tag=new");
     expect([await image(), await secret()]).toEqual([["quorate:new"], generated]);
 
-    // No pod runs here, so the test sets the hook's status. pods.test.ts runs the real hook.
+    // A rollback waits for the hook pod that checks the members. No pod runs here, so the test marks it as succeeded.
     await Promise.all([
       namespace.helm("rollback", "quorate", "1"),
       plane.eventually(() => namespace.setStatus("quorate-check-members", "Succeeded", false)),
@@ -74,6 +74,7 @@ describe.skipIf(!canRun)("a Helm release", () => {
     await namespace.helm("install", "quorate", CHART);
     expect(await secret()).toEqual(generated);
 
+    // If the secret is lost, an upgrade must fail instead of generating another.
     await namespace.kubectl("delete", "secret", "quorate");
     await expect(namespace.helm("upgrade", "quorate", CHART)).rejects.toThrow("restore it");
   });
@@ -121,14 +122,16 @@ describe.skipIf(!canRun)("the Kubernetes scheduler", () => {
     expect(zones).toEqual(["a", "b", "c"]);
   });
 
-  test("with spread.minMachines=3, uses the control plane only with a toleration", async () => {
+  test("with spread.minMachines=3 and 2 workers, leaves a member pending until it tolerates the control plane's taint", async () => {
     const namespace = await Namespace.create(plane, "taint", [...WORKERS.slice(1), CONTROL_PLANE]);
+    // Two workers are one machine too few.
     const install = ["upgrade", "--install", "quorate", CHART, "--set=spread.minMachines=3"];
     await namespace.helm(...install);
     await expectThirdMemberPending(namespace);
     await namespace.kubectl("create", "priorityclass", "storage", "--value=1000");
     const toleration = `tolerations[0].key=${CONTROL_PLANE.taint},tolerations[0].operator=Exists`;
     await namespace.helm(...install, `--set=${toleration},priorityClassName=storage`);
+    // Delete the unscheduled pod, so that it is recreated with the toleration.
     await namespace.kubectl("delete", "pods", "--field-selector=spec.nodeName=");
     expect(await waitForScheduled(namespace, MEMBERS, 3)).toEqual(["control-plane", "w2", "w3"]);
     expect(await namespace.get(MEMBERS, "..priority")).toContain("1000");
@@ -148,6 +151,7 @@ describe.skipIf(!canRun)("the plain manifests", () => {
       );
       writeFileSync(former, texts.join("---\n"));
       await namespace.kubectl("apply", `--filename=${former}`);
+      // Three members and two coordinators.
       await waitForScheduled(namespace, "pods", 5);
       const selectors = (): Promise<unknown> =>
         namespace.get(

@@ -18,7 +18,7 @@ const canRun =
 const VALUES = [
   "--set=tls.existingSecret=tls,tls.clients=verified,users.existingSecret=users",
   "--set=coordinators.enabled=true,coordinators.replicas=1,backup.enabled=true,backup.keep=1",
-  // A rebalance waits this long twice.
+  // Speeds up the tests: a rebalance waits twice for the maximum request timeout.
   "--set-string=extraEnv[0].name=KV_REQUEST_TIMEOUT_MAX_MS,extraEnv[0].value=4000",
 ];
 
@@ -59,6 +59,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     await namespace.helm("install", "quorate", CHART, ...VALUES);
     await plane.eventually(async () => {
       const ready = await namespace.get("pods", '..conditions[?(@.type=="Ready")].status');
+      // Three members and one coordinator.
       expect(ready).toEqual(["True", "True", "True", "True"]);
     });
     await healthy();
@@ -81,6 +82,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     const abandoned = "quorate-2020-01-01T00-00-00Z.backup.gz.part";
     const [running, foreign] = [abandoned.replace("2020", "2021"), `other-${abandoned}`];
     for (const name of [abandoned, running, foreign]) writeFileSync(join(backups, name), "");
+    // Both are dated 1970, but the job must delete only its own cluster's file.
     for (const name of [abandoned, foreign]) utimesSync(join(backups, name), 0, 0);
     const parts = (await backUp("third")).filter((name) => name.endsWith(".part"));
     expect(parts).toEqual([foreign, running]);
@@ -94,7 +96,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     expect(await exec("get", "greeting")).toBe("hello");
   });
 
-  test("an upgrade to 4 replicas is refused until `kv member add` has run", async () => {
+  test("a Helm upgrade from 3 to 4 pods is refused until `kv member add` has added the fourth member", async () => {
     await expect(scale(4)).rejects.toThrow("pre-upgrade hooks failed");
     expect(kubelet.logs("quorate-check-members")).toContain(
       "but the cluster has the members quorate-0 quorate-1 quorate-2.",
@@ -116,7 +118,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     expect(await exec("get", "greeting", "-r", "all")).toBe("hello");
   });
 
-  test("neither an upgrade nor a rollback drops a member before `kv member rm` has run", async () => {
+  test("a Helm upgrade or rollback from 4 to 3 pods is refused until `kv member rm` has removed the fourth member", async () => {
     await expect(scale(3)).rejects.toThrow("pre-upgrade hooks failed");
     await expect(namespace.helm("rollback", "quorate", "1")).rejects.toThrow("check-members");
     expect(await replicas()).toEqual(["4"]);

@@ -1,5 +1,7 @@
 // Runs the manual's restart script on a real Kubernetes control plane. A stand-in kubelet runs each pod as a local
 // process.
+// `helm upgrade` alone restarts no member. The script deletes each outdated pod once it is safe to stop, which it never
+// is while a bucket needs all replicas for a write (W=N).
 import { mkdtempSync, rmSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { needsConda } from "../../support/conda-tools.ts";
@@ -40,7 +42,7 @@ describe.skipIf(!canRun)("the documented rolling restart of a Helm release", () 
     namespace.helm("install", "quorate", CHART, "--set=tls.existingSecret=tls"),
   );
 
-  test("stops at a broken revision, and replaces only the broken pod after a rollback", async () => {
+  test("halts when the first replaced pod fails to start, and replaces only that pod after `helm rollback`", async () => {
     await upgrade("extraEnv[0].name=KV_LOG_LEVEL,extraEnv[0].value=nonsense");
     // The second argument is the expected exit code. The result lists the replaced pods.
     expect(await restart("--timeout 15", 1)).toEqual(["quorate-2"]);
@@ -49,19 +51,19 @@ describe.skipIf(!canRun)("the documented rolling restart of a Helm release", () 
     expect(await restart()).toEqual(["quorate-2"]);
   });
 
-  test("replaces every pod to enable authentication", async () => {
+  test("replaces every pod after a `helm upgrade` that enables authentication", async () => {
     await upgrade("users.existingSecret=users");
     expect(await restart()).toEqual(ALL_PODS);
     expect(await exec("status", "--output=json")).not.toContain('"users": null');
   });
 
-  test("replaces every pod to require client certificates", async () => {
+  test("replaces every pod after a `helm upgrade` that makes client certificates mandatory", async () => {
     await upgrade("tls.clients=verified");
     expect(await restart()).toEqual(ALL_PODS);
     expect((await exec("status", "--output=json")).match(/"clients": "verified"/g)).toHaveLength(3);
   });
 
-  test("replaces no pod if all are up to date, or if a bucket has W=N", async () => {
+  test("replaces no pod if all are up to date, or if stopping one would block writes to a W=N bucket", async () => {
     expect(await restart()).toEqual([]);
     await exec("bucket", "create", "fragile", "--w=3");
     expect(await restart("--all", 1)).toEqual([]);
@@ -82,6 +84,7 @@ describe.skipIf(!canRun)(
       const secret = await namespace.get("secret quorate", ".data.secret");
       await apply();
       await namespace.kubectl("wait", "jobs", "--all", "--for=condition=Complete", "--timeout=2m");
+      // The Job that creates the secret has run twice, once for each image.
       expect(await namespace.get("jobs", ".items[*].metadata.name")).toHaveLength(2);
       expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
     });
@@ -94,7 +97,7 @@ describe.skipIf(!canRun)(
       expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
     });
 
-    test("is not restarted by the upgrade script while a bucket has W=N", async () => {
+    test("is not restarted by the upgrade script while stopping a pod would block writes to a W=N bucket", async () => {
       await exec("bucket", "create", "fragile", "--w=3");
       expect(await restart("", 1)).toEqual([]);
       await exec("bucket", "rm", "fragile", "--yes");

@@ -16,7 +16,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () =>
   const render = (values: string): string =>
     run("helm", "template", "shop", CHART, `--set=${values}`);
 
-  test("passes `helm lint`, and the plain manifests are current", () => {
+  test("passes `helm lint`, and matches the plain manifests that are generated from it", () => {
     expect(run("helm", "lint", "--strict", CHART)).toContain("0 chart(s) failed");
     const script = join(PROJECT, "scripts", "write-manifests.mjs");
     expect(run(process.execPath, script, "--check")).toBe("");
@@ -42,6 +42,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () =>
     const rendered = render("backup.enabled=true");
     expect(render("backup.enabled=true")).toBe(rendered);
     expect(rendered).not.toMatch(/^kind: (?:Secret|Pod)$|helm\.sh\/hook/m);
+    // A Job creates the cluster secret, unless the user supplies one.
     expect(render("existingSecret=own")).not.toMatch(/^kind: (?:Job|Role)$/m);
   });
 
@@ -80,7 +81,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () =>
     const shell = new Subprocess([...args, "kv; touch continued"], { command, env, cwd: folder });
     await shell.waitForOutput(/started/);
     shell.child.kill("SIGTERM");
-    // A container's other processes are killed as soon as PID 1 exits.
+    // The shell must outlast kv's cleanup, because a container dies with its PID 1. 143 = 128 + SIGTERM.
     expect(await once(shell.child, "exit")).toEqual([143, null]);
     expect(readdirSync(folder)).toEqual(["cleaned", "kv"]);
   });

@@ -27,7 +27,7 @@ function errorFields(error: unknown): object {
   return { code, status, outcome, message };
 }
 
-/** Sends the same calls in batches and singly. */
+/** Sends the same calls in batches and singly. `main` is the node's entry script, or undefined for this build. */
 async function expectSameResults(
   main: string | undefined,
   modes: readonly ("siblings" | "strong")[],
@@ -58,6 +58,7 @@ async function expectSameResults(
     // A write with a known id succeeds only if its content is the same, and then returns the same version.
     await expectSameFromBoth(put);
     await expectSameFromBoth((client, key) => client.get(key, { bucket }));
+    // Invalid options must give the same errors.
     await expectSameFromBoth((client, key) => client.get(key, { bucket, r: 0 }));
     await expectSameFromBoth((client, key) => client.put(key, "v", { bucket, ttlSeconds: -1 }));
     await Promise.allSettled(KEYS.map((key) => batching.put(key, "concurrent", { bucket })));

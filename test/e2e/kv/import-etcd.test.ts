@@ -23,7 +23,7 @@ function runScript(script: string, cwd: string): void {
 async function runConversionScript(file: string): Promise<string> {
   const cwd = temporaryFolder();
   const { stderr } = await kv(["import", file, "--dry-run"]);
-  // The default port might belong to a live server.
+  // The script must use a Unix socket, because etcd's default port might belong to a live server.
   expect(stderr).toContain("ETCDCTL_ENDPOINTS=unix://");
   const commands = stderr.split("\n").filter((line) => line.startsWith("    "));
   runScript(commands.join("\n"), cwd);

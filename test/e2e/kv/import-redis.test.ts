@@ -1,3 +1,5 @@
+// `kv import` cannot read Redis files. It prints an indented script instead, which loads the file into a real Redis and
+// writes the string keys to rows.jsonl. Other types, such as hashes, are left out.
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -54,11 +56,13 @@ describe.skipIf(!needsConda("redis-server"))(
         .map(({ key, contents: [it] }) => [latin1(key), [latin1(it?.value), it?.ttlSeconds]]);
       expect(Object.fromEntries(rows)).toEqual({
         ...Object.fromEntries(texts.map((text) => [text, [text, undefined]])),
+        // Within 50 s.
         expiring: ["", expect.closeTo(1000, -2)],
       });
     });
 
     test("exits without rows if Redis cannot load the file", async () => {
+      // The header of an RDB file with an unknown version.
       expect(await runConversionScript("REDIS0999")).toEqual([]);
     });
   },

@@ -1,4 +1,5 @@
 // Under `kv dev`, the web console can kill, start, pause and resume nodes through POST /v1/dev/NODE on any node.
+// The tests share one `kv dev` process (`dev.kv`) with the nodes n1 to n3, at `dev.url(0)` to `dev.url(2)`.
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
@@ -202,6 +203,7 @@ test("a request to kill a node fails while kv dev is suspended, and is not execu
   dev.kv.child.kill("SIGCONT");
   expect(refused).toMatchObject({ status: 409, outcome: "unknown" });
   expect(refused.detail).toContain("type fg in its terminal");
+  // Actions run in order, so once this no-op has finished, the kill is no longer pending.
   expect(await control("n1", "resume", "n3")).toEqual(NO_CONTENT);
   expect(commandOf(pid)).toBeDefined();
 });

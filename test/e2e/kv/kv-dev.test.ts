@@ -1,3 +1,5 @@
+// `kv dev` runs a local cluster of three node processes. `dev.kv` is the `kv dev` process itself, and `dev.nodes` has
+// the nodes' pids. The indexes 0 to 2 stand for n1 to n3.
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -93,7 +95,7 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
     client.close();
   });
 
-  test("after a crash, the next run waits for the old nodes to stop, even a paused one, and keeps their data", async () => {
+  test("when restarted after SIGKILL, waits for its old nodes to stop, even a paused one, and keeps their data", async () => {
     await kv(["put", "kept", "v", "-e", dev.url(0)]);
     const paused = await dev.pidOf("n3");
     process.kill(paused, "SIGSTOP");

@@ -25,7 +25,10 @@ afterAll(async () => {
 });
 
 const bucket = "locks";
-/** Prints the process id of an orphan in a process group of its own, as under timeout(1). All ignore SIGTERM. */
+/**
+ * A script that is hard to kill. It starts an orphan in a separate process group, and prints "child PID".
+ * Both the script and the orphan ignore SIGTERM.
+ */
 const IGNORES_SIGTERM = String.raw`trap "" TERM; bash -c "set -m; sleep 600 & echo child \$!"; sleep 600`;
 
 function start(
@@ -77,7 +80,7 @@ describe("kv lock", () => {
     expect([(await waiter.ended).exitCode, waiter.stdout]).toEqual([0, "ran\n"]);
   });
 
-  test("forwards every signal, and holds the lock until the command ends", async () => {
+  test("forwards SIGINT, SIGUSR1 and SIGTERM to the command, and holds the lock until the command ends", async () => {
     const traps = 'trap "echo int" INT; trap "echo usr" USR1; trap "exit 7" TERM';
     const run = lock("c", `${traps}; echo ready; while :; do sleep 0.05; done`);
     await run.waitForOutput(/ready/);
@@ -143,7 +146,7 @@ describe("kv lock", () => {
   test("the command's processes die when kv lock is killed", async () => {
     const run = lock("e", IGNORES_SIGTERM);
     const child = await childPidOf(run);
-    // By its first renewal kv has finished starting the command.
+    // Wait for the first lease renewal, which adds `token=` to the content type. By then kv has started the command.
     for await (const held of client.watch("e", { bucket })) {
       if (held.kind === "value" && held.contentType?.includes("token=")) break;
     }
@@ -169,6 +172,7 @@ describe("kv lock", () => {
   );
 
   test.for([
+    // The bucket "default" is not strong, "new" does not exist, and "quiet" has no change feed.
     [["lock", "g", "--", "no-such-program"], 127, "command not found"],
     [["lock", "g", "rm", "-q"], 2, "put -- before the command 'rm'"],
     [["lock", "g", "-b", "default"], 4, "kv bucket create locks --mode strong"],
@@ -196,7 +200,7 @@ test("an acquire request that arrives after its lock() call was aborted does not
   abort.abort("enough");
   await expect(locking).rejects.toBe("enough");
   await aborted.close();
-  // Imitates the delayed acquire request by sending its write id.
+  // Imitates the delayed acquire request by sending its write id, which the aborted client has used up.
   const late = client.put("k", "", { bucket, ifAbsent: true, ttlSeconds: 10, writeId: "delayed" });
   await expect(late).rejects.toMatchObject({ code: "write-id-reused" });
   expect((await client.get("k", { bucket })).kind).toBe("absent");

@@ -1,3 +1,4 @@
+// Runs the real kv against a fake node. `found(body)` is a 200 response. "codes 0 0" lists a pipeline's exit codes.
 // Exit codes of kv: 2 = usage error, 3 = not found, 8 = unreachable, 130 = interrupted.
 import { readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -40,6 +41,7 @@ describe("when kv's output pipe is closed early", () => {
 
   test("kv ls stops paging and exits silently with 0", async () => {
     const keys = Array.from({ length: 1_000 }, (_, at) => ({ key: `${at}`.padStart(100, "k") }));
+    // Every page has a cursor, so the listing would never end by itself.
     const body = JSON.stringify({ keys, cursor: "next" });
     await using node = await FakeNode.open(() => found(body));
     const result = await pipeline("kv ls | head -1", node.url);
@@ -76,6 +78,7 @@ test("kv get fails if only part of the value can be written to stdout", async ()
 test("kv user add makes the users file world-readable, even under umask 077", async () => {
   const add = "kv user add shop --role reader --users users.json > token";
   const result = await pipeline(`umask 077; ${add}; stat -c %a token users.json`, "");
+  // The token file shows that the umask was in effect.
   expect(result.stdout).toBe("600\n644\n");
 });
 

@@ -70,7 +70,7 @@ describe("kv serve", () => {
     await waitFor("the pid file", () => existsSync(config.pidFile) || undefined);
     const client = await KeepAliveConnection.open(Number(port));
     await client.startUnfinishedRequest();
-    // The cluster has only this node.
+    // Stopping the only node means downtime, which the script's `kv member ok-to-stop` would otherwise refuse.
     const script = restart.replace("--wait", "--wait --accept-downtime");
     const newProcess = new Subprocess(["-c", script.replace("./kv serve", "exec ./kv serve")], {
       env: { KV_ENDPOINTS: config.listen },
@@ -86,7 +86,7 @@ describe("kv serve", () => {
 
   // The file size limit in 512-byte blocks. Startup needs more than one; writes from the peer exceed the larger limits.
   test.each([1, 4, 8])(
-    "exits with 1 and the OS error when a disk write fails, during or after startup (limit: %i blocks)",
+    "exits with 1 and the OS error when a disk write fails, during or after startup (ulimit -f %i)",
     async (blocks) => {
       const [port, peerPort, otherPort, otherPeerPort] = await freePorts(4);
       const peers = `n1=127.0.0.1:${peerPort},n2=127.0.0.1:${otherPeerPort}`;
@@ -114,6 +114,7 @@ describe("kv serve", () => {
     const [port, peerPort] = await freePorts(2);
     const argv = ["serve", "--id", "n1", "--listen", `127.0.0.1:${port}`, "--data", folder];
     argv.push("--peer-listen", `127.0.0.1:${peerPort}`, "--peers", `n1=127.0.0.1:${peerPort}`);
+    // Like `kv dev`, this supervisor keeps an IPC channel to the node, which closes when the supervisor dies.
     const script = `
       const child = require("node:child_process").spawn(process.execPath, ${JSON.stringify([MAIN, ...argv])},
         { detached: true, stdio: ["ignore", "ignore", "inherit", "ipc"] });
@@ -139,7 +140,7 @@ describe("kv serve", () => {
     }
   });
 
-  test("starts again after it was killed while its child process held the database lock", async () => {
+  test("can restart after a SIGKILL during the startup check, whose child process held the database lock", async () => {
     const [port, peerPort] = await freePorts(2);
     const argv = ["serve", "--id", "n1", "--listen", `127.0.0.1:${port}`, "--data", folder];
     argv.push("--peer-listen", `127.0.0.1:${peerPort}`, "--peers", `n1=127.0.0.1:${peerPort}`);

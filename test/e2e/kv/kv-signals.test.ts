@@ -28,6 +28,7 @@ test("kv watch exits as soon as its pipe is closed, without waiting for the next
   const line = `"${KV_PATH}" watch job --timeout 60000 | grep -m1 ready; echo "\${PIPESTATUS[*]}"`;
   const env = { KV_ENDPOINTS: node.url };
   const { stdout, stderr } = await kv(["-c", line], { command: "bash", env });
+  // grep's match, then the exit codes of kv and grep.
   expect(stdout.toString()).toBe("ready\n0 0\n");
   expect(stderr).toBe("");
 });
@@ -50,6 +51,7 @@ describe.skipIf(!needs("script"))("kv serve in a terminal", () => {
       `exec "${KV_PATH}" serve --id n1 --listen 127.0.0.1:${port} --peer-listen 127.0.0.1:${peerPort}`,
       `--peers n1=127.0.0.1:${peerPort} --data "${folder}/data" --pid-file "${pidFile}" >"${log}"`,
     ].join(" ");
+    // script(1) runs the command in a pseudo-terminal.
     const terminal = new Subprocess(["-qc", serve, "/dev/null"], { command: "script" });
     const pid = await waitFor("the node's pid", async () =>
       existsSync(pidFile) ? Number(await readFile(pidFile, "utf8")) || undefined : undefined,
