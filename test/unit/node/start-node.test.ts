@@ -35,6 +35,7 @@ test.each([
   const { port } = portHolder.address() as AddressInfo;
   const failedStart = start(data, { [option]: `127.0.0.1:${port}` });
   await expect(failedStart).rejects.toMatchObject({ code: "address-in-use" });
+  // This start would fail if the data directory were still locked.
   await (await start(data)).stop();
 });
 
@@ -51,6 +52,7 @@ test("a node with data refuses to start with a different member list unless acce
     message: expect.stringContaining("placed on the members n1, not n1@a") as string,
   });
   await (await start(data, { ...other, acceptDataLoss: "true" })).stop();
+  // The new member list is now stored, so the flag is no longer needed.
   await (await start(data, other)).stop();
 });
 

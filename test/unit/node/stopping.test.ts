@@ -1,3 +1,6 @@
+// Writes of a strong or siblings key are forwarded to one replica, which orders them. A graceful
+// stop of that replica must not fail them.
+
 import { expect, test } from "vitest";
 import {
   drain,
@@ -43,17 +46,19 @@ test.each([
 test("writes that are forwarded to a node during its graceful stop all succeed", async () => {
   const latencyMs = 10;
   const failures: unknown[] = [];
+  // A write starts every 60 ms. Varying the offset makes one arrive at each stage of the stop.
   for (let phaseMs = 0; phaseMs < 60; phaseMs += latencyMs) {
     const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
     // A delivery policy returns the delay of a message as `[ms]`, or `[]` to drop it.
     cluster.deliveryPolicy = () => [latencyMs];
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
+    // The key's first replica is its Paxos proposer.
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "before"));
     const stopped = n1.stop().then(() => true);
     await cluster.time.advance(phaseMs);
     const writes: Promise<unknown>[] = [];
+    // Until n1 has stopped: `drain()` resolves to undefined once pending promises have run.
     while (!(await Promise.race([stopped, drain()]))) {
       const write = n2.put(key, "meanwhile");
       writes.push(write.catch((error: unknown) => failures.push(String(error))));
@@ -88,7 +93,7 @@ test("if a node fails to store its own write during shutdown, its later writes k
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const key = cluster.keyReplicatedOn(n1, n2, n3);
   const other = cluster.keyReplicatedOn(n1, n3, n2);
-  // Gives n1 a timestamp lease, without which another replica would sequence the writes.
+  // Lets n1 reserve timestamps on disk. Otherwise another replica would order the next writes.
   await cluster.run(n1.put(other, "before"));
   let resumeDisk: () => void = () => {};
   const hung = new Promise<void>((resolve) => {
@@ -100,11 +105,13 @@ test("if a node fails to store its own write during shutdown, its later writes k
   await cluster.run(n1.put(key, "old"));
   const stopped = n1.stop();
   await cluster.time.advance(2_000);
+  // The queued write fails on n1, so only n2 and n3 have "old".
   n1.disk.fail("getMany", { key: storageKeyOf(key) });
   resumeDisk();
   await cluster.run(stopped);
   await cluster.run(n1.start());
   await cluster.untilConnected();
+  // This client never saw "old", so its causal context must not cover that version.
   const { context } = await cluster.run(n1.put(key, "new"));
   await cluster.run(n1.put(key, "newer", { context }));
   const { siblings } = await cluster.run(n2.get(key));

@@ -11,7 +11,7 @@ function reportOf(node: string, status: ClusterStatus | null): NodeReport {
   return { node, state: "ready", reason: null, status, traffic: null };
 }
 
-test("withCommonBuckets copies the serving node's buckets to every node that reported a status", () => {
+test("the console copies the bucket list, which only the serving node reports, into every other node's status", () => {
   const buckets = [BUCKET] as unknown as ClusterStatus["buckets"];
   const { buckets: _, ...others } = statusOf("n1");
   const { nodes } = withCommonBuckets({

@@ -29,6 +29,7 @@ test("npm audit --omit=dev sees every bundled package, including transitive ones
   const bundled = bundledFolders(metafiles());
   const production = Object.entries(lockfile.packages).filter(([, { dev }]) => dev !== true);
   const audited = new Set(production.map(([folder]) => folder));
+  // A known transitive dependency, which shows that the list includes those.
   expect(bundled).toContain("node_modules/sonic-boom");
   expect(bundled.filter((folder) => !audited.has(folder))).toEqual([]);
 });

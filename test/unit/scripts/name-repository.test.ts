@@ -35,10 +35,12 @@ test.each([
   },
 );
 
-test("name-repository.mjs keeps an existing repository field, and ignores an origin that is a local path", () => {
+test("name-repository.mjs keeps an existing repository field", () => {
   expect(repositoryAfterScript("https://git.example/fork.git", { repository: "github:a/b" })).toBe(
     "github:a/b",
   );
-  run("git", "-C", folder, "remote", "remove", "origin");
+});
+
+test("name-repository.mjs ignores an origin that is a local path", () => {
   expect(repositoryAfterScript("/srv/git/quorate")).toBeUndefined();
 });

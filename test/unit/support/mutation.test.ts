@@ -25,6 +25,7 @@ test("sampling mutants picks from each mutation operator in turn, and depends on
   const operators = sample(MUTANTS, "1", 4).map(({ operator }) => operator);
   expect(operators).toEqual(["flip", "boundary", "await", "off-by-one"]);
   expect(sample(MUTANTS.toReversed(), "1", 4)).toEqual(sample(MUTANTS, "1", 4));
+  // The source has two off-by-one mutants, and the seed decides which is picked.
   const last = ["1", "2", "3", "4", "5", "6"].map((seed) => sample(MUTANTS, seed, 4).at(-1));
   expect(new Set(last).size).toBe(2);
 });

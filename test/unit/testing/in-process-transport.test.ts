@@ -1,5 +1,7 @@
 // The simulator's network. A `DeliveryPolicy` returns the delay of each copy of a message, so [] drops it and two delays
 // duplicate it. A message's `leg` says whether it is the request or the response.
+// Stopping a node's clock halts it silently, like a power loss. `network.leave` resets its
+// connections.
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
@@ -191,7 +193,7 @@ describe("lost and duplicated messages", () => {
 });
 
 describe("network partitions", () => {
-  test("cut() fails pending requests immediately and new ones as not-sent, until heal()", async () => {
+  test("a cut link fails pending requests immediately, and new ones as not-sent until it is healed", async () => {
     const nodes = await TwoNodes.open();
     const replies = nodes.request("hello");
     nodes.network.cut(N1, N2);
@@ -252,6 +254,7 @@ describe("crashes, restarts and pauses", () => {
     const nodes = await TwoNodes.open();
     const replies = nodes.request("hello");
     nodes.n2Clock.stop();
+    // Just under `peerSilenceMs`, after which a silent connection is closed.
     await nodes.time.advance(900);
     expect(replies).toEqual([]);
     expect(nodes.n1.peerState(N2).kind).toBe("connected");
@@ -331,6 +334,7 @@ test.each([N1, N2])(
     nodes.rejectingNode = rejectingNode;
     // `reach` sets the peer list, which makes the node check its connections again.
     (rejectingNode === N1 ? nodes.n1 : n2).reach(LAYOUT.members);
+    // The fixture's reason quotes the peer's release, which it sets to "<node id>.0.0".
     const refused = rejectingNode === N1 ? "no connection to n2.0.0" : "no connection to n1.0.0";
     await nodes.time.runUntil(() =>
       [nodes.n1.peerState(N2), n2.peerState(N1)].every(

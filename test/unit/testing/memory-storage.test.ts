@@ -192,7 +192,7 @@ describe("injected disk failures", () => {
     expect(contents(disk)).toBe("b=1");
   });
 
-  test("a batch that fails with `applied` becomes visible after a restart", async () => {
+  test("a batch that reports a failure but reaches the disk becomes visible after a restart", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
     disk.fail("batch", { applied: true });
@@ -203,7 +203,7 @@ describe("injected disk failures", () => {
     expect(contents(disk)).toBe("a=1");
   });
 
-  test("`times` sets how many calls of that kind fail", async () => {
+  test("a read failure injected with times=2 fails the next two reads, and no write", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
     disk.fail("getMany", { times: 2 });
@@ -328,6 +328,8 @@ describe("a full simulated disk", () => {
     expect(await sizes(storage, "a", "b")).toEqual([100, undefined]);
   });
 
+  // As in LevelDB, a failed batch damages the log, so that recovery drops what was written after
+  // it.
   test("acknowledges and serves writes after a failed batch, but loses them on reopening", async () => {
     for (const end of ["reopen", "kill", "losePower"] as const) {
       const disk = new MemoryDisk();
@@ -355,6 +357,7 @@ describe("a full simulated disk", () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
     await storage.batch([{ key: utf8("a"), value }], { sync: true });
+    // Exactly the size of the stored entry, so no byte is free.
     disk.capacityBytes = 101;
     await expect(storage.reopen()).rejects.toMatchObject({ kind: "no-space" });
     expect(await sizes(storage, "a")).toEqual([100]);
@@ -365,7 +368,7 @@ describe("a full simulated disk", () => {
     expect(await sizes(again, "a")).toEqual([100]);
   });
 
-  test("also loses later writes on reopening if the no-space error was injected", async () => {
+  test("loses, on reopening, the writes that followed an injected no-space error", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
     disk.fail("batch", { kind: "no-space" });

@@ -46,9 +46,14 @@ function startQuotaCounter({ store, telemetry, time }: ReplicaHarness): QuotaCou
 
 // Three background tasks that scan the storage. Each begins its first scan after `startMs`.
 describe.each([
-  { name: "TreeBuilder", start: startTreeBuilder, startMs: 100, retryMs: 5_100 },
-  { name: "TreeCheck", start: startTreeCheck, startMs: HOUR_MS, retryMs: HOUR_MS },
-  { name: "QuotaCounter", start: startQuotaCounter, startMs: 0, retryMs: 5_000 },
+  { name: "the Merkle tree builder", start: startTreeBuilder, startMs: 100, retryMs: 5_100 },
+  {
+    name: "the periodic Merkle tree check",
+    start: startTreeCheck,
+    startMs: HOUR_MS,
+    retryMs: HOUR_MS,
+  },
+  { name: "the quota usage counter", start: startQuotaCounter, startMs: 0, retryMs: 5_000 },
 ])("$name", ({ start, startMs, retryMs }) => {
   test(`retries a failed scan after ${retryMs} ms`, async () => {
     const harness = await ReplicaHarness.open();

@@ -39,10 +39,12 @@ test.each(["failed on a full disk", "was overwritten by an older log state"])(
       log.announce([], MORE_THAN_ONE_BLOCK, []);
       await commit([KEY]);
     } else {
+      // A state write that is prepared before the reservation, but stored after it.
       const older = log.update(DEFAULT_BUCKET, {});
       await commit(MORE_THAN_ONE_BLOCK);
       await commit([], older);
     }
+    // Opening the log again simulates the restart. Numbering continues from `end`.
     expect((await ChangeLog.open(modules)).end).toBeGreaterThanOrEqual(log.end);
   },
 );

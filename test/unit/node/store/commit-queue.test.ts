@@ -2,6 +2,7 @@
 // `writeOf(key, value, timestampMs)` builds a write; an undefined value is a delete.
 // A request to the harness returns an array that later receives the response. `settle()` runs
 // pending work without advancing time. `harness.put` writes node metadata.
+// A sync write (the default) needs an fsync, and an async one does not.
 
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
@@ -30,7 +31,7 @@ const [ALL_SEPARATED, ALL_INLINE] = [1, Infinity];
 const keys = (count: number): readonly string[] =>
   Array.from({ length: count }, (_, i) => `key-${i}`);
 
-/** A resync page of one partition, with more keys than one lookup batch. */
+/** Records of partition 7 as a resync copies them from a peer: more than one lookup of 128 keys. */
 function copiedPage(value: string) {
   const entries = keys(40_000)
     .map((name) => ({ name, key: storageKeyOf(name) }))
@@ -91,7 +92,7 @@ describe("group commit", () => {
     for (const { name } of entries) expect(harness.stored(name)).toBe("v");
   });
 
-  test("copy() returns the entries that it did not store: existing keys, or the whole page if it is unsorted", async () => {
+  test("storing a page of resynced records skips and returns existing keys, or all keys if they are unsorted", async () => {
     const harness = await ReplicaHarness.open();
     const { entries, after } = copiedPage("copied");
     const [first] = entries;
@@ -137,7 +138,7 @@ describe("group commit", () => {
     expect(harness.telemetry.observations("commitBatch")).toEqual([1, 30]);
   });
 
-  test("a commit of 500 ms or more logs a timing breakdown; one of 499 ms logs nothing", async () => {
+  test("a commit of 500 ms or more is logged as slow, and one of 499 ms is not", async () => {
     for (const [ms, logLines] of [
       [499, 0],
       [500, 1],
@@ -150,6 +151,9 @@ describe("group commit", () => {
       await harness.settle();
       expect(harness.telemetry.lines).toHaveLength(logLines);
     }
+  });
+
+  test("a slow commit's log line gives the time spent queueing, reading and syncing", async () => {
     const harness = await ReplicaHarness.open();
     const releaseRead = harness.blockDisk("getMany");
     harness.write(writeOf("first", "1"));
@@ -173,10 +177,12 @@ describe("group commit", () => {
         fields: { queueMs: 600, readMs: 0, fsyncMs: 0, writes: 2, suppressed: 0 },
       },
     ]);
+    // The same queue times, in seconds.
     expect(harness.telemetry.observations("commitWait")).toEqual([0, 0.6]);
   });
 
   test("slow-commit log lines beyond a burst of 5 are suppressed and counted", async () => {
+    // Each of the 9 writes gets a commit of its own.
     const harness = await ReplicaHarness.open({ commitBatchBytesMax: 1 });
     const release = harness.blockDisk("sync");
     for (const key of keys(9)) harness.write(writeOf(key, "v"));
@@ -200,7 +206,7 @@ describe("group commit", () => {
     }
   });
 
-  test("a batch is fsynced only if it contains a sync write", async () => {
+  test("a batch is fsynced only if one of its writes has durability=sync", async () => {
     const harness = await ReplicaHarness.open();
     harness.write(writeOf("a", "1"), { durability: "async" });
     harness.write(writeOf("b", "1"), { durability: "async" });
@@ -225,7 +231,7 @@ describe("group commit", () => {
     expect([...responses, large]).toEqual(Array.from({ length: 8 }, () => APPLIED));
   });
 
-  test("a write of node metadata shares a batch with async writes, and forces an fsync", async () => {
+  test("a write of node metadata forces an fsync of a batch whose other writes need none", async () => {
     const harness = await ReplicaHarness.open();
     const responses = harness.write(writeOf("k", "v"), { durability: "async" });
     const put = harness.put({ key: utf8("meta"), value: utf8("entry") });
@@ -317,6 +323,7 @@ describe("merging writes with the stored record", () => {
         fc.constantFrom(0, 1_000_000),
         async (input, choices, recordCacheBytes) => {
           const writes = input.map(({ key, value, at, id }) => writeOf(key, value, at, id));
+          // Returns the disk's contents. `choices` randomises durability and batch boundaries.
           const store = async (
             order: readonly Write[],
             apartBytesMin: number,
@@ -441,6 +448,7 @@ describe("storage failures", () => {
       await harness.time.advance(10_000);
       expect(harness.disk.calls.batch).toBe(batches);
       expect(["c", "d"].map((key) => harness.stored(key))).toEqual([undefined, undefined]);
+      // The storage was not reopened, as it would be after a full disk.
       expect(harness.recoveries).toBe(0);
     },
   );
@@ -495,7 +503,7 @@ describe("storage failures", () => {
 });
 
 describe("power loss", () => {
-  test("a sync write that is superseded by a newer async write makes that write durable", async () => {
+  test("a write with durability=sync that loses to a newer unsynced value makes that value durable", async () => {
     for (const rotated of [false, true]) {
       for (const recordCacheBytes of [0, 1_000_000]) {
         const harness = await ReplicaHarness.open({ recordCacheBytes });
@@ -504,6 +512,7 @@ describe("power loss", () => {
         await harness.settle();
         harness.write(writeOf("k", "newest, async", 3), { durability: "async" });
         await harness.settle();
+        // After a rotation of the write-ahead log, an fsync no longer covers the earlier writes.
         if (rotated) harness.disk.rotateLog();
         const responses = harness.write(writeOf("k", "older, sync", 1));
         await harness.settle();
@@ -515,7 +524,7 @@ describe("power loss", () => {
     }
   });
 
-  test("repeating an async write as sync makes it durable", async () => {
+  test("an unsynced write becomes durable when it is repeated with durability=sync", async () => {
     const harness = await ReplicaHarness.open();
     const write = writeOf("k", "v");
     harness.write(write, { durability: "async" });
@@ -529,7 +538,7 @@ describe("power loss", () => {
     expect(harness.stored("k")).toBe("v");
   });
 
-  test("every acknowledged sync write, or a newer one, survives a power loss at any point", async () => {
+  test("every acknowledged write with durability=sync, or a newer one, survives a power loss at any point", async () => {
     const step = fc.oneof(
       {
         weight: 8,
@@ -548,7 +557,7 @@ describe("power loss", () => {
         fc.array(step, { maxLength: 25 }),
         fc.nat(3),
         fc.constantFrom(0, 600, 1_000_000),
-        async (steps, kept, recordCacheBytes) => {
+        async (steps, survivingBatches, recordCacheBytes) => {
           const harness = await ReplicaHarness.open({ recordCacheBytes });
           harness.write(writeOf("created", "v"));
           await harness.settle();
@@ -564,7 +573,7 @@ describe("power loss", () => {
             if (each.settle) await harness.settle();
           }
           const acknowledged = pending.filter(({ responses }) => responses.length > 0);
-          harness.disk.losePower((unsynced) => Math.min(kept, unsynced));
+          harness.disk.losePower((unsynced) => Math.min(survivingBatches, unsynced));
           await harness.disk.open();
           for (const { key, at } of acknowledged) {
             expect(Number(harness.stored(key))).toBeGreaterThanOrEqual(at);
@@ -622,7 +631,7 @@ describe("closing the commit queue", () => {
   });
 });
 
-describe("the data directory's commit position", () => {
+describe("the data directory's commit position (a count of batches)", () => {
   const positionOf = ({ store }: ReplicaHarness): number => store.directory.state.position;
 
   /** The position that is stored on disk. */

@@ -1,5 +1,6 @@
 // A data directory's identity. Its actor id, which identifies the writer of a version, is the
 // directory id (16 hex digits) followed by an epoch (8 hex digits) that increases after a crash.
+// `renew()` raises that epoch without a restart. Keys that start with "m" hold node metadata.
 
 import { describe, expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -27,6 +28,9 @@ interface Run {
   end(how: "close" | "kill" | "losePower"): Promise<void>;
 }
 
+/** The last assigned timestamp, which a clean stop stores as `directory.lease`. */
+const LAST_TIMESTAMP = timestampOfMs(42);
+
 let seed = 0;
 
 async function open(disk: MemoryDisk, owner = OWNER): Promise<Run> {
@@ -42,7 +46,7 @@ async function open(disk: MemoryDisk, owner = OWNER): Promise<Run> {
     directory,
     async end(how) {
       if (how === "close") {
-        await directory.close(timestampOfMs(42));
+        await directory.close(LAST_TIMESTAMP);
         await storage.close();
       } else {
         disk[how]();
@@ -65,7 +69,7 @@ function entryOf(disk: MemoryDisk, name: string): { key: Uint8Array; value: Uint
 
 const bytesOf = (disk: MemoryDisk): string => JSON.stringify(disk.entries());
 
-describe("a data directory's actor id", () => {
+describe("a data directory's actor id (the writer's identity in version vectors)", () => {
   test("starts with a random directory id and epoch 1", async () => {
     const [one, other] = [await open(new MemoryDisk()), await open(new MemoryDisk())];
     expect(one.directory.actor).toMatch(/^[0-9a-f]{16}00000001$/);
@@ -80,12 +84,12 @@ describe("a data directory's actor id", () => {
     for (let i = 0; i < 3; i++) {
       const next = await open(disk);
       expect(next.directory.actor).toBe(first.directory.actor);
-      expect(next.directory.lease).toBe(timestampOfMs(42));
+      expect(next.directory.lease).toBe(LAST_TIMESTAMP);
       await next.end("close");
     }
   });
 
-  test("never reverts after renew(), however the process ends", async () => {
+  test("never reverts to an earlier epoch after a renewal, however the process ends", async () => {
     for (const how of ["close", "kill", "losePower"] as const) {
       const disk = new MemoryDisk();
       const first = await open(disk);
@@ -111,7 +115,7 @@ describe("a data directory's actor id", () => {
     expect(one.directory.state.startEpoch).not.toBe(other.directory.state.startEpoch);
   });
 
-  test("is unchanged if the renewal cannot be stored", async () => {
+  test("is unchanged if its next epoch cannot be stored", async () => {
     const disk = new MemoryDisk();
     const { directory } = await open(disk);
     const before = directory.actor;
@@ -213,8 +217,9 @@ describe("the directory state reported to peers", () => {
     const directoryId = directory.actor.slice(0, 16);
     expect(directory.state).toEqual({ directoryId, startEpoch: 1, position: 0 });
     for (let i = 0; i < 3; i++) {
-      const storage = directory.positionWrite();
-      disk.overwrite(storage.key, storage.value);
+      // Simulates a synced batch, which stores the next count (`position`) and then confirms it.
+      const write = directory.positionWrite();
+      disk.overwrite(write.key, write.value);
       directory.advance();
     }
     expect(directory.state.position).toBe(3);
@@ -226,7 +231,7 @@ describe("the directory state reported to peers", () => {
     expect(next.directory.isNew).toBe(false);
   });
 
-  test("excludes an unconfirmed batch until a restart finds it on disk", async () => {
+  test("counts a batch that reached the disk without confirmation only after a restart", async () => {
     const disk = new MemoryDisk();
     const run = await open(disk);
     const { directory } = run;
@@ -275,7 +280,7 @@ describe("a data directory's identity", () => {
     expect((await open(disk)).directory.actor > `${now}00000001`).toBe(true);
   });
 
-  test("open() writes firstEntries only to a new directory", async () => {
+  test("open() writes the given initial entries only to a new directory", async () => {
     const disk = new MemoryDisk();
     for (const [isNew, text] of [
       [true, "first"],
@@ -374,7 +379,7 @@ describe("opening a data directory fails without writing", () => {
   );
 
   test.each(["identity", "lease"])(
-    "if its %s entry is truncated, empty or replaced by other bytes",
+    "if its stored %s entry is truncated, empty or replaced by other bytes",
     async (name) => {
       const disk = await usedDisk();
       const { key, value } = entryOf(disk, name);
@@ -416,6 +421,7 @@ describe("opening a data directory fails without writing", () => {
 
 describe("the time since which only the current release has used a data directory", () => {
   const START_MS = clock.wallMs();
+  // Starts and cleanly stops a node at the wall-clock time `ms`.
   async function sinceAt(disk: MemoryDisk, ms: number): Promise<number> {
     const storage = await disk.open();
     const modules = { clock: { wallMs: () => ms }, storage, layout: LAYOUT };
@@ -453,9 +459,10 @@ describe("the time since which only the current release has used a data director
     expect(await sinceAt(disk, START_MS + 100)).toBe(START_MS + 100);
   });
 
-  test("is the node's start time if the directory was salvaged", async () => {
+  test("is the node's start time if the directory was salvaged from a corrupt database", async () => {
     const disk = new MemoryDisk();
     addRecord(disk);
+    // Records without an identity entry are what a salvage leaves.
     expect(await sinceAt(disk, START_MS)).toBe(START_MS);
   });
 
@@ -491,7 +498,7 @@ describe("once an upgrade is finalised, the data directory", () => {
     }
   });
 
-  test("switches to format 2 at the next renew() if the first attempt failed", async () => {
+  test("switches to format 2 with the next write of its identity, if the first attempt to switch failed", async () => {
     const disk = new MemoryDisk();
     const { directory } = await open(disk);
     const failed = directory.finalise([configEntry], () => Promise.reject(new Error("in doubt")));
@@ -535,7 +542,7 @@ describe("the member list stored in a data directory", () => {
     expect(next.state.directoryId).not.toBe(directory.state.directoryId);
   });
 
-  test("is replaced permanently with acceptLayout", async () => {
+  test("is replaced permanently if the caller accepts a different list (acceptLayout)", async () => {
     const disk = new MemoryDisk();
     await reopen(disk, LAYOUT);
     addRecord(disk);

@@ -1,4 +1,7 @@
 // A node's actor id identifies it as the writer of a version.
+// A node rejects client writes below `diskFreeBytesMin` of free space, and repairs below a quarter
+// of that. After a batch fails for lack of space, it reopens its storage at the next poll (one a
+// second) that finds enough space.
 
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
@@ -27,6 +30,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     const n2 = cluster.node(2);
     fillDisk(n2, 100);
     for (let i = 0; i < 30; i++) {
+      // Alternates between n1 and n3.
       const node = cluster.node(1 + 2 * (i % 2));
       await cluster.run(node.put(`key-${i}`, `value ${i}`));
       expect(valueOf(await cluster.run(node.get(`key-${i}`)))).toBe(`value ${i}`);
@@ -38,7 +42,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     expect(n2.readOnly).toBe(false);
     expect(n2.storageErrors).toEqual([]);
     await cluster.run(n2.put("later", "v", { w: 3 }));
-    // `stored` returns the value on each node's disk, in node order.
+    // `valuesOnDisk` has one entry per node, starting with n1.
     expect(cluster.valuesOnDisk("later")).toEqual(["v", "v", "v"]);
   });
 
@@ -65,7 +69,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     });
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
-    // `keyOf` picks a key whose replicas are in this order.
+    // The key's preference list has the replicas in this order.
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     fillDisk(n1, 100);
     await cluster.time.advance(5_000);
@@ -83,6 +87,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     const error = await cluster.errorOf(n1.put("full", "v"));
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
     for (const node of [n2, n3]) freeSpace(node);
+    // n2 and n3 have not reopened their storage yet.
     const early = await cluster.errorOf(n1.put("early", "v", { w: 3 }));
     expect(early).toMatchObject({ outcome: "unknown" });
     await cluster.time.advance(1_000);
@@ -90,6 +95,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     for (const node of [n2, n3]) node.losePower();
     n1.kill();
     await cluster.run(Promise.all([n2.start(), n3.start()]));
+    // The restarted nodes wait this long for n1 before they assume that it is down.
     await cluster.time.advance(PEER_REPORTS_MS_MAX);
     expect(valueOf(await cluster.run(n2.get("k")))).toBe("v");
   });
@@ -172,7 +178,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     expect(cluster.time.now() - startedAt).toBeLessThan(200);
   });
 
-  test("a node uses a new actor id after reopening its storage", async () => {
+  test("a node writes under a new actor id (writer identity) after recovering from a full disk", async () => {
     const cluster = await VirtualCluster.open({ options: OPTIONS });
     const n1 = cluster.node(1);
     await cluster.run(n1.put("before", "v"));
@@ -187,7 +193,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     expect(actorOf("after")).not.toBe(n1.actor);
   });
 
-  test("a node that cannot store its new actor id still completes the write, and recovers when space is freed", async () => {
+  test("a node that is too full to store a new actor id still coordinates a write, and recovers when space is freed", async () => {
     const { cluster, n1 } = await afterFailedCommit();
     fillDisk(n1, 10);
     await cluster.run(n1.put("k", "v"));
@@ -206,6 +212,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     const early = await cluster.run(n2.put("early", "v", { w: 3 }).catch(() => "refused"));
     n1.kill();
     await cluster.run(n1.start());
+    // The W=3 write may fail, but if it succeeded then n1 must still have it.
     expect(early === "refused" || n1.siblings("early") !== undefined).toBe(true);
     await cluster.run(n2.put("last", "v", { w: 3 }));
     expect(n1.siblings("last")).toBeDefined();
@@ -221,6 +228,7 @@ test("a node that fails to start stops polling its free disk space", async () =>
   expect(await cluster.errorOf(n1.start())).toMatchObject({ code: "directory-damaged" });
   fillDisk(n1, 100);
   await cluster.time.advance(5_000);
+  // A poll would have noticed the full disk and set this to 1.
   expect(n1.telemetry.gauge("readOnly")).toBe(0);
 });
 

@@ -60,6 +60,7 @@ describe("tombstone GC", () => {
   const clusterWatermark = timestampOfMs(10);
 
   test("collects only tombstones at or below the cluster GC watermark", () => {
+    // An undefined value is a tombstone.
     const collectable = (value: string | undefined, at: number): boolean =>
       isCollectable(writeOf("k", value, at).record, clusterWatermark);
     expect([collectable(undefined, 10), collectable(undefined, 11)]).toEqual([true, false]);

@@ -35,7 +35,7 @@ test.each([{}, CACHED])(
   async (opts) => {
     const harness = await harnessWithLargeValue(opts);
     breakValue(harness);
-    for (let time = 0; time < 2; time++) {
+    for (let round = 0; round < 2; round++) {
       const [digests, timestamps] = [harness.digest("k"), harness.queryTimestamp("k")];
       await harness.settle();
       const { record } = writeOf("k", LARGE, 5, "first");
@@ -85,6 +85,7 @@ test.each([{}, CACHED])(
     expect(responses).toEqual(APPLIED);
     expect(harness.stored("k")).toBe("newer");
     expect(harness.disk.get(valueKey(storageKeyOf("k")))).toBeUndefined();
+    // The stored bytes must match those of a replica that could read the old value.
     const reference = await ReplicaHarness.open();
     reference.write(writeOf("k", LARGE, 5, "first"));
     reference.write(writeOf("k", "newer", 6, "second"));
@@ -98,9 +99,10 @@ test.each([{}, CACHED])(
 
 test.each([
   ["an older", 4, LARGE],
+  // The stored value has timestamp 5. The new write wins the tie.
   ["the same", 5, `${LARGE}.`],
 ])(
-  "a write with %s timestamp is merged with the full stored value",
+  "a write with %s timestamp is compared with the stored large value, and the winner is kept intact",
   async (_name, at, expected) => {
     for (const opts of [{}, CACHED]) {
       const harness = await harnessWithLargeValue(opts);
@@ -129,14 +131,16 @@ test("an unreadable large value stays quarantined after a write, until a repair 
   await harness.settle();
   expect(repairResponses).toEqual(APPLIED);
   expect(harness.stored("k")).toBe(`${LARGE}newest`);
+  // Only the metadata is under the record's key: the repaired value is stored separately again.
   expect(harness.disk.get(storageKeyOf("k"))?.length).toBeLessThan(500);
   const repaired = harness.digest("k");
   await harness.settle();
   expect(repaired).toMatchObject([{ kind: "ok" }]);
 });
 
-test("a write that is too old to accept is still acknowledged if a newer large value is stored but quarantined", async () => {
+test("a write below the minimum timestamp is acknowledged if a newer large value supersedes it, even a corrupt one", async () => {
   const harness = await harnessWithLargeValue();
+  // The fence rejects writes with timestamps up to 10 ms, unless a newer version supersedes them.
   harness.store.watermark.raise({ fence: writeOf("k", "", 10).record.timestamp });
   harness.store.quarantine.add(storageKeyOf("k"), "block");
   const responses = harness.write(writeOf("k", "older", 4, "other"));

@@ -1,5 +1,7 @@
 // A replica times each lease (a TTL on a strong key) on its monotonic clock. A lease is "requested"
 // (exclusive at the client's request), "inferred" (exclusive, written by 0.6.0) or "plain".
+// Exclusive leases, such as locks, must not end early when a wall clock jumps. `leftMs` returns
+// undefined if the wall clock has to decide.
 
 import { expect, test } from "vitest";
 import { EMPTY_BYTES, hex } from "../../../../src/core/encoding/bytes.ts";
@@ -64,11 +66,12 @@ test.each([
   { isExclusive: false, leftMs: 5_000 },
   { isExclusive: true, leftMs: undefined },
 ])(
-  "when the memory for lease timers is full, a lock's timer is evicted only for other exclusive leases: %o",
+  "when the memory for lease timers is full, only other locks can evict a lock's timer: %o",
   async ({ isExclusive, leftMs }) => {
     const { timers } = await open();
     const lock = leasedRecord("w1");
     timers.note(KEY, undefined, lock);
+    // More timers than fit in `bytesMax`.
     for (let i = 0; i < 20; i++) {
       const key = storageKeyOf(`other-${i}`);
       timers.note(
@@ -112,6 +115,7 @@ test("a version with a lease has a stable encoding on disk and in a Paxos promis
     "01" +
     "027731" +
     "00";
+  // The last 8 digits are the checksum.
   expect(hex(record.held?.bytes ?? EMPTY_BYTES).slice(0, -8)).toBe(stored);
   expect(recordOf(KEY, record.bytes).versions[0]?.lease).toEqual({
     id: "438015a2618b2dbd",
@@ -120,6 +124,7 @@ test("a version with a lease has a stable encoding on disk and in a Paxos promis
   });
   const vote = { kind: "granted", record, leaseLeftMs: 254.5 } as const;
   const message = encoded((writer) => encodeVoteResponse(writer, { kind: "ok", value: vote }));
+  // A tag byte, the remaining lease time rounded up to 255 ms (ff), and the record.
   expect(hex(message)).toBe(`0600000000000000ff${hex(record.bytes)}`);
   expect(decodeVoteResponse(message, KEY)).toMatchObject({ value: { leaseLeftMs: 255 } });
 });

@@ -51,7 +51,7 @@ describe("a corrupt record", () => {
     expect(await valueOf(harness, "good")).toBe("v");
   });
 
-  test("is quarantined by the write that detects it, and that write succeeds", async () => {
+  test("is quarantined (unreadable until repaired) by the write that detects it, and that write succeeds", async () => {
     const harness = await ReplicaHarness.open();
     // The record of another key counts as corrupt.
     harness.disk.overwrite(storageKeyOf("a"), writeOf("b", "v").record.bytes);
@@ -71,6 +71,7 @@ describe("a corrupt record", () => {
       harness.disk[crash]();
       const next = await ReplicaHarness.open({}, harness.disk);
       expect(await valueOf(next, "bad")).toEqual(DAMAGED);
+      // "unconfirmed" marks a record that was written during a quarantine and is not yet repaired.
       expect(next.telemetry.count("damagedRecords", "unconfirmed")).toBe(1);
       next.repairFromQuorum("bad", recordOf("older", 2));
       expect(await valueOf(next, "bad")).toBe("new");
@@ -133,7 +134,7 @@ describe("a corrupt record", () => {
   });
 });
 
-describe("repairing a quarantined record from peers", () => {
+describe("repairing a corrupt (quarantined) record from peers", () => {
   test.each([
     ["the peers' version if it is newer", 9, "peers"],
     ["a local write if it is newer", 2, "written"],
@@ -263,6 +264,7 @@ test("a read that began before a repair does not quarantine the key again", asyn
   harness.read("k");
   await harness.settle();
   harness.disk.pause = () => Promise.resolve();
+  // The repair has no response until `settle()`.
   expect(harness.repairFromQuorum("k", writeOf("k", "v1", 1).record)).toEqual([]);
   await harness.settle();
   expect(harness.telemetry.gauge("quarantinedRecords")).toBe(0);

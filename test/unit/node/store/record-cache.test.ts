@@ -32,6 +32,7 @@ test("the record cache copies a long-lived record out of the larger buffer that 
   const first = received(key, "v");
   expect(first.bytes.buffer.byteLength).toBeGreaterThan(first.bytes.length);
   cache.enterCommit(key, first);
+  // Other records overflow the cache, while the lookups keep this one from being evicted.
   for (let i = 0; i < 100; i++) {
     const other = keyOf(`other ${i}`);
     cache.enterCommit(other, received(other, "v"));

@@ -2,6 +2,7 @@
 // A request to the harness returns an array that later receives the response. `settle()` runs
 // pending work without advancing time. `harness.put` writes node metadata. The third argument of
 // `writeOf` is the timestamp in ms.
+// `recoveries` counts reopenings of the storage, and `storageErrors` lists fatal errors.
 
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -39,7 +40,7 @@ async function readValue(harness: ReplicaHarness, key: string): Promise<unknown>
   return response?.kind === "ok" ? textOf(response.value) : responses;
 }
 
-describe("the free-space watermark", () => {
+describe("the free-space watermark (below which a node is read-only)", () => {
   test("a node that starts below the watermark rejects client writes", async () => {
     const harness = await harnessWith(WATERMARK - 1);
     expect(harness.write(writeOf("k", "v"))).toEqual(NO_SPACE);
@@ -59,12 +60,14 @@ describe("the free-space watermark", () => {
     expect(repair).toEqual(APPLIED);
     expect(await metadataWrite).toBe("written");
     expect(await readValue(harness, "k")).toBe("v");
+    // Below 1/4 of the watermark (2,500 bytes).
     harness.disk.capacityBytes = 2_000;
     await harness.time.advance(DISK_POLL_MS);
     expect(harness.write(writeOf("k", "w", 2), { purpose: "repair" })).toEqual(NO_SPACE);
     const later = harness.put({ key: utf8("meta"), value: utf8("y") }).then(() => "written");
     await harness.settle();
     expect(await later).toBe("written");
+    // Below 1/16 of the watermark (625 bytes).
     harness.disk.capacityBytes = 500;
     await harness.time.advance(DISK_POLL_MS);
     await expect(harness.put({ key: utf8("meta"), value: utf8("z") })).rejects.toMatchObject({
@@ -85,6 +88,7 @@ describe("the free-space watermark", () => {
     expect(responses[0]).toEqual(APPLIED[0]);
     expect(responses.at(-1)).toEqual(NO_SPACE[0]);
     expect(harness.disk.freeBytes).toBeGreaterThanOrEqual(WATERMARK);
+    // No time has passed, so no periodic poll has run.
     expect(harness.time.now()).toBe(0);
   });
 
@@ -218,12 +222,12 @@ describe("after a batch fails for lack of space", () => {
     expect(await readValue(harness, "k")).toBe("before");
     // "handOver" holds a read after it has fetched its data, before it returns.
     const release = harness.blockDisk("handOver");
-    const none = harness.read("other");
+    const readDuringReopen = harness.read("other");
     await harness.settle();
     await harness.time.advance(DISK_POLL_MS);
     release();
     await harness.settle();
-    expect(none).toHaveLength(1);
+    expect(readDuringReopen).toHaveLength(1);
     expect(harness.recoveries).toBe(1);
     expect(await readValue(harness, "k")).toBe("maybe applied");
   });

@@ -18,6 +18,7 @@ import { VirtualTime, type VirtualClock } from "../../../../src/testing/virtual-
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { ACTOR } from "../support.ts";
 
+// How far ahead of the clock a new lease reaches.
 const LEASE_MS = 200;
 
 /** Simulates a disk that stores a lease after `persistMs`. A crash loses a lease that is not yet stored. */
@@ -89,7 +90,7 @@ async function open(): Promise<Harness> {
   return harness;
 }
 
-describe("assigning timestamps within one process", () => {
+describe("assigning timestamps below a stored upper limit (the lease)", () => {
   test("timestamps follow the wall clock", async () => {
     const harness = await open();
     for (let i = 0; i < 5; i++) {
@@ -213,7 +214,7 @@ describe("assigning timestamps within one process", () => {
   });
 });
 
-describe("assignPromptly()", () => {
+describe("assigning a timestamp and actor id (writer identity) without blocking on a faulty disk", () => {
   const assignDot = (harness: Harness): Promise<Dot> =>
     harness.time.settled(Promise.resolve(harness.timestamps.assignPromptly()));
 
@@ -291,7 +292,7 @@ describe("assignPromptly()", () => {
 });
 
 describe("at startup", () => {
-  test("open() waits until the wall clock passes the previous lease, but at most 200 ms", async () => {
+  test("open() waits until the wall clock passes the previous run's timestamp limit, but at most 200 ms", async () => {
     for (const aheadMs of [-5, 0, 1, 150, 200, 3_600_000]) {
       const time = new VirtualTime({ drain });
       const clock = time.clock();

@@ -1,6 +1,8 @@
 // Each partition of a bucket has a Merkle tree, updated with every commit. On disk, keys starting with
 // "h" hold the trees and their journal, "i" the key index of large trees, and "r" the records.
 // The third argument of `writeOf` is the timestamp in ms.
+// A key hashes to one of 4,096 slots. A tree's leaves (segments) are ranges of slots; it grows from
+// 1 to 256 to 4,096 segments whenever they average more than 256 keys.
 
 import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -95,8 +97,10 @@ test.for([1, 2, 3])(
     for (const key of KEYS) harness.write(writeOf(key, "v"));
     harness.store.trees.invalidate(0);
     harness.disk.pause = () => sleep(harness.time.clock(), 5 * rng.fraction());
+    // The rebuild starts after 100 ms, so the following writes overlap it.
     await harness.time.advance(90);
     for (let at = 2; treeOf(harness)?.isIndexed !== true && at < 1_000; at++) {
+      // Every 20th key, so that the same keys change repeatedly.
       const key = KEYS[Math.floor(rng.fraction() * 65) * 20] ?? KEY;
       if (rng.fraction() < 0.4) purge(harness, key);
       else harness.write(writeOf(key, "v".repeat(at), at));
@@ -142,7 +146,7 @@ const CAUSES_OF_STALE_TREES: Record<string, (disk: MemoryDisk) => MemoryDisk> = 
     for (const { key, value } of withPrefix(disk.entries(), "h")) disk.rot(key, value.toReversed());
     return disk;
   },
-  "a salvage": (disk) => {
+  "the salvage of a corrupt database": (disk) => {
     const salvaged = new MemoryDisk();
     for (const { key, value } of withPrefix(disk.entries(), "r")) salvaged.overwrite(key, value);
     return salvaged;
@@ -153,6 +157,7 @@ test.for(Object.entries(CAUSES_OF_STALE_TREES))(
   "Merkle trees are rebuilt after %s, even if a crash interrupts the first restart",
   async ([, alter]) => {
     const disk = alter((await withOneKey()).disk);
+    // A second record, which only a rebuild can add to the tree.
     disk.overwrite(storageKeyOf(OTHER), writeOf(OTHER, "v").record.bytes);
     await open(disk);
     const harness = await open(disk);
@@ -176,6 +181,7 @@ test("the background check reports and rebuilds only the Merkle tree that does n
   const harness = await withOneKey();
   harness.write(writeOf("elsewhere", "v"));
   harness.disk.overwrite(storageKeyOf(OTHER), writeOf(OTHER, "v").record.bytes);
+  // The check runs at most once an hour.
   await harness.time.advance(3_601_000);
   expect([harness.telemetry.count("treeMismatches"), treeOf(harness)?.keys]).toEqual([1, 2]);
 });
@@ -198,6 +204,7 @@ test("a Merkle tree that has grown to 4,096 segments matches the stored records 
 
 test("repairing 100 corrupt records over 50 s rebuilds their Merkle tree at most 5 times", async () => {
   const harness = await withOneKey();
+  // Each rebuild calls `observe` for its scan.
   const scans = vi.spyOn(harness.store.trees, "observe");
   const repair = async (key: string): Promise<void> => {
     harness.corruptRecord(key);
@@ -217,7 +224,7 @@ test("repairing 100 corrupt records over 50 s rebuilds their Merkle tree at most
   expect(treeOf(harness)?.keys).toBe(103);
 });
 
-test("inconsistentTrees() skips a tree only if it contains a key listed as corrupt", async () => {
+test("the test helper that finds inconsistent Merkle trees skips only those with a key declared corrupt", async () => {
   const harness = await withOneKey();
   harness.corruptRecord(KEY);
   expect(await inconsistentTrees(harness.disk, [storageKeyOf(KEY)])).toEqual([]);

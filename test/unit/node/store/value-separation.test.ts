@@ -53,6 +53,7 @@ function valueKeyOf(key: string): Uint8Array {
 function countSeparatedValues(): number {
   const entries = new Map(disk.entries().map(([key, value]) => [latin1Text(key), value]));
   const values = [...entries.keys()].filter((id) => id.startsWith("v")).toSorted();
+  // A first byte of 0xfe marks metadata whose value is stored separately.
   const metadataEntries = [...entries].filter(
     ([id, value]) => id.startsWith("r") && value[0] === 0xfe,
   );
@@ -83,7 +84,7 @@ describe("a large record", () => {
     }
   });
 
-  test("is stored inline until the cluster is finalised, and separately from its next write on", async () => {
+  test("is stored inline until the upgrade is finalised, and separately from its next write on", async () => {
     isFinal = false;
     await store("k", LARGE);
     expect(countSeparatedValues()).toBe(0);
@@ -242,6 +243,7 @@ test("after random batches of small and large records, the storage matches a mod
       const name = `k${Math.floor(rng.fraction() * 12)}`;
       const { key, record } = writeOf(name, "x".repeat(pick(sizes) ?? 0), round * 10 + i);
       const value = rng.fraction() < 0.2 ? undefined : record.bytes;
+      // A caller does not always know the size of the record that it replaces.
       const isKnown = rng.fraction() < 0.8;
       const replacedBytes = isKnown ? (model.get(hex(key))?.length ?? 0) : undefined;
       if (value === undefined) model.delete(hex(key));
@@ -254,6 +256,7 @@ test("after random batches of small and large records, the storage matches a mod
     for (const { key, value } of entries) {
       expect(equalBytes(value, model.get(hex(key)) ?? utf8(""))).toBe(true);
     }
+    // Called for its assertion that no value is orphaned.
     countSeparatedValues();
   }
 });

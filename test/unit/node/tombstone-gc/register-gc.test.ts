@@ -1,5 +1,7 @@
 // Garbage collection in strong buckets, where each key is a Paxos register. A replica may delete a
 // register that has no live value once the GC watermark has passed its promised ballot.
+// The watermark is the timestamp up to which all replicas are in sync. It trails the fence, at or
+// below which a node rejects writes. A sweep is the periodic scan that deletes the registers.
 
 import { describe, expect, test } from "vitest";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
@@ -58,7 +60,7 @@ async function restart(
 /** Only the key's proposer, which sweeps rarely, still has its expired value. */
 async function partlyCollected(): Promise<{ cluster: VirtualCluster; key: string }> {
   const cluster = await openCluster();
-  // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
+  // The key's first replica is its Paxos proposer.
   const key = cluster.keyReplicatedOn(...cluster.nodes);
   await restart(cluster, cluster.node(1), LATE_SWEEPS);
   await cluster.run(cluster.node(1).put(key, "v", { ttlSeconds: 5 }));
@@ -75,6 +77,8 @@ test("a value with a TTL does not expire early if it is written after all clocks
   for (const node of cluster.nodes) node.wallOffsetMs = -3_600_000;
   await cluster.run(cluster.node(1).stop());
   const { version } = await cluster.run(cluster.node(2).put(key, "new", { ttlSeconds: 30 }));
+  // The new timestamp reflects the time that has passed, although the clocks are now an hour
+  // behind.
   expect(msOfTimestamp(version.timestamp) - msOfTimestamp(old.version.timestamp)).toBeGreaterThan(
     10_000,
   );
@@ -115,6 +119,7 @@ test("an empty Paxos register is kept until the GC watermark has passed its prom
   const cluster = await openCluster({ options: { forgetAfterMs: 4_000 } });
   await cluster.time.advance(20_000);
   await cluster.errorOf(cluster.node(1).put("k", "v", IF_PRESENT));
+  // Just under `forgetAfterMs`.
   await cluster.time.advance(3_900);
   expect(copyCount(cluster, "k")).toBe(3);
 });
@@ -124,7 +129,7 @@ test("anti-entropy does not recreate a Paxos register that only some replicas ha
   expect(repairCount(cluster)).toBe(0);
 });
 
-test("a value that a majority has collected stays expired when all clocks are set back", async () => {
+test("an expired value that two of three replicas have garbage-collected stays expired when all clocks are set back", async () => {
   const { cluster, key } = await partlyCollected();
   // Otherwise the node's monotonic clock would end the TTL.
   await restart(cluster, cluster.node(1), LATE_SWEEPS);
@@ -163,6 +168,7 @@ test("repairing a corrupt Paxos register does not resurrect a deleted and garbag
   await cluster.run(node.delete("k"));
   await cluster.time.advance(15_000);
   await cluster.run(node.stop());
+  // The deleted value reappears on disk, marked as awaiting repair from peers.
   node.disk.overwrite(storageKeyOf("k"), unconfirmedBytes(old));
   await cluster.run(node.start());
   await cluster.time.advance(20_000);
@@ -205,7 +211,7 @@ describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0",
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("new");
   });
 
-  test("registers are collected only after finalisation, once the watermark has advanced again", async () => {
+  test("deleted strong keys are collected only once the upgrade is finalised and the GC watermark has advanced again", async () => {
     const oldRelease = await previousReleaseNode(RELEASE_0_5_0);
     const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
     const cluster = await openCluster({ programs, options: { finaliseAfterMs: 0 } });

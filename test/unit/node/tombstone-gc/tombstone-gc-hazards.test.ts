@@ -1,5 +1,7 @@
 // Once a tombstone is collected, nothing marks the key as deleted. These tests combine tombstone GC
 // with restored disks, wiped disks and wrong clocks.
+// `forgetAfterMs` is the minimum age of a collected tombstone. A node that learns from its peers
+// that its disk was wiped or rolled back copies their data (a resync).
 
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -52,7 +54,7 @@ function nodesStoring({ nodes }: VirtualCluster, storageKey: RecordKey): readonl
 
 async function untilCollected(cluster: VirtualCluster, key: string): Promise<void> {
   await until(cluster, () => nodesStoring(cluster, storageKeyOf(key)).length === 0);
-  // Let the peers learn each data directory's latest position.
+  // Let the peers learn each node's commit count, by which they later detect a rolled-back disk.
   await cluster.time.advance(10_000);
 }
 
@@ -87,7 +89,7 @@ async function expectDeleted(cluster: VirtualCluster, key: string): Promise<void
 }
 
 describe("tombstone GC does not resurrect a deleted key", () => {
-  test("when a disk is restored to before an async delete", async () => {
+  test("when a disk is restored from a snapshot that predates a delete made without fsync", async () => {
     const cluster = await openWithLateSweeps();
     const n2 = cluster.node(2);
     await cluster.run(n2.put("k", "v", { w: 3 }));
@@ -109,7 +111,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       cluster.node(3),
       cluster.node(4),
     ];
-    // `keyOf` picks a key whose replicas are in this order.
+    // The key's preference list has the replicas in this order.
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n2.put(key, "v", { w: 3 }));
     await cluster.time.advance(1_000);
@@ -125,7 +127,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       node.kill();
       node.disk = disk;
       await cluster.run(node.start());
-      // Not all partitions can be copied.
+      // A fixed wait, because the resync of some partitions cannot finish while n4 is down.
       await cluster.time.advance(30_000);
     }
     await expectDeleted(cluster, key);
@@ -168,7 +170,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     await expectDeleted(cluster, "k");
   });
 
-  test("through the resync of a node that is not one of its replicas", async () => {
+  test("when a non-replica is wiped and resynced before the delete, and a replica after it", async () => {
     const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const properties = { n: 2, r: 2, w: 2 };
@@ -178,6 +180,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
         .preferenceList(partitionOfRecordKey(recordKey(BUCKET, parseKey(utf8(key)))), 3)
         .join();
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`);
+    // With N=2 the replicas are n2 and n3. A copy that n1 took in its resync would miss the delete.
     const key = keys.find((it) => list(it) === [n2.id, n3.id, n1.id].join()) ?? "";
     await cluster.run(n2.put(key, "v", { bucket: BUCKET }));
     await replaceDisk(cluster, n1);
@@ -187,7 +190,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     expect(valueOf(await cluster.run(n3.get(key, { bucket: BUCKET })))).toBeUndefined();
   });
 
-  test("when a write is retried after slow clocks were corrected", async () => {
+  test("when the original put is retried after all clocks jumped forward by an hour", async () => {
     const slow = -3_600_000;
     const options = { forgetAfterMs: 90_000, antiEntropyEveryMs: 1_000 };
     const cluster = await openCluster({ wallOffsetsMs: [slow, slow, slow], options });
@@ -217,6 +220,7 @@ describe("tombstone GC keeps a live value", () => {
     for (const key of keys) await cluster.run(node.put(key, "v", { bucket: BUCKET }));
     await cluster.time.advance(10_000);
     const snapshot = node.disk.copy();
+    // A write after the snapshot, so that the peers can detect the rollback.
     await cluster.run(node.put("other", "v", { w: 3 }));
     await cluster.time.advance(10_000);
     await replaceDisk(cluster, node, how === "replaced" ? new MemoryDisk() : snapshot);
@@ -254,7 +258,7 @@ describe("tombstone GC keeps a live value", () => {
     for (const node of cluster.nodes) await cluster.run(node.start(options));
     await until(cluster, () => !n1.isInSync);
     await until(cluster, () => n1.isInSync);
-    // `stored` returns the value on each node's disk, in node order.
+    // `valuesOnDisk` has one entry per node, starting with n1.
     expect(cluster.valuesOnDisk(key)[0]).toBe("v");
   });
 });

@@ -54,6 +54,7 @@ describe.each([1, 3, 5])("garbage collection in a cluster of %i", (nodes) => {
     await cluster.run(node.put("deleted", "recreated"));
     await cluster.time.advance(10_000);
     expect(valueOf(await cluster.run(node.get("deleted")))).toBe("recreated");
+    // The GC watermark, the timestamp up to which tombstones may be removed, survives a restart.
     const watermark = node.telemetry.gauge("gcWatermark") ?? 0;
     await cluster.run(node.stop());
     await cluster.run(node.start());
@@ -62,7 +63,7 @@ describe.each([1, 3, 5])("garbage collection in a cluster of %i", (nodes) => {
   });
 });
 
-describe("in a bucket whose records are never garbage-collected", () => {
+describe("in a siblings bucket, whose records are never garbage-collected", () => {
   const VALUE = "v".repeat(10_000);
 
   /** The bytes that all disks together hold of the key. */
@@ -110,6 +111,7 @@ test("a removed bucket's records are purged from all disks", async () => {
   expect([copies(), copyCount(cluster, "k")]).toEqual([0, 3]);
 });
 
+// `clusterConfig.removed` holds the names that are still reserved.
 describe("the name of a removed bucket", () => {
   const name = parseBucketName("b");
   const create = { kind: "put", name, properties: {}, expect: "absent" } as const;
@@ -137,7 +139,7 @@ describe("the name of a removed bucket", () => {
     expect(valueOf(await cluster.run(cluster.node(3).get("k", { bucket: name })))).toBe("new");
   });
 
-  test("stays reserved until its records are purged, and can then be reused with other partition keys", async () => {
+  test("stays reserved until its records are purged, and can then be reused with a different partitioning", async () => {
     // `partitionSegments` is how many leading segments of a key determine its partition.
     const cluster = await withRemovedBucket({ partitionSegments: 2 });
     const [node, { disk }] = [cluster.node(2), cluster.node(3)];
@@ -145,6 +147,7 @@ describe("the name of a removed bucket", () => {
     disk.fail("batch", { key, times: 1_000, kind: "no-space" });
     await cluster.time.advance(5_000);
     expect([node.clusterConfig.removed.size, disk.get(key) === undefined]).toEqual([1, false]);
+    // Clears the fault.
     disk.fail("batch", { times: 0 });
     await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);
     expect(node.clusterConfig.removedSegments).toBeUndefined();
@@ -152,11 +155,13 @@ describe("the name of a removed bucket", () => {
     expect((await cluster.run(node.list({ bucket: name }))).keys).toEqual([]);
   });
 
-  test("can be reused with other partition keys without exposing a leftover record of the old bucket", async () => {
+  test("can be reused with a different partitioning without exposing a leftover record of the old bucket", async () => {
     const [old, cluster] = [await withRemovedBucket({ partitionSegments: 2 }), await openCluster()];
     const node = cluster.node(1);
     const key = recordKey(name, parseKey(utf8("k")), 2);
     await cluster.run(node.change({ ...create, properties: { partitionSegments: 1 } }));
+    // Plants a record with the old partitioning. The `old` cluster serves only to produce its
+    // bytes.
     node.disk.overwrite(key, old.node(1).disk.get(key) ?? new Uint8Array());
     expect((await cluster.run(node.list({ bucket: name, r: "all" }))).keys).toEqual([]);
     await cluster.time.runUntil(() => node.disk.get(key) === undefined, { withinMs: 20_000 });
@@ -232,7 +237,7 @@ describe("a tombstone is kept", () => {
     expect(copyCount(cluster, "k")).toBe(0);
   });
 
-  test("indefinitely with forgetAfterMs=0, and in siblings buckets", async () => {
+  test("indefinitely if GC is disabled (forgetAfterMs=0), and in siblings buckets", async () => {
     for (const settings of [
       { options: { forgetAfterMs: 0 } },
       { bucket: { mode: "siblings" } },

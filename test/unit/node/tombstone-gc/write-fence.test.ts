@@ -16,6 +16,7 @@ import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 async function startMember() {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
+  // `generation` changes with the layout, and `isSteady` is false during a rebalance.
   const cluster = { generation: "1", isSteady: true };
   const gc = new TombstoneGc(
     { forgetAfterMs: 12_000, antiEntropyKeysPerSecond: 1, requestTimeoutMaxMs: 5_000 },
@@ -46,7 +47,7 @@ async function memberDuringPass() {
   return { ...member, fence };
 }
 
-test("if the clock is briefly set back, the minimum write timestamp stays at that earlier time for forgetAfterMs", async () => {
+test("a clock that is briefly set back holds the minimum write timestamp at that earlier time for the GC grace period", async () => {
   const { clock, gc, time } = await startMember();
   const fenceMsAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
@@ -57,7 +58,7 @@ test("if the clock is briefly set back, the minimum write timestamp stays at tha
   await time.advance(1_000);
   const setBackMs = clock.wallMs();
   clock.wallOffsetMs = 0;
-  // The first reading is old now, but what was written under the wrong clock is only 6 s old.
+  // `forgetAfterMs` (12 s) has passed since the start, but only 6 s since the clock was wrong.
   expect(await fenceMsAfter(6_000)).toBe(setBackMs);
   const correctedMs = clock.wallMs();
   expect(await fenceMsAfter(12_000)).toBe(correctedMs);

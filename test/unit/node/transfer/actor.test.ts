@@ -1,5 +1,6 @@
 // A node that hands off a key forgets the versions that it wrote. It must change its actor id, or the
 // causal context of a later write would cover, and so discard, those versions.
+// The actor id is a writer's entry in version vectors.
 
 import { expect, test } from "vitest";
 import { Layout } from "../../../../src/core/layout/layout.ts";
@@ -18,6 +19,7 @@ test("a node that hands off a key, restarts and regains the key does not overwri
   await cluster.time.runUntil(() => n3.clusterConfig.layout.transfer?.stage === "moving");
   const { epoch, transfer } = n3.clusterConfig.layout;
   const next = new Layout({ number: epoch.number + 1, members: transfer?.to ?? [] });
+  // A key that n3 hands off when n4 joins.
   const key = Array.from({ length: 1_000 }, (_, i) => `key-${i}`).find(
     (it) => !next.preferenceList(partitionOfRecordKey(storageKeyOf(it)), 3).includes(n3.id),
   );
@@ -28,8 +30,10 @@ test("a node that hands off a key, restarts and regains the key does not overwri
   await cluster.run(n3.stop());
   await cluster.run(n3.start());
   await cluster.untilRebalanced();
+  // Removing n4 returns the key to n3. The slow transfer lets n3 write before it has "old" again.
   await cluster.run(cluster.node(1).change({ kind: "remove-member", id: n4.id }));
   await cluster.time.runUntil(() => n3.clusterConfig.layout.transfer?.stage === "moving");
+  // This client never saw "old", so its causal context must not cover that version.
   const { context } = await cluster.run(n3.put(key, "new"));
   await cluster.run(n3.put(key, "newer", { context }));
   const { siblings } = await cluster.run(cluster.node(1).get(key));

@@ -37,6 +37,7 @@ test.each([
     const holder = cluster.nodes.find((node) => node.record(key) !== undefined);
     holder?.corruptRecord(key);
     expect(await rebalanceEndsWithin(3, cluster)).toBe(completes);
+    // The warning's field "for" names the node that blocks the copy, and why.
     const line = n4.telemetry.lines.find(
       ({ message }) => message === "copying partitions is blocked",
     );
@@ -49,6 +50,7 @@ test("corrupt records do not block the cleanup of handed-off keys after a join",
   const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
   for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v"));
   await cluster.join();
+  // Stop when the join is complete, before the former replicas have deleted their copies.
   await cluster.time.runUntil(() =>
     cluster.nodes.every(
       (it) => it.clusterConfig.layout.transfer === undefined && it.clusterConfig.version > 1,

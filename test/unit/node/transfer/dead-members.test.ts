@@ -1,3 +1,6 @@
+// A plan describes one rebalance: members that join or are declared dead, and new values of N.
+// `NO_PLAN` is the empty plan. `cluster.machine()` creates a node that is not yet a member.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { Member } from "../../../../src/core/layout/layout.ts";
@@ -149,7 +152,7 @@ test("growing from one node to three in one rebalance replicates every key to al
   const joining = [cluster.machine({ later: 1 }), cluster.machine()];
   await cluster.run(Promise.all(joining.map((node) => node.start())));
   await rebalanceUnderLoad(cluster, { join: joining.map(memberOf) });
-  // `stored` returns the value on each node's disk, in node order.
+  // `valuesOnDisk` has one entry per node, starting with n1.
   const copies = KEYS.map(
     (key) => cluster.valuesOnDisk(key).filter((it) => it !== undefined).length,
   );

@@ -38,11 +38,13 @@ test("a delayed read repair to a previous replica does not resurrect a key that 
     return kind === "write" ? [] : [kind === "repair" ? repairGate : LATENCY_MS];
   };
   await cluster.run(n1.put(key, "deleted"));
+  // The read sends the repair to n3, and times out waiting for it.
   await cluster.errorOf(n1.get(key, { r: 3 }));
   await cluster.untilRebalanced();
   expect(n3.record(key)).toBeUndefined();
   deliverRepair();
   await cluster.time.advance(100);
+  // n3 now has a stray copy, which the delete will not reach.
   expect(cluster.replicaIdsOf(key)).not.toContain(n3.id);
   expect(n3.record(key)).toBeDefined();
   await cluster.run(n1.delete(key));

@@ -1,5 +1,6 @@
 // Before it copies or deletes data, a rebalance waits for operations that began under the previous
 // layout epoch. Nodes report when theirs have drained; without a report, it waits out the timeout.
+// `cluster.coordinator()` starts a coordinator-only node, which serves requests but stores no data.
 
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
@@ -26,6 +27,7 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** The default of `requestTimeoutMaxMs`. */
 const TIMEOUT_MS = 30_000;
+// Enough for a rebalance that does not wait out the timeout.
 const QUICK_MS = 3_000;
 const MAX_TIMEOUT = { timeoutMs: TIMEOUT_MS };
 
@@ -118,13 +120,14 @@ describe("a rebalance completes without waiting out the request timeout", () => 
 });
 
 describe("a joining node reports that it is waiting for", () => {
-  test("a member that does not respond, until the timeout", async () => {
+  test("an unresponsive member, and starts copying only after the request timeout", async () => {
     const cluster = await open({ nodes: 4 });
     const n4 = cluster.node(4);
     n4.kill();
     const joining = await cluster.join();
     await cluster.time.runUntil(() => joining.drain?.leftMs !== undefined);
     expect(joining.drain?.awaited).toEqual([{ node: n4.id, why: "unreachable" }]);
+    // Copying, which uses "scan" requests, starts only after the timeout.
     await cluster.time.advance(TIMEOUT_MS - 1_000);
     expect(cluster.requests.filter(({ kind }) => kind === "scan")).toEqual([]);
     await cluster.time.advance(2_000);
@@ -136,7 +139,7 @@ describe("a joining node reports that it is waiting for", () => {
     const [n1, n2, n3, n4] = [1, 2, 3, 4].map((number) => cluster.node(number));
     if (!n1 || !n2 || !n3 || !n4) throw new Error("expected four nodes");
     dropResponses(cluster, n2, "accept");
-    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
+    // The key's first replica is its Paxos proposer.
     void n4.put(cluster.keyReplicatedOn(n2, n1, n3), "v", MAX_TIMEOUT).catch(() => {});
     await cluster.time.advance(100);
     n4.kill();
@@ -148,6 +151,7 @@ describe("a joining node reports that it is waiting for", () => {
     const cluster = await open();
     const coordinator = await cluster.coordinator();
     await cluster.time.advance(1_000);
+    // Keeps the write in its first phase, which queries the replicas for the key's timestamp.
     dropResponses(cluster, coordinator, "timestamp");
     void coordinator.put("key", "v", MAX_TIMEOUT).catch(() => {});
     expect(await awaitedByJoin(cluster)).toEqual([
@@ -173,6 +177,8 @@ test("heartbeats omit the report on in-flight requests if the peer does not supp
   };
   await restart(cluster, n3);
   await cluster.coordinator();
+  // Who receives a report: "state" in a member's response, "heartbeat" from the coordinator-only
+  // node.
   const recipients = new Set<string>();
   cluster.deliveryPolicy = (message) => {
     if (message.leg !== "request" && message.leg !== "response") return [LATENCY_MS];
@@ -230,11 +236,12 @@ test("a coordinator-only node fails an operation that began in one rebalance and
   };
   advance();
   const running = new RunningOperations({ role: "coordinator" }, () => config);
-  const cohort = running.begin();
+  const operation = running.begin();
   advance();
-  running.checkNotOvertaken(cohort, "unknown");
+  // Does not throw yet: the first rebalance has ended, but the next has not begun.
+  running.checkNotOvertaken(operation, "unknown");
   config = changedConfig(config, { kind: "remove-member", id });
-  expect(() => running.checkNotOvertaken(cohort, "unknown")).toThrow(
+  expect(() => running.checkNotOvertaken(operation, "unknown")).toThrow(
     expect.objectContaining({ code: "starting-or-draining", outcome: "unknown" }),
   );
 });

@@ -1,5 +1,6 @@
 // Handoff cleanup deletes the keys that a node no longer replicates after a rebalance. `clearedEpoch`
 // is the last layout epoch that it finished. Here, requests drain after `DRAIN_MS`.
+// Each stage of a rebalance (planned, moving, complete) raises the epoch, a layout's `number`.
 
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -52,6 +53,8 @@ async function firstDeleteAt({
     isFinal: () => true,
   });
   const cleared = { key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, clearedEpoch) };
+  // Only keys that the node does not own under `layout`, but did own under `earlier` if that is
+  // given.
   const records = stored
     .filter((key) => isUnowned(key, layout) && !(earlier && isUnowned(key, earlier)))
     .map((key) => ({ key, value: utf8("v") }));
@@ -80,6 +83,7 @@ async function firstDeleteAt({
     },
   );
   handoffCleanup.wake();
+  // With `earlier`, the layout changes here, while the first cleanup is running.
   current = clusterConfig;
   await time.advance(DRAIN_MS);
   handoffCleanup.wake();

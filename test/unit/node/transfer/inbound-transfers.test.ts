@@ -31,6 +31,7 @@ test("if a join is cancelled and restarted, a partition copy from the first atte
   const toCopy = inboundTransfers.checkToCopy();
   const [partition = -1] = toCopy;
 
+  // Removing a node that is still joining cancels the join.
   change({ kind: "remove-member", id });
   startTransfer();
   inboundTransfers.onConfig();

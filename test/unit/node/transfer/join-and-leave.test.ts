@@ -100,6 +100,7 @@ describe("a decommissioned node", () => {
     expect([failure.code, failure.outcome]).toEqual(["starting-or-draining", "not-applied"]);
     expect(failure.message).toContain("has left the cluster");
     await cluster.time.advance(2_000);
+    // NaN means that n2 no longer has this metric for n1.
     expect(cluster.node(2).telemetry.gauge("peerConnected", "n1")).toBeNaN();
     await expectReadable(cluster, cluster.node(4));
   });
@@ -155,6 +156,7 @@ describe("during a rebalance", () => {
       cluster.nodes.flatMap((it) => KEYS.filter((key) => it.record(key))).length;
     const before = copies();
     await cluster.time.runUntil(() => copies() > before);
+    // Adding the leaving member again cancels its decommission.
     await cluster.run(cluster.node(2).change(additionOf(n4)));
     await cluster.untilRebalanced();
     expect(cluster.node(1).clusterConfig.layout.members).toHaveLength(4);
@@ -205,6 +207,7 @@ test("a member may restart with a new node in its peer list only after that node
     n3.initialConfig = config;
     await cluster.run(n3.start());
   };
+  // `initialConfig` stands for the peer list. n4's lists n1 to n4, and the cluster's n1 to n3.
   await expect(restart(n4.initialConfig)).rejects.toThrow("placed on the members n1,n2,n3, not");
   await restart(cluster.clusterConfig);
   await cluster.time.runUntil(() => cluster.node(1).isConnectedTo(n3));

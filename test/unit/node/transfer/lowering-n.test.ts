@@ -32,7 +32,7 @@ test("a read repairs all replicas while N is being lowered (N=3 to 2, W=3 to 2)"
   cluster.deliveryPolicy = ({ leg, request }) =>
     leg === "request" && isLost(request) ? [] : [LATENCY_MS];
   await cluster.errorOf(n1.put("key", "value", { timeoutMs: 100 }));
-  // `stored` returns the value on each node's disk, in node order.
+  // `valuesOnDisk` has one entry per node, starting with n1.
   expect(cluster.valuesOnDisk("key")).toEqual(["value", undefined, undefined]);
   expect(valueOf(await cluster.run(n1.get("key")))).toBe("value");
   expect(cluster.valuesOnDisk("key")).toEqual(["value", "value", "value"]);

@@ -25,6 +25,7 @@ test("changing N of one bucket does not copy the keys of other buckets", async (
   expect(scans()).toBeGreaterThan(0);
   const copied = cluster.nodes.map(({ telemetry }) => telemetry.count("resyncRecords"));
   // Only the bucket's single key is copied: to the new replicas, then between the remaining ones.
+  // Copying the default bucket's 40 keys would exceed this limit.
   expect(copied.reduce((sum, count) => sum + count, 0)).toBeLessThan(20);
   for (const node of cluster.nodes) {
     expect(valueOf(await cluster.run(node.get("k", { bucket: SMALL })))).toBe("v");

@@ -1,3 +1,6 @@
+// A node restored from an old disk resyncs from its peers. It drops old keys that they lack,
+// because those were deleted and garbage-collected. With N=1, no peer ever had the key.
+
 import { expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -26,6 +29,7 @@ test.each([false, true])(
     // Let the GC watermarks pass all of these writes.
     await cluster.time.advance(20_000);
     const snapshot = n4.disk.copy();
+    // Writes after the snapshot, so that the peers can detect the rollback.
     for (const key of KEYS) await cluster.run(n1.put(key, "v"));
     await cluster.time.advance(1_000);
     if (isRebalancing) {
@@ -53,7 +57,7 @@ test("a node restored from an old disk resurrects no deleted key when it resyncs
   const snapshot = n1.disk.copy();
   await cluster.run(Promise.all(KEYS.map((key) => n1.delete(key, { w: 3 }))));
   await cluster.time.runUntil(() => KEYS.every((key) => n1.record(key) === undefined));
-  // Let the peers learn the data directory's latest position.
+  // Let the peers learn n1's commit count, by which they later detect the rollback.
   await cluster.time.advance(10_000);
   const joined = [await cluster.join()];
   await cluster.untilRebalanced();

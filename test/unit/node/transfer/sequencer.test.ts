@@ -28,6 +28,7 @@ test("no sibling is lost if writes are forwarded to a node that has just stopped
   cluster.deliveryPolicy = ({ from, to, leg, request }) => {
     if (leg !== "request" && leg !== "response") return [LATENCY_MS];
     const { kind } = decodeRequest(request).request;
+    // "document" requests carry the cluster configuration.
     const isLate = [from, to].includes(n5.id) && (kind === "document" || kind === "heartbeat");
     return [isLate ? 100 : LATENCY_MS];
   };

@@ -1,4 +1,5 @@
 // Membership changes in clusters of one or two nodes.
+// A node's `initialConfig` stands for its --peers list, and a new `MemoryDisk` wipes it.
 
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { describe, expect, test } from "vitest";
@@ -51,7 +52,7 @@ test.each(["lww", "siblings", "strong"] as const)(
 );
 
 describe("a wiped node started with its original peer list", () => {
-  test("does not form a cluster of its own", async () => {
+  test("does not form a cluster of its own if that list names only itself", async () => {
     const { cluster, n1, n2 } = await growToTwoNodes("lww");
     const key = KEYS.find((it) => n2.record(it) !== undefined) ?? "";
     n1.kill();
@@ -84,6 +85,7 @@ describe("a wiped node started with its original peer list", () => {
     expect((await cluster.errorOf(n1.get("k"))).code).toBe("starting-or-draining");
     n1.kill();
     n1.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n3=n3:1"));
+    // The flag lets n1 start with a member list other than the one in its data directory.
     await cluster.run(n1.start({ acceptDataLoss: true }));
     await cluster.time.advance(60_000);
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");

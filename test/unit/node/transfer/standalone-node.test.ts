@@ -13,6 +13,7 @@ const KEYS = Array.from({ length: 20 }, (_, i) => `key-${i}`);
 async function runStandalone(node: VirtualNode, cluster: VirtualCluster): Promise<void> {
   node.initialConfig = firstClusterConfig(parsePeers(`${node.id}=${node.id}:1`));
   await cluster.run(node.start());
+  // Each bucket raises the version of the node's own configuration.
   for (const name of ["a", "b", "c", "d"]) {
     const created = {
       kind: "put",
@@ -50,7 +51,7 @@ describe("a node that previously ran standalone", () => {
     expect(Math.min(...copies)).toBe(3);
   });
 
-  test("bootstraps a three-node cluster with N=3", async () => {
+  test("can form a new three-node cluster, whose default bucket gets N=3 rather than N=1", async () => {
     const cluster = VirtualCluster.stopped();
     await runStandalone(cluster.node(1), cluster);
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));

@@ -30,7 +30,9 @@ class ClusterView {
     voters: new Map([N1, N2, N3].map((id) => [id, directoryIdOf(id)])),
   };
   readonly up = new Set<NodeId>([N2, N4]);
+  // Peers that report that they are still copying or deleting partitions.
   readonly busy = new Set<NodeId>();
+  // Whether every node has stopped using the previous configuration.
   isInEffect = true;
   isSequencer = true;
   readonly stage: Stage;
@@ -128,6 +130,7 @@ describe("an unavailable member", () => {
       "planned",
       [{ node: N4, why: "dropping" }],
     ]);
+    // n4 is idle just long enough for the next stage to start.
     view.busy.clear();
     view.transfers.wake();
     view.busy.add(N4);
@@ -151,6 +154,7 @@ test("a rebalance does not start moving data while a node may still be using the
 
 test("another member advances a rebalance within 20 s if the member in charge does not", async () => {
   const view = new ClusterView();
+  // n1 is not in charge, so it takes over only after 15 s.
   view.isSequencer = false;
   view.change(additionOf({ id: N4 }));
   await view.time.advance(10_000);
@@ -160,7 +164,7 @@ test("another member advances a rebalance within 20 s if the member in charge do
   view.transfers.stop();
 });
 
-test("the configuration lists a decommissioned member's current and earlier data directories as gone", async () => {
+test("the configuration lists a decommissioned member's current and earlier data directories as barred from rejoining", async () => {
   const view = new ClusterView();
   view.change(additionOf({ id: N4 }));
   await view.time.advance(5_000);

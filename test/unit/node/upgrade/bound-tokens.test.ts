@@ -1,5 +1,7 @@
 // Cursors, session tokens and causal contexts are bound to the identity of the cluster that issued
 // them.
+// A node's `program` is the release that it runs; `Node` is the current one. Finalisation ends an
+// upgrade, and `finaliseAfterMs: 0` leaves it to an explicit command.
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -112,7 +114,7 @@ describe.skipIf(!needsPreviousReleases())("client tokens in an upgrade from rele
     expect(await outcomes(cluster, n2, await tokensOf(cluster, n1))).toEqual(ACCEPTED);
   });
 
-  test("a replacement cluster rejects a change feed cursor of a lost 0.5.0 cluster", async () => {
+  test("are not portable: a rebuilt cluster rejects a change feed cursor of the lost 0.5.0 cluster", async () => {
     const { cluster: lost } = await openOnOldRelease();
     const { changes: since } = await tokensOf(lost, lost.node(1));
     const replacement = await open({ seed: 2 });

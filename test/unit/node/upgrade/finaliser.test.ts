@@ -1,5 +1,7 @@
 // Finalisation ends an upgrade, like etcd's cluster version update: it enables the new formats and
 // rules out a rollback. The configuration's `finality` records the release and the cluster identity.
+// It also moves each data directory from format 1 to 2. `FORMAT_RELEASE` is the release that this
+// build finalises to, and `finaliseAfterMs: 0` disables automatic finalisation.
 
 import { describe, expect, test } from "vitest";
 import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
@@ -20,6 +22,7 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 /** The delay before automatic finalisation, in the tests that enable it. */
 const FINALISE_AFTER_MS = 60_000;
+// The bytes become the cluster identity, unless the cluster already has one.
 const FINALISE = finaliseChange(new Uint8Array(8));
 
 const finalities = ({ nodes }: VirtualCluster) =>
@@ -84,7 +87,7 @@ describe("a new cluster", () => {
     },
   );
 
-  test("is not finalised until every member has started", async () => {
+  test("does not enable the current release's formats (finalise) until every member has started", async () => {
     const cluster = VirtualCluster.stopped();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(Promise.all([n1.start(), n2.start()]));
@@ -183,6 +186,7 @@ describe("an upgrade", () => {
   });
 
   test("is finalised atomically on each disk, and can be retried after a power loss at any point", async () => {
+    // n1 or n2 loses power after 0 to 3 disk writes of the finalisation.
     for (let batches = 0; batches < 4; batches++) {
       for (const number of [1, 2]) {
         const cluster = await openUpgradedCluster({ options: { finaliseAfterMs: 0 } });
@@ -196,6 +200,7 @@ describe("an upgrade", () => {
         await cluster.time.runUntil(() => isDone || victim.disk.calls.batch >= before + batches);
         victim.losePower();
         const { format } = readIdentityEntry(victim).fields;
+        // "mdocument" is the storage key of the cluster configuration.
         const stored = victim.disk.entries().find(([key]) => latin1Text(key) === "mdocument");
         const isFinal = stored !== undefined && latin1Text(stored[1]).includes("finality");
         expect(format).toBe(isFinal ? 2 : 1);
@@ -234,17 +239,17 @@ describe("a member on a newer release", () => {
     "serves requests with the older members, but the upgrade to its release cannot be finalised (n%i)",
     async (number) => {
       const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: 0 } });
-      const [later, other] = [cluster.node(number), cluster.node(3 - number)];
-      later.handshakeOverrides = NEWER_RELEASE;
+      const [newer, other] = [cluster.node(number), cluster.node(3 - number)];
+      newer.handshakeOverrides = NEWER_RELEASE;
       await startMixed(cluster);
       const expectReadsAndWrites = async (value: string): Promise<void> => {
-        await cluster.run(later.put("key", value, { w: 3 }));
+        await cluster.run(newer.put("key", value, { w: 3 }));
         expect(valueOf(await cluster.run(other.get("key", { r: 3 })))).toBe(value);
         await cluster.run(other.put("key", `${value} too`, { w: 3 }));
-        expect(valueOf(await cluster.run(later.get("key", { r: 3 })))).toBe(`${value} too`);
+        expect(valueOf(await cluster.run(newer.get("key", { r: 3 })))).toBe(`${value} too`);
         expect((await cluster.run(other.list())).keys).toHaveLength(1);
       };
-      expect(other.member(later).release).toBe(NEWER_RELEASE.release);
+      expect(other.member(newer).release).toBe(NEWER_RELEASE.release);
       await expectReadsAndWrites("before");
       await upgradeN3(cluster);
       await cluster.run(other.change(FINALISE));
@@ -261,7 +266,7 @@ describe("a member on a newer release", () => {
   );
 });
 
-describe("in a finalised cluster", () => {
+describe("in a finalised cluster (one that can no longer be rolled back)", () => {
   test("a joining or wiped node gets the cluster identity and a format 2 data directory", async () => {
     const cluster = await VirtualCluster.open();
     const n2 = cluster.node(2);

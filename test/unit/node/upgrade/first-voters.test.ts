@@ -14,7 +14,7 @@ const CREATE = {
   expect: "any",
 } as const;
 
-test("configuration changes are rejected until every member has switched to majority voting", async () => {
+test("while an upgrade switches from unanimous to majority voting, configuration changes fail until all members have switched", async () => {
   const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: 0 } });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   // Makes the cluster look upgraded, so that it waits for the finalise command.

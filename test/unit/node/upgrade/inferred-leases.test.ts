@@ -65,7 +65,7 @@ describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () 
   test("a lock that replicas stored before their upgrade disappears from their listings when it expires", async () => {
     const cluster = await openOnOldRelease();
     await upgrade(cluster, [1]);
-    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
+    // The key's first replica is its Paxos proposer.
     await cluster.run(
       cluster.node(1).put(cluster.keyReplicatedOn(...cluster.nodes), "holder", ACQUIRE_LOCK),
     );
@@ -78,8 +78,8 @@ describe.skipIf(!needsPreviousReleases())("in a rolling upgrade from 0.6.0", () 
   });
 
   test.each([
-    ["an old coordinator and a new proposer", 1, 2],
-    ["a new coordinator and an old proposer", 2, 1],
+    ["a 0.6.0 coordinator and an upgraded Paxos proposer", 1, 2],
+    ["an upgraded coordinator and a 0.6.0 Paxos proposer", 2, 1],
   ])(
     "a lock taken through %s stays held when all clocks jump past its TTL",
     async (_, coordinator, proposer) => {

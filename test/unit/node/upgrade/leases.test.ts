@@ -35,7 +35,7 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
 
   test("an upgraded node recognises the retry of a write whose TTL n1 rounded up to whole seconds", async () => {
     const cluster = await openMixedCluster();
-    // `keyOf` picks a key whose replicas are in this order. The first is its Paxos proposer.
+    // The key's first replica is its Paxos proposer.
     const [key, node] = [cluster.keyReplicatedOn(...cluster.nodes), cluster.node(2)];
     const request = { ttlSeconds: 1.25, writeId: writeIdOf("once") };
     const first = await cluster.run(node.put(key, "a", request));
@@ -49,7 +49,7 @@ describe.skipIf(!needsPreviousReleases())("while n1 runs release 0.5.0", () => {
     expect(again.version).toEqual(first.version);
   });
 
-  test("a delete reports `removed` only if both its coordinator and its proposer are upgraded", async () => {
+  test("a delete reports whether it removed a value only if its coordinator and Paxos proposer are both upgraded", async () => {
     const cluster = await openMixedCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const [keyWithOldProposer, keyWithNewProposer] = [

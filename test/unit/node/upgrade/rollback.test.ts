@@ -52,7 +52,7 @@ describe.skipIf(!needsPreviousReleases())(
     }
 
     test.each([1, 2, 3])(
-      "the old release either starts or refuses the data directory, and the upgrade can be completed later (n%i)",
+      "the old release either starts or refuses the data directory, and the upgrade can be completed later (member n%i)",
       async (number) => {
         const oldRelease = await previousReleaseNode();
         const name = parseBucketName("carts");
@@ -84,6 +84,7 @@ describe.skipIf(!needsPreviousReleases())(
           expect(first?.finality).toEqual({ release: FORMAT_RELEASE, identity });
           for (const other of others) expect(other).toEqual(first);
         }
+        // The crashes fell both before and after the node had stored the finalisation.
         expect(startOutcomes).toEqual(new Set([true, false]));
       },
     );

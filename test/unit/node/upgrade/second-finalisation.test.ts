@@ -1,5 +1,7 @@
 // Upgrades from the previous release, whose real code runs in the virtual cluster. A node's `program`
 // is either that release or `Node`, the current one. Finalisation ends the upgrade.
+// A configuration's `finality` holds the last finalised release and the cluster identity. On disk,
+// "mdocument" is the configuration, and keys that start with "v" are large values.
 
 import { beforeAll, describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -48,7 +50,7 @@ describe.skipIf(!needsPreviousReleases())(
       await cluster.untilInSync();
     }
 
-    /** Covers a configuration sequencer on either release. */
+    /** The member that orders configuration changes runs the new release in only one of the cases. */
     test.each([1, 3])(
       "stores an identical configuration on all disks while only n%i is upgraded",
       async (number) => {
@@ -104,7 +106,7 @@ describe.skipIf(!needsPreviousReleases())(
       },
     );
 
-    test("keeps storing large values separately, and a rolled-back node can read them", async () => {
+    test("keeps storing large values apart from their metadata, and a rolled-back node can read them", async () => {
       const cluster = await openOnPreviousRelease();
       for (const node of cluster.nodes) await restart(cluster, node, Node);
       const n2 = cluster.node(2);
@@ -160,7 +162,7 @@ describe.skipIf(!needsPreviousReleases())(
       const finalising = n1.change(FINALISE);
       n3.kill();
       expect((await cluster.run(finalising)).finality?.release).toBe(FORMAT_RELEASE);
-      // n3 might be only partitioned, so its configuration lease must expire first.
+      // n3 might be only partitioned, so its 8 s configuration lease must expire first.
       expect(cluster.time.now() - startedAt).toBeGreaterThan(8_000);
       const name = parseBucketName("carts");
       await cluster.run(n2.change({ kind: "put", name, properties: {}, expect: "absent" }));

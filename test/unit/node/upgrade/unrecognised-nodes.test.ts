@@ -13,6 +13,7 @@ const FOREIGN_CLUSTER_ERROR =
 /** An unfinalised cluster with the same name and node ids, but its own data and buckets. */
 async function unfinalisedCluster({ buckets }: { buckets: number }): Promise<VirtualCluster> {
   const cluster = VirtualCluster.stopped({ seed: "another", options: { finaliseAfterMs: 0 } });
+  // A member on an old release prevents finalisation.
   cluster.node(3).handshakeOverrides = { release: "0.5.0" };
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
@@ -45,7 +46,7 @@ test.each([
   ["older", 0],
   ["newer", 5],
 ])(
-  "a cluster and a node from an unfinalised cluster of the same name reject each other (the node's configuration is %s)",
+  "a cluster and a foreign node with the same cluster name but no cluster id reject each other (%s foreign configuration)",
   async (_name, buckets) => {
     const foreignCluster = await unfinalisedCluster({ buckets });
     const cluster = await VirtualCluster.open();
@@ -59,7 +60,7 @@ test.each([
     expect(disconnectReason(n1, n2)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(disconnectReason(n2, n1)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(valueOf(await cluster.run(n2.get("customer")))).toBe("own value");
-    // `stored` returns the value on each node's disk, in node order.
+    // `valuesOnDisk` has one entry per node, starting with n1.
     expect(cluster.valuesOnDisk("customer")).toEqual(["foreign value", "own value", "own value"]);
   },
 );

@@ -70,6 +70,8 @@ test("in a batch on a bucket at its quota, only the puts fail", async () => {
     { ...put("k11", "", "gone"), content: undefined },
   ];
   const results = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
+  // A failure shows as [code, outcome], a read as its value, and a successful write as its write
+  // id.
   expect(results.map(summaryOf)).toEqual([
     ["quota-exceeded", "not-applied"],
     VALUE,
@@ -82,8 +84,10 @@ test("in a batch on a bucket at its quota, only the puts fail", async () => {
 test("a strong bucket at its quota rejects increments and lock acquisitions, but accepts TTL renewals", async () => {
   const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
   expect(await cluster.errorOf(n1.increment("hits"))).toMatchObject(QUOTA_EXCEEDED);
+  // `wait` makes the write a lock acquisition.
   const waiting = { condition: { ifNoneMatch: ["*"] }, wait: { hasLeft: () => false } } as const;
   expect(await cluster.errorOf(n1.put("lock", "v", waiting))).toMatchObject(QUOTA_EXCEEDED);
+  // A touch renews the TTL. It is sent through `delete` because it has no value.
   await cluster.run(n1.delete("k10", { update: { kind: "touch" }, ttlSeconds: 9 }));
 });
 
@@ -102,6 +106,7 @@ test("concurrent puts exceed a quota by at most 1/16 of it plus one value, per c
   );
   const { bytes } = (await usageOf(cluster)) ?? {};
   expect(bytes).toBeGreaterThanOrEqual(3_200);
+  // Each of 3 nodes may add 3,200 / 16 bytes and one 100-byte entry.
   expect(bytes).toBeLessThanOrEqual(3_200 + 3 * (200 + 100));
 });
 
@@ -118,6 +123,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     const { cluster, n1 } = await open(undefined, { bucket: { mode } });
     const churn = KEYS.slice(0, 8).map(async (key, at) => {
       for (let step = at; step < at + 8; step++) {
+        // Every sixth step is past the end of the list, and deletes the key.
         const bytes = [0, 20_000, 70_000, 5, 30_000][step % 6];
         await (bytes === undefined ? n1.delete(key) : n1.put(key, "v".repeat(bytes)));
       }
@@ -159,6 +165,7 @@ test.each(["lww", "siblings", "strong"] as const)(
 test("without a quota, nothing is sent or stored that 0.6.0 cannot read", async () => {
   const { cluster, n1 } = await open(undefined);
   await cluster.run(n1.put("k", VALUE));
+  // Nodes query each other's quota usage with "sizes" requests.
   expect(cluster.requests.filter(({ kind }) => kind === "sizes")).toEqual([]);
   expect(clusterConfigText(n1.clusterConfig)).not.toContain("quota");
   const change = {
@@ -167,13 +174,15 @@ test("without a quota, nothing is sent or stored that 0.6.0 cannot read", async 
     properties: { quotaBytes: 1 },
     expect: "any",
   } as const;
+  // Nor can a quota be set before the upgrade is finalised.
   expect(() => changedBuckets({ ...n1.clusterConfig, finality: undefined }, change)).toThrow(
     "upgrade to 0.7.0",
   );
 });
 
 test("one large partition does not inflate a bucket's size when it is estimated from a few partitions", () => {
+  // Three partition sizes are too few for an estimate.
   expect(bucketSize([1, 1, 1])).toBeUndefined();
-  // The 4 known partitions total 1,003 bytes; each of the other 252 is estimated at 1 byte.
+  // The 4 known partitions total 1,003 bytes; each of the other 252 counts as their median, 1 byte.
   expect(bucketSize([1, 1, 1, 1_000])).toBe(1_255);
 });

@@ -25,6 +25,8 @@ function counterOf(sizes: Readonly<Record<string, number>>) {
     .toSorted(compareBytes)
     .map((key) => ({ key, value: encodeRecord(key, version, new Uint8Array()).bytes }));
   const state = { read: 0, ticket: 0, isInSync: (_partition: number) => true };
+  // A fake range scan over `records`. For speed, it resumes its search from the last position,
+  // `at`.
   let at = 0;
   const scanMetadata: MetadataStorage["scanMetadata"] = async ({ after, before }, bounds) => {
     const isBelow = (bound: Uint8Array, index: number): boolean =>
@@ -56,6 +58,7 @@ function counterOf(sizes: Readonly<Record<string, number>>) {
       telemetry: new RecordingTelemetry(),
     },
   );
+  // Requests the usage, which may start a scan, and returns the figures available `ms` later.
   const countedAfter = async (ms: number) => {
     counter.latest();
     await drain();
@@ -68,9 +71,11 @@ function counterOf(sizes: Readonly<Record<string, number>>) {
 
 test("the usage counter samples a bucket of 40,000 keys, and counts small buckets exactly", async () => {
   const { countedAfter, state } = counterOf({ "a-b": 7, aa: 40_000, a: 100, b: 3 });
+  // The result is sorted by bucket name.
   const [a, ab, aa, b] = (await countedAfter(1))?.buckets ?? [];
   expect([a, ab, b]).toMatchObject([{ keys: 100, sampled: false }, { keys: 7 }, { keys: 3 }]);
   expect(aa?.sampled).toBe(true);
+  // The sample of about 10,000 records has a standard error of 1%. This allows 3%.
   expect(Math.abs((aa?.keys ?? 0) - 40_000)).toBeLessThan(1_200);
   expect(state.read).toBeLessThan(10_500);
 });

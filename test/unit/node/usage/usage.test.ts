@@ -49,8 +49,10 @@ test("usage reflects overwrites, deletes and expiry, and survives a restart", as
   await cluster.run(n1.delete("k01"));
   await cluster.run(n1.put("k02", "12345", { ttlSeconds: 5 }));
   await cluster.time.advance(100);
+  // 800 bytes, plus 4 for the longer value, minus 8 for the deleted key.
   expect(await defaultBucketUsage(cluster)).toMatchObject({ keys: 99, bytes: 796, tombstones: 1 });
   await cluster.time.advance(5_000);
+  // The expired k02 counts as a tombstone.
   const expired = { keys: 98, bytes: 788, tombstones: 2 };
   expect(await defaultBucketUsage(cluster)).toMatchObject(expired);
   n1.kill();
@@ -80,10 +82,12 @@ test.each([
     await cluster.untilFinalised();
     const [n1, bucket] = [cluster.node(1), parseBucketName("large")];
     await cluster.run(n1.change({ kind: "put", name: bucket, properties, expect: "absent" }));
+    // The second value replaces the first, except in a siblings bucket, which keeps both.
     for (const size of [20_000, 30_000])
       await cluster.run(n1.put("k", "x".repeat(size), { bucket }));
     await cluster.time.advance(100);
     const { buckets } = await usageOf(cluster);
+    // The empty default bucket comes first. The key "k" adds 1 byte.
     expect(buckets).toMatchObject([{ keys: 0 }, { keys: 1, bytes: 1 + valueBytes }]);
     const { metadata } = await cluster.run(n1.list({ bucket, withMetadata: true }));
     expect(metadata).toMatchObject([{ valueBytes, versions: { length: versions } }]);
@@ -96,7 +100,7 @@ test("a listing gives the size of the newest version, not that of a stale replic
   await cluster.run(n1.put("k", "the old value", { w: 3 }));
   cluster.cut([n1], [n3]);
   await cluster.run(n1.put("k", "new"));
-  // `stored` returns the value on each node's disk, in node order.
+  // `valuesOnDisk` has one entry per node, starting with n1.
   expect(cluster.valuesOnDisk("k")[2]).not.toBe(cluster.valuesOnDisk("k")[1]);
   for (const node of [n2, n3]) {
     const { metadata } = await cluster.run(node.list({ withMetadata: true }));
@@ -114,6 +118,7 @@ test("usage counts each key once during and after a rebalance", async () => {
   await cluster.time.advance(2_000);
   const usage = await usageOf(cluster);
   expect(usage).toMatchObject({ partial: false, buckets: [USAGE_OF_100_KEYS] });
+  // The new node replicates about 3/4 of the 100 keys.
   expect(usage.nodes[3]?.keys).toBeGreaterThan(50);
 });
 
@@ -144,6 +149,7 @@ describe("usage is marked as partial", () => {
     const usage = await usageOf(await fill(cluster));
     expect(usage).toMatchObject({ partial: true, buckets: [USAGE_OF_100_KEYS] });
     expect(usage.nodes[2]?.reason).toContain("release 0.5.0");
+    // Listings still report sizes, without sending n3 a request that it does not support.
     const page = await cluster.run(cluster.node(1).list({ withMetadata: true, r: 3, limit: 1 }));
     expect(page.metadata).toMatchObject([{ valueBytes: 5 }]);
     const sent = cluster.requests.filter(({ to }) => to === n3.id);

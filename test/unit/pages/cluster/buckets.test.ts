@@ -10,6 +10,7 @@ import {
   typedOf,
 } from "../../../../src/pages/console/cluster/buckets/typed.ts";
 
+// A bucket in a cluster of 5 members, by default with N=3 R=2 W=2.
 function bucket(name: string, overrides: Parameters<typeof newBucket>[0] = {}): Bucket {
   const properties = newBucket(overrides, 5);
   return { name, ...properties, ttlSeconds: properties.ttlSeconds ?? null };
@@ -88,7 +89,7 @@ describe("bucket search", () => {
       .map(({ name }) => name)
       .join(" ");
 
-  test("matches a mode or part of a name, and lists prefix matches first", () => {
+  test("matches a whole mode name or part of a bucket name, and lists prefix matches first", () => {
     expect([
       search(""),
       search("carts"),

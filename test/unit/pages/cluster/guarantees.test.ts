@@ -95,10 +95,12 @@ describe.each([1, 2, 3, 4, 5])("the guarantees shown for N=%i and every R and W"
       const [most, least = most] = [...text.matchAll(/any (\w+)|need|unavailable/g)].map(
         ([, numeral]) => NUMERALS.indexOf(numeral ?? "none"),
       );
+      // The sentence starts with the operation that tolerates more failures.
       const isMoreReads = /^(Reads continue|Reads and|While)/.test(text);
       const stated = isMoreReads ? { reads: most, writes: least } : { reads: least, writes: most };
       const tolerated = toleratedFailures(layout, sizes, {});
       expect([text, stated]).toEqual([text, tolerated]);
+      // The text must mention the need for a majority exactly when that changes the numbers.
       const toleratedAfterUpgrade = toleratedFailures(layout, sizes, { upgrade: FINAL });
       const isSame = JSON.stringify(toleratedAfterUpgrade) === JSON.stringify(tolerated);
       expect([text, text.includes("A majority of the cluster's members")]).toEqual([text, !isSame]);
@@ -107,7 +109,7 @@ describe.each([1, 2, 3, 4, 5])("the guarantees shown for N=%i and every R and W"
 });
 
 describe("the guarantees shown for a bucket", () => {
-  test("say that a write survives W - 1 lost disks, and that an async write can be lost in a power failure", () => {
+  test("say that a write survives W - 1 lost disks, and that a write without fsync can be lost in a power failure", () => {
     const survival = (overrides: Partial<BucketProperties>) => guaranteesFor(overrides).main[0];
     expect([1, 2, 3].map((w) => survival({ n: 3, w }))).toEqual([
       expect.stringContaining("one disk only"),

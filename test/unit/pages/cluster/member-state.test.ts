@@ -47,7 +47,7 @@ test.each([
     nodesOf({ resync: { cause: "lost", partitions: 7, awaited: [] } }),
   ],
   ["Left", "it can be stopped", nodesOf({ state: "left" })],
-])("a member's state is shown as %s (reason: %s)", (word, why, nodes) => {
+])("the console labels a member as %s (reason: %s)", (word, why, nodes) => {
   const { tone: _, ...state } = memberStateOf("n1", nodes);
   expect(state).toEqual(why === undefined ? { word } : { word, why });
 });

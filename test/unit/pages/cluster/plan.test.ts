@@ -60,6 +60,7 @@ describe("the rebalance plan form", () => {
 });
 
 test("a rebalance plan's summary names the members with the most to copy, and counts the rest", () => {
+  // A group of buckets, with the number of partitions that n1, n2 and so on must copy.
   const ownership = (...toCopy: readonly number[]) => ({
     n: 3,
     nextN: 3,
@@ -71,6 +72,7 @@ test("a rebalance plan's summary names the members with the most to copy, and co
       toCopy: count,
     })),
   });
+  // Each member's largest count is shown: 128, 26 and 3 of the 256 partitions.
   expect(copyingText({ holdings: [ownership(0, 1, 128, 3), ownership(0, 26, 64, 0)] })).toBe(
     "n3 copies up to 50% of the keys, n2 10%, n4 1%",
   );
@@ -102,7 +104,7 @@ describe("rebalance progress", () => {
     expect([gained.length, 0.5 * gained.length, 0].map(shareAt)).toEqual([0, 0.5, 1]);
   });
 
-  test("counts a member as having copied nothing if it did not respond or is on an older epoch", () => {
+  test("counts a member as having copied nothing if it did not respond or reports on an older layout", () => {
     const shares = [[], [statusOf("n4", 0, 1)]].map((more) =>
       copiedShare(layoutAt("moving"), [{ n: 3 }], [...others, ...more]),
     );

@@ -1,5 +1,7 @@
 // The console's ring diagram. `owners` are the members' inner arcs, and `slots` are the 256 partitions around them.
 // Angles are fractions of a turn, and `pointAt` takes (radius, angle).
+// `now` and `next` are a slot's replicas, or an owner's partition count, before and after a
+// rebalance.
 import { describe, expect, test } from "vitest";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
 import { Layout, type Member } from "../../../../src/core/layout/layout.ts";
@@ -54,6 +56,7 @@ describe("the ring diagram", () => {
     const { owners, slots } = ringOf(layout, { n: 2 });
     for (const [partition, { gaining, losing, now }] of slots.entries()) {
       const next = new Set([...now.filter((id) => !losing.includes(id)), ...gaining]);
+      // `coming` returns the replicas after the rebalance.
       expect(next).toEqual(new Set(layout.coming(partition, { n: 2 })));
     }
     expect(owners.map(({ transition, id, next }) => [id, transition, next > 0])).toEqual([
@@ -66,6 +69,7 @@ describe("the ring diagram", () => {
 
   test("finds the member or partition under the pointer", () => {
     const ring = ringOf(new Layout({ number: 1, members: membersOf(9, 3) }), { n: 3 });
+    // Radius 190 is on the member arcs, 450 on the partitions, and 499 outside the diagram.
     for (const { from, id, to } of ring.owners) {
       expect(focusAt(pointAt(190, (from + to) / 2), ring)).toEqual({ kind: "member", id });
     }

@@ -1,4 +1,6 @@
 // The node cards on the console's health page.
+// `ready(id, fields)` is the report of a healthy node with these overrides. `DOWN` is that of an
+// unreachable n3.
 import { expect, test } from "vitest";
 import { withProcesses } from "../../../../src/pages/console/health/nodes/with-processes.ts";
 import { columnsFor } from "../../../../src/pages/console/health/nodes/columns.ts";
@@ -33,6 +35,7 @@ test("a node that reaches no majority is labelled 'No majority', even if it repo
   expect(stateWith("unreachable", ["n2", "n3"])).toEqual({ word: "No majority", tone: "bad" });
   expect(stateWith("suspect", ["n2", "n3"]).word).toBe("No majority");
   expect(stateWith("unreachable", ["n3"]).word).toBe("Ready");
+  // n2 and n3 are only joining, so n1 alone is a majority.
   expect(stateWith("unreachable", ["n2", "n3"], ["n1"]).word).toBe("Ready");
 });
 
@@ -40,6 +43,8 @@ test("each process of `kv dev` gets a card on the health page, including coordin
   const dev = ["n1", "n10", "c1", "c2"].map((node) => {
     return { node, url: "", state: node === "c2" ? "ended" : "running" } as const;
   });
+  // The coordinator-only process c1 reports under its name plus a suffix. The stopped c2 has no
+  // report.
   const nodes = [ready("n1"), ready("n10"), ready("c1-5e0a")];
   const cards = withProcesses({ dev, nodes });
   expect(cards.map(({ dev: process, report }) => [report.node, process?.node])).toEqual([
@@ -58,5 +63,6 @@ test("the health page shows each node's release only if the releases differ", ()
 });
 
 test("the grid of node cards gets the number of columns that best fills its last row", () => {
+  // Maps numbers of nodes to 3, 4 or 5 columns. A tie goes to the wider grid.
   expect([1, 3, 5, 6, 7, 8, 9, 30].map(columnsFor)).toEqual([3, 3, 5, 3, 4, 4, 3, 5]);
 });

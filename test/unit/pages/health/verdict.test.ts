@@ -1,5 +1,6 @@
 // The headline of the console's health page. The second argument of `abilitiesOf` says whether any node accepts
 // requests.
+// `ready(id)` and `DOWN` are the reports of a healthy and an unreachable node.
 import { expect, test } from "vitest";
 import type { BucketEffect } from "../../../../src/health/report.ts";
 import {

@@ -1,4 +1,6 @@
 // The console's key browser, which shows key prefixes as folders.
+// A `Listing` reads pages of keys, and a collector turns them into rows: `each` keeps every key,
+// `inFolder(prefix, separator)` groups subfolders, and `containing` searches.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { folderFor } from "../../../../src/pages/console/keys/browse/folder-for.ts";
@@ -77,10 +79,14 @@ describe("the folder view", () => {
   });
 
   test("uses a colon as the separator if the keys have no slashes", () => {
+    // The arguments are the current folder and its keys.
     expect(separatorOf("", ["user:1", "user:2"])).toBe(":");
     expect(separatorOf("", ["http://a/b"])).toBe("/");
     expect(separatorOf("user:", ["user:1/a"])).toBe(":");
     expect(separatorOf("", ["plain"])).toBe("/");
+  });
+
+  test("lists every parent folder of a key, including one with an empty name", () => {
     expect(foldersOf("a//b/c", "/")).toEqual(["a/", "a//", "a//b/"]);
   });
 
@@ -95,7 +101,7 @@ describe("the folder view", () => {
 });
 
 describe("the key browser's listing", () => {
-  test("pauses after 10 pages even if nothing matched", async () => {
+  test("pauses a search after 10 pages even if no key has matched", async () => {
     const keys = Array.from({ length: 50_000 }, (_, i) => `k${i}`);
     const pages = pagesOf(keys, 1_000);
     const listing = new Listing(pages, containing("needle", { in: "" }));
@@ -103,7 +109,7 @@ describe("the key browser's listing", () => {
     expect([pages.requests, listing.listed.value.isComplete]).toEqual([10, false]);
   });
 
-  test("keeps at most ROWS_MAX rows and counts the earlier ones that it dropped", async () => {
+  test("keeps at most 5,000 rows and counts the earlier ones that it dropped", async () => {
     const keys = Array.from({ length: 12_000 }, (_, i) => `k${String(i).padStart(6, "0")}`);
     const listing = await listAll(pagesOf(keys, 1_000), each);
     const { rows, rowsBefore } = listing.listed.value;

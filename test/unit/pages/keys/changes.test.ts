@@ -51,14 +51,14 @@ describe("the console's change feed subscriber", () => {
     ]);
   });
 
-  test("reports a gap in the feed after skip()", async () => {
+  test("reports a gap after it skips ahead to the current end of the feed", async () => {
     const { subscriber } = await pollThrough({ changes: [], cursor: "c1", current: true });
     expect(subscriber.hasGap.value).toBe(false);
     subscriber.skip();
     expect(subscriber.hasGap.value).toBe(true);
   });
 
-  test("drops the oldest changes beyond CHANGES_MAX", async () => {
+  test("keeps only the newest 300 changes", async () => {
     const changes = Array.from({ length: CHANGES_MAX + 5 }, (_, i) => written(`k${i}`, i));
     const { keys } = await pollThrough({ changes, cursor: "c", current: true });
     expect([keys.length, keys[0]]).toEqual([CHANGES_MAX, `k${CHANGES_MAX + 4}`]);
@@ -72,6 +72,7 @@ test("a change feed row shows whether the key was written or deleted, with a pre
   });
   const deleted = { key: "a", etag: '"1"', deleted: true };
   expect(changeOf(deleted)).toMatchObject({ what: "deleted", preview: "" });
+  // The key and the value are both the byte 0xff, in base64url and base64.
   expect(changeOf({ key64: "_w", value64: "/w==" } as never)).toMatchObject({
     key: "\xff",
     preview: "binary, 1 byte",

@@ -1,4 +1,5 @@
 // The console holds a key as "byte text": a string with one character per byte.
+// `placeOf` parses a console link into its bucket, key or folder prefix, and open pane.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {

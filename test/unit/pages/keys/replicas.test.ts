@@ -1,5 +1,6 @@
 // The console's diagram of what each read quorum would return. A bracket joins the replicas of one quorum, `places` are
 // their column indexes, and a lane is a row of brackets.
+// There is one line per value of R, and a bracket's `result` is an index into its line's results.
 import { describe, expect, test } from "vitest";
 import type {
   ExplainedRead,
@@ -55,6 +56,7 @@ describe("the diagram of read quorums for a key with one stale replica", () => {
   });
 });
 
+// The limit is 4 quorums per result, or 2 from 6 replicas on.
 test.each([
   [5, 4],
   [11, 2],

@@ -5,6 +5,7 @@ import { compared, merged } from "../../../../src/pages/console/keys/siblings/me
 import { forAll } from "../../core/support/for-all.ts";
 
 const mergedText = (...siblings: string[]): string => merged(siblings).text;
+// Two such texts exceed the limit of 4 million line pairs, unless they share their first lines.
 const numbered = (prefix: string): string =>
   Array.from({ length: 2_100 }, (_, line) => `${prefix} ${line}\n`).join("");
 
@@ -39,6 +40,7 @@ describe("the suggested merge of siblings", () => {
       const { text, dropped } = merged([newer, older]);
       expect(() => JSON.parse(text) as unknown).not.toThrow();
       const shown = text + dropped.map((value) => value.dropped).join("");
+      // Matches each JSON string literal.
       for (const string of (newer + older).match(/"(?:[^"\\]|\\.)*"/g) ?? []) {
         expect(shown).toContain(string);
       }

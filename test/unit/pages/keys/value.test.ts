@@ -11,6 +11,7 @@ import { forAll } from "../../core/support/for-all.ts";
 describe("value type detection", () => {
   const latin1 = (text: string): Uint8Array => Buffer.from(text, "latin1");
 
+  // The expected kind, the value, and its declared content type, which may be misleading.
   test.each([
     ["json", utf8('{"a": 1}'), "text/plain"],
     ["text", utf8('{"a": 1'), "application/json"],
@@ -24,7 +25,7 @@ describe("value type detection", () => {
     ["image", utf8("<svg/>"), "image/svg+xml"],
     ["binary", utf8("a\0b"), "text/plain"],
     ["binary", latin1("\xff\xfe"), "image/png"],
-  ])("detects %s from the value's bytes", (kind, value, contentType) => {
+  ])("classifies sample %# as %s", (kind, value, contentType) => {
     expect(seen(value, contentType).kind).toBe(kind);
   });
 });

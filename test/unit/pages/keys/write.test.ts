@@ -1,4 +1,6 @@
 // Editing a value in the console.
+// An expiry of kind "keep" retains the value's expiry time, and "bucket" uses the bucket's default.
+// An attempt ends as "written", "failed", "unmet" (its condition) or "in-doubt" (unknown outcome).
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { ReadResult } from "../../../../src/client/responses/reading.ts";
@@ -41,7 +43,7 @@ describe("protection against lost updates", () => {
   });
 });
 
-test("an edited value keeps its remaining TTL", () => {
+test("the editor converts the chosen expiry to a TTL in seconds, rounded up and at least 1", () => {
   const now = Date.parse("2026-01-01T00:00:00Z");
   expect(ttlSecondsOf({ kind: "keep", at: "2026-01-01T00:01:00.5Z" }, now)).toBe(61);
   expect(ttlSecondsOf({ kind: "keep", at: "2025-01-01T00:00:00Z" }, now)).toBe(1);
@@ -49,10 +51,14 @@ test("an edited value keeps its remaining TTL", () => {
   expect(ttlSecondsOf({ kind: "after", count: 2, unit: "hours" }, now)).toBe(7_200);
 });
 
-test("the editor does not reuse an expiry that has passed, and gives merged siblings their latest expiry", () => {
+test("the editor keeps a value's expiry by default, unless it has passed", () => {
   const [early, late] = ["2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"];
   expect(defaultExpiry(late, Date.parse(early))).toEqual({ kind: "keep", at: late });
   expect(defaultExpiry(early, Date.parse(early))).toEqual({ kind: "bucket" });
+});
+
+test("merged siblings get their latest expiry, or none if one of them never expires", () => {
+  const [early, late] = ["2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"];
   expect(latestExpiry([{ expiresAt: late }, { expiresAt: early }])).toBe(late);
   expect(latestExpiry([{ expiresAt: early }, { expiresAt: undefined }])).toBeUndefined();
 });
@@ -90,6 +96,7 @@ test("saving unedited text preserves its line endings", () => {
   const text = fc.array(fc.constantFrom("a", "\n", "\r\n", "\r")).map((parts) => parts.join(""));
   forAll([text], (original) => {
     const found = editable(original);
+    // Text with mixed line endings is not editable.
     if (found === undefined) return;
     expect(found.text).not.toContain("\r");
     expect(edited(found.text, found)).toBe(original);
@@ -147,8 +154,9 @@ describe("a write from the console", () => {
   });
 
   test.each(["lww", "strong"])(
-    "succeeds on retry if the key already has its write id (%s)",
+    "succeeds on retry if its first attempt, of unknown outcome, turns out to be stored (%s)",
     async (mode) => {
+      // An lww write reads the key before each attempt; a strong one only after an unmet condition.
       const readResults = mode === "lww" ? [ORIGINAL, ownVersion] : [ownVersion];
       const { write } = setUpWrite(mode, readResults, ["in-doubt", "unmet"]);
       await expect(write.send()).rejects.toThrow(error);

@@ -41,6 +41,7 @@ test("a playground replay detects that it has diverged from the recorded run", a
   expect((await replay(withOtherSeed, drain)).isSame).toBe(false);
 });
 
+// A write through node 1 at 0 ms, and a cut between nodes 1 and 3 at 71 ms. The run ends at 90 ms.
 const VALID_LINK =
   "v=1&nodes=3&n=3&r=2&w=2&mode=lww&habit=value&seed=1&steps=0.write.1_71.cut.1.3&until=90&sum=abc";
 
@@ -61,7 +62,7 @@ test.each([
   ["a truncated step", VALID_LINK.replace(".cut.1.3", ".cut.1"), "damaged"],
   ["an unknown node", VALID_LINK.replace("write.1", "write.4"), "damaged"],
   ["more replicas than nodes", VALID_LINK.replace("n=3", "n=4"), "damaged"],
-  ["steps in the wrong order", VALID_LINK.replace("71.cut", "99.cut"), "damaged"],
+  ["a step after the end of the run", VALID_LINK.replace("71.cut", "99.cut"), "damaged"],
   ["a duration over the limit", VALID_LINK.replace("until=90", "until=9000000"), "damaged"],
   ["too many characters", `${VALID_LINK}${"0".repeat(9_000)}`, "longer"],
 ])("a playground link with %s is rejected with an explanation", (_, hash, why) => {

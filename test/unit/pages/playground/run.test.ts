@@ -51,6 +51,7 @@ test("if a read at R=W=1 returns the latest write, the playground says that this
 test("a write's outcome is unknown if its coordinator dies before responding", async () => {
   const run = await open();
   await run.take(write(1));
+  // The write is still in flight after 40 ms.
   await run.advance(40);
   await play(run, { kind: "kill", node: 1 });
   expect(lastVerdict(run)?.kind).toBe("unknown");
@@ -77,6 +78,7 @@ test.each([
     const kinds = run.log.entries.map(({ verdict }) => verdict?.kind);
     expect(run.ops.length).toBeGreaterThan(20);
     expect(kinds.includes("lost-update")).toBe(loses);
+    // This verdict would mean that the cluster violated one of its guarantees.
     expect(kinds).not.toContain("broken-promise");
   },
 );

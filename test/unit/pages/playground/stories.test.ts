@@ -24,7 +24,7 @@ test.each(STORIES)("the playground scenario $title ends with the result $ends", 
 });
 
 test.each(STORIES)(
-  "the playground scenario $title ends with the result $contrast.ends in its variant $contrast.label",
+  "the playground scenario $title ends with the result $contrast.ends when rerun with the option $contrast.label",
   async (story) => {
     const { ends, settings } = story.contrast;
     expect(lastVerdict(await playStory(story, settings))?.kind).toBe(ends);
