@@ -75,6 +75,7 @@ test("a mirror's HTTP client tries the next URL after a 503, 429, reset or timeo
   const urls = peers.map(({ url }) => url);
   expect([await request(urls), await request(urls)]).toEqual(["ok", "ok"]);
   expect(peers.map(({ requests }) => requests.length)).toEqual([1, 1, 1, 1, 2]);
+  // Both requests to the working peer used the same connection.
   expect(new Set(peers[4]?.requests.map(({ socket }) => socket)).size).toBe(1);
   expect(timers.size).toBe(0);
 });
@@ -82,6 +83,7 @@ test("a mirror's HTTP client tries the next URL after a 503, 429, reset or timeo
 test.each<[string, Responder]>([
   [
     "rejected the token from --mirror-tokens: [redacted] ?",
+    // The peer echoes the token and a line break. Neither may reach the error message.
     problem(401, "unauthenticated", "s3cret\n?"),
   ],
   ["denied access: why", problem(403, "forbidden")],
@@ -137,6 +139,7 @@ test("a mirror token is sent only for its configured URLs and buckets, and is re
   writeFileSync(file, JSON.stringify({ peers: [{ urls, token: "new" }] }));
   link.watch();
   fire(RELOAD_MS);
+  // The reload is logged.
   await until(() => telemetry.lines.length > 0);
   await request(urls);
   const sent = [...other.requests, ...listed.requests].map(({ headers }) => headers.authorization);
@@ -158,6 +161,7 @@ test.each([
     const message = await readCredentials({ mirrorTokens: file }).catch(messageOf);
     expect(message).toContain(cause);
     expect(message).not.toContain("s3cret");
+    // The same file is not a valid CA file either.
     await expect(readCredentials({ mirrorCa: file })).rejects.toThrow("no PEM certificate");
   },
 );

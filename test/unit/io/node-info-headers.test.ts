@@ -6,9 +6,11 @@ import { nodeInfoHeaders, nodeInfoIn } from "../../../src/node/io/peer/node-info
 const HANDSHAKE: NodeInfo = {
   release: "0.2.0",
   features: ["live-lists", "values-apart"],
+  // When an earlier release last used the sender's data directory, or 0 if none did.
   since: 1_797_920_000_000,
   identity: "0123456789abcdef",
   directoryId: "1111111111111111",
+  // The ids of the receiver's data directories that the sender has seen.
   remembered: ["2222222222222222", "3333333333333333"],
 };
 const HEADERS = nodeInfoHeaders(HANDSHAKE);
@@ -29,6 +31,7 @@ test("the peer handshake preserves feature names that this release does not know
   expect(nodeInfoIn(nodeInfoHeaders(later))).toEqual(later);
 });
 
+// Without a valid release and time, the whole handshake is undefined. Otherwise only the invalid part is dropped.
 test.each([
   ["a malformed release", { "kv-peer-release": "newest" }, undefined],
   ["an overlong release", { "kv-peer-release": `${"1".repeat(99)}.0.0` }, undefined],

@@ -1,3 +1,5 @@
+// During a rotation, a node accepts the previous ("former") cluster secret too. In `accepted`, undefined stands
+// for a peer without a secret.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -19,6 +21,7 @@ async function fileOf(text: string): Promise<string> {
 
 test("the current and previous cluster secrets are loaded, in that order, from options or files", async () => {
   expect((await openSecret(NONE)).accepted).toEqual([undefined]);
+  // A byte order mark and surrounding whitespace are trimmed.
   const [secretFile, secretFormerFile] = [await fileOf("\uFEFFnew\r\n"), await fileOf(" old\n")];
   const read = await openSecret({ ...NONE, secretFile, secretFormerFile });
   expect(read.accepted).toEqual(["new", "old"]);
@@ -26,7 +29,7 @@ test("the current and previous cluster secrets are loaded, in that order, from o
   expect(fromOptions.accepted).toEqual(["new", "old"]);
 });
 
-test("--secret-former none means no previous secret, but `none` in a file is literal", async () => {
+test("`--secret-former none` also accepts peers without a secret, but `none` in a file is a literal secret", async () => {
   const before = await openSecret({ ...NONE, secret: "new", secretFormer: "none" });
   expect(before.accepted).toEqual(["new", undefined]);
   const secretFormerFile = await fileOf("none");

@@ -18,6 +18,7 @@ test("the monotonic clock includes time in system suspend, but ignores small or 
   expect(advance(50)).toBe(150);
   // The machine was suspended for a minute.
   expect(advance(10, 60_010)).toBe(60_160);
+  // A wall-clock step of up to 1 s, or backwards, is an adjustment: only the 10 ms count.
   expect(advance(10, 500)).toBe(60_170);
   expect(advance(10, -5_000)).toBe(60_180);
   expect(advance(10)).toBe(60_190);

@@ -33,6 +33,7 @@ test("a log line is one JSON object with the time, level name, node, fields and 
   });
 });
 
+// `UNLOGGED` lists the names of fields whose content must never reach the log.
 test.each(UNLOGGED)("a log field named %s is redacted at three levels of nesting", (name) => {
   const text = logged((log) => {
     // Simulates a bug: the types forbid this field at the top level.

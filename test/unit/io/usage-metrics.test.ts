@@ -19,6 +19,7 @@ test("usage metrics have a series for each of the 100 largest existing buckets, 
   showUsageMetrics(telemetry, undefined, () => true);
   expect(await series()).toEqual([]);
   showUsageMetrics(telemetry, usage, () => true);
+  // b999 down to b900, "(other)" for the remaining 900 buckets, and the node's total.
   expect(await series()).toHaveLength(102);
   expect((await series()).slice(-3)).toEqual([
     'kv_bucket_keys{bucket="b900"} 2',

@@ -66,6 +66,7 @@ describe("network partitions of 3 to 9 nodes", () => {
         const grudge = GRUDGES["majorities-ring"](ids, rng);
         const views = ids.map((id) => reachableSenders(id, ids, grudge));
         for (const view of views) expect(view.length).toBeGreaterThan(ids.length / 2);
+        // A ring of three has no cut link, so all its nodes see the same majority.
         expect(new Set(views.map(String)).size).toBe(ids.length > 3 ? ids.length : 1);
       }),
     );

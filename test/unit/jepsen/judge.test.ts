@@ -21,18 +21,20 @@ describe("the verdict on a fault-injection run", () => {
     // put that was not applied.
     const operations = [...OPERATIONS, refused("b", 61 * SECOND, 62 * SECOND)];
     expect(failingCheckers({ operations })).toEqual(["liveness"]);
+    // The same failure is allowed if it precedes the fault-free period.
     const calm = { from: 62 * SECOND, to: 65 * SECOND };
     expect(failingCheckers({ operations, facts: { calm } })).toEqual([]);
   });
 
   test("checks a failed compare-and-set for linearizability instead of counting it as unavailability", () => {
+    // A put-if-absent of "b" fails, and reports the version that it found. Only "a" was ever written.
     const condition = { version: undefined, timestamp: undefined };
     const rejected = refused("b", 61 * SECOND, 62 * SECOND);
     const unmet = { ...rejected, condition, error: "condition-unmet" };
-    const finding = (version: string, timestamp: number): readonly string[] =>
+    const failingIfFound = (version: string, timestamp: number): readonly string[] =>
       failingCheckers({ operations: [...OPERATIONS, { ...unmet, found: { version, timestamp } }] });
-    expect(finding("a", 1)).toEqual([]);
-    expect(finding("b", 2)).toContain("linearizable-register");
+    expect(failingIfFound("a", 1)).toEqual([]);
+    expect(failingIfFound("b", 2)).toContain("linearizable-register");
   });
 
   test("reports an unexpected process exit", () => {

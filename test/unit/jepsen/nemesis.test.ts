@@ -1,3 +1,5 @@
+// As in Jepsen, the nemesis injects faults. When a fault ends, it brings back the nodes that are `down`: with
+// `restart`, which waits until the node is ready, or with `start`, which does not.
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { Recorder } from "../../../src/harness/workload/recorder.ts";
@@ -16,6 +18,7 @@ test("after a fault, the nemesis waits for restarted members to be ready, but no
     }) as unknown as ClusterNode;
   const [member, joiner] = [nodeOf("n1"), nodeOf("n4")];
   const context = { rng: new SeededRng("1"), unjoinedNodes: new Set([joiner]) };
+  // Resolves once the fault has begun, so that `stop` has a fault to end.
   const nemesis = await new Promise<Nemesis>((resolve) => {
     const kill: Fault = {
       name: "kill",

@@ -1,3 +1,4 @@
+// The "swap" fault restarts two nodes on each other's data directories. A correct node refuses to serve from one.
 import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -35,7 +36,7 @@ describe("the fault that swaps data directories", () => {
     expect(await swap?.begin(context)).toMatchObject({ what: "swapped: nobody" });
   });
 
-  test("lets a node crash on another node's data directory, but throws if the node becomes ready", async () => {
+  test("accepts that a node exits when started on another's directory, but throws if it becomes ready", async () => {
     const folder = temporaryFolder();
     const crashing = await stubNode(folder, { id: "n1", ready: false });
     const alsoCrashing = await stubNode(folder, { id: "n2", ready: false });

@@ -95,6 +95,7 @@ describe("a fault-injection proxy between two nodes", () => {
     "buffers data while the %s direction is blocked, and delivers it afterwards",
     async (_, cut, blockedIndex) => {
       const ends = await connected();
+      // `blocked` is the end whose outgoing data is held back. It still receives.
       const [blocked, unblocked] = [ends[blockedIndex], ends[1 - blockedIndex]];
       if (blocked === undefined || unblocked === undefined) throw new Error("expected two ends");
       proxies.cut(cut);
@@ -112,7 +113,7 @@ describe("a fault-injection proxy between two nodes", () => {
   test.each([
     ["all forward traffic", FORWARD, "everything"],
     ["all reverse traffic", REVERSE, "everything"],
-    ["connects", FORWARD, "connects"],
+    ["only connection attempts", FORWARD, "connects"],
   ] as const)("blocking %s delays new connections until the link heals", async (_, link, what) => {
     await connected();
     proxies.cut(link, what);
@@ -143,7 +144,7 @@ describe("a fault-injection proxy between two nodes", () => {
     expect(serverSide.text).toBe("hello");
   });
 
-  test("resets a connection from a third node that has learned its address", async () => {
+  test("resets a connection that comes from a third node", async () => {
     const [own] = await connected();
     own.socket.write("GET / HTTP/1.1\r\nkv-peer-from: n1\r\n\r\n");
     const [thirdNode, serverSide] = await connected();

@@ -68,6 +68,7 @@ describe("the dumped digest of a key's Paxos state", () => {
   const { record: held } = writeOf("k", "0.1\n");
   const accepted = ballotOf({ timestamp: 1 as HlcTimestamp, actor: ACTOR });
   const promised = ballotAfter(accepted);
+  // The highest promised ballot, the accepted ballot, and the record that was accepted with it.
   const decided = { promised, accepted, held };
 
   async function digestsOf(...states: readonly RegisterState[]): Promise<readonly unknown[]> {

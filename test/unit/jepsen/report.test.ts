@@ -23,6 +23,8 @@ describe("the report of a fault-injection run", () => {
     expect(page).toContain("by client 5 [5.0000 s, 5.0000 s");
     const [, evidence = ""] =
       />Stale reads<\/h3>.*?<table class="evidence">(.*?)<\/table>/s.exec(page) ?? [];
+    // Each bar of the timeline has a label and CSS classes. "source" marks the write whose value the stale read
+    // returned.
     const bars = [...evidence.matchAll(/<span>([^<]*)<\/span><\/b><i class="([^"]*)"/g)];
     expect(bars.map(([, label, classes]) => [label, classes])).toEqual([
       [PARTITION.what, "fault"],
@@ -35,11 +37,12 @@ describe("the report of a fault-injection run", () => {
   test(`draws ${DRAWN_OF_CHECKER_MAX} of 5 violations of a checker and says where the others are`, () => {
     const operations = [...WRITES, ...[5, 6, 7, 8, 9].map(staleRead)];
     const page = reportPage(checkRunFiles({ operations }));
+    // Each checker has an <h3>, and each drawn violation an <h4>.
     expect(page.split("<h3")[1]?.match(/<h4>/g)).toHaveLength(DRAWN_OF_CHECKER_MAX);
     expect(page).toContain("<p>2 more in the JSON results</p>");
   });
 
-  test("starts with a summary, and puts stale reads and short, definite violations first", () => {
+  test("starts with a summary, and lists stale reads first, short before long and definite before uncertain", () => {
     const read = staleRead(5);
     const violations = [
       { key: "unsure", operations: [{ ...read, outcome: "unknown" as const }] },
@@ -47,11 +50,13 @@ describe("the report of a fault-injection run", () => {
       { key: "short", operations: [read] },
     ].map((it) => ({ ...it, sentence: "" }));
     const finding = { verdict: "false", examined: 3, violations } as const;
+    // "regular" is the checker that finds stale reads.
     const findings = ["linearizable-register", "regular"].map((checker) => ({
       ...finding,
       checker,
     }));
     const page = reportPage({ ...checkRunFiles({ operations: WRITES }), findings });
+    // The summary precedes the first <h2>. It counts 3 stale reads and 2 puts.
     expect(page.split("<h2>")[0]).toMatch(
       /stale reads<.a> \(3\).*not linearizable.*<td>put<.td><td>2</s,
     );

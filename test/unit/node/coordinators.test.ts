@@ -1,5 +1,6 @@
 // A coordinator-only node, started by `cluster.coordinator()`, serves clients but stores no data.
 
+// A configuration change is acknowledged once every node has it or has lost its configuration lease (after 10 s).
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
@@ -101,7 +102,7 @@ describe("a bucket configuration change takes effect", () => {
     expect(await timeTtlChange(cluster, cluster.node(1), 61)).toBeLessThan(100);
   });
 
-  test("only after a crashed coordinator-only node's lease expires, even if the members restart", async () => {
+  test("only after the configuration lease of a crashed coordinator-only node expires, even if the members restart", async () => {
     const cluster = await VirtualCluster.open();
     const coordinator = await cluster.coordinator();
     await cluster.time.advance(10_000);
@@ -110,6 +111,7 @@ describe("a bucket configuration change takes effect", () => {
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
     await cluster.untilConnected();
     const tookMs = await timeTtlChange(cluster, cluster.node(1), 60);
+    // The restarted members no longer know when they granted the lease, so they wait about 10 s, but only once.
     expect(tookMs).toBeGreaterThan(5_000);
     expect(tookMs).toBeLessThan(15_000);
     expect(await timeTtlChange(cluster, cluster.node(1), 61)).toBeLessThan(100);

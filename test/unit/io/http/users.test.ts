@@ -315,24 +315,25 @@ describe("the users file", () => {
   });
 });
 
-test("an unauthenticated request that names another cluster gets a 503 instead of a 401", async () => {
+test("an unauthenticated request that is meant for another cluster gets a 503 instead of a 401", async () => {
   const response = await fetchFrom(api, "/v1/kv/default/k", {
     headers: { "quorate-cluster": "other" },
   });
   expect(await response.json()).toMatchObject({ status: 503, reason: "other-cluster" });
 });
 
-// Renewing and releasing a lease are exempt from the rate limit.
+// A lease is a key with a TTL. A conditional write with a TTL renews it, and a conditional delete releases it.
 test.for([
   ["PUT", "?ttl=10", false],
   ["PATCH", "?ttl=10", false],
   ["DELETE", "", false],
   ["PUT", "", true],
 ] as const)(
-  "a user over the rate limit can still renew or release a lease (%s k%s with If-Match, limited: %s)",
+  "the rate limit exempts lease renewals and releases, but not other writes (%s k%s with If-Match, limited: %s)",
   async ([method, query, isLimited]) => {
     const token = await addUser("holder", "--role", "writer", "--requests-per-second", "1");
     const authorization = `Bearer ${token}`;
+    // At one request per second, this batch exhausts the limit for minutes.
     const operations = Array.from({ length: 256 }, () => ({
       op: "get",
       bucket: "default",
@@ -369,6 +370,7 @@ test("each operation of a batch counts towards the user's rate limit, which bloc
     // At one request per second, the batch has used up several minutes of the limit.
     expect([status, Number(headers.get("retry-after")) > 100]).toEqual([429, true]);
   }
+  // A rejected retry has an unknown outcome, because its first attempt may have been applied.
   for (const [attempt, outcome] of [
     [1, "not-applied"],
     [2, "unknown"],
@@ -396,5 +398,6 @@ test("status reports, including those of peers, list only the mirrors of the use
     return (await response.text()).match(/carts|orders/g);
   };
   expect(await bucketsIn("/v1/cluster")).toEqual(["carts"]);
+  // Once in this node's report, and once in n2's.
   expect(await bucketsIn("/v1/nodes")).toEqual(["carts", "carts"]);
 });

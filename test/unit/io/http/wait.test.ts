@@ -1,4 +1,4 @@
-// Long polling of a single key.
+// Long polling of a single key. A GET waits while the key matches If-None-Match or, without that header, is absent.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { send, type RawResponse } from "../../../support/http/raw-http.ts";
 import type { Operations, ReadResult } from "../../../../src/ports/operations.ts";
@@ -68,6 +68,8 @@ describe("GET …?wait", () => {
   );
 
   test("stops waiting when the client disconnects", async () => {
+    // The route's own test of whether a read result ends the wait. An absent key does so only once the client is
+    // gone.
     let endsWait: ((found: ReadResult) => boolean) | undefined;
     const watch: Operations["watch"] = (_, predicate) => {
       endsWait = predicate;
@@ -89,6 +91,7 @@ describe("GET …?wait", () => {
   test("does not delay the node's shutdown", async () => {
     await using other = await realNode();
     const waiting = send({ port: other.port, target: `/v1/kv/default/k?${LONG_WAIT}` });
+    // A round trip, so that the long poll has arrived before the shutdown.
     await send({ port: other.port, target: "/livez" });
     await other[Symbol.asyncDispose]();
     expect((await waiting).status).toBe(404);

@@ -4,6 +4,8 @@ import { HEADROOM_BUFFERS, levelOptions } from "../../../../src/node/io/level/le
 const MiB = 1024 * 1024;
 const GiB = 1024 * MiB;
 
+// The write buffer is as large as the storage memory allows (64 MiB by default), but at most 1/64 of the disk
+// space that is kept free (by default a share of the disk). It always stays between 4 and 128 MiB.
 test.each([
   [{}, 100, 64],
   [{}, 10, 16],
@@ -29,6 +31,7 @@ test.each([300, 1_000, 4_000])(
   },
 );
 
+// An SSTable is 1/500 of the database, but at least 8 MiB and at most half of the 64 MiB write buffer.
 test.each([
   [0, 8],
   [8_000, 16],

@@ -52,7 +52,9 @@ function overwrite(partitions: readonly number[], mebibytes: number, value?: Uin
 
 test("a partition is compacted once a quarter of it is garbage, and adjacent ones are compacted together", async () => {
   overwrite([255, 1, 2, 3], 26);
+  // Replacing large values with tiny ones leaves garbage too.
   overwrite([9], 26, new Uint8Array(40));
+  // Just under a quarter, until 2 MiB more are deleted below.
   overwrite([20], 24);
   await time.advance(60_000);
   expect(compacted.splice(0)).toEqual(["1-2", "3-3", "9-9", "255-255"]);
@@ -78,9 +80,11 @@ test("a bulk load is compacted only while writes pause", async () => {
       await time.advance(1_000);
     }
   };
+  // The bulk load. The values keep their size, so it counts as no garbage.
   overwrite([1, 2, 3, 4, 5], 100, VALUE);
   await keepWriting();
   expect(compacted).toEqual([]);
+  // Writes pause just long enough for one compaction to start.
   await time.runUntil(() => compacted.length > 0);
   await keepWriting();
   expect(compacted).toEqual(["1-2"]);
@@ -99,6 +103,7 @@ test("stopping the compactor waits for the running compaction and starts no othe
 test("the compactor persists each partition's garbage size until its compaction starts", async () => {
   hasSpace = false;
   overwrite([1, 10], 50);
+  // The compactor checks and saves every 5 s.
   await time.advance(6_000);
   expect(savedGarbage.map(([range]) => range)).toEqual([1, 10]);
   hasSpace = true;
@@ -107,14 +112,16 @@ test("the compactor persists each partition's garbage size until its compaction 
 });
 
 test("after a restart, existing garbage is not compacted before the first write", async () => {
+  // Partition 1 had 50 MiB of garbage before the restart.
   compactor.restore([[1, 50 * MiB]]);
   await time.advance(60_000);
   expect(compacted).toEqual([]);
 });
 
 test.each([false, true])(
-  "a large partition is compacted in parts of at most 256 MiB (stopped after the first: %s)",
+  "a large partition is compacted in parts of at most 256 MiB (shutdown during the first part: %s)",
   async (isStopped) => {
+    // Partition 1 has 100 keys of 10 MiB each.
     const keys = Array.from({ length: 100 }, (_, i) =>
       Uint8Array.of(...recordKeyPrefix(1), ...utf8(`default\0a/common/prefix/${i}`)),
     );
@@ -145,7 +152,7 @@ test.each([false, true])(
   },
 );
 
-test("an empty write triggers a compaction only if garbage remains from before the restart", async () => {
+test("after a restart, an empty write batch triggers a compaction only if earlier garbage remains", async () => {
   compactor.restore([]);
   compactor.written([]);
   expect(await time.step(), "a timer was set").toBe(false);

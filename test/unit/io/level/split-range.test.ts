@@ -1,3 +1,5 @@
+// splitRange bisects a key range into parts of limited size. Each block here is a single key (1, 2, …), so it
+// cannot be split even if it exceeds the limit.
 import { expect, test } from "vitest";
 import { compareBytes } from "../../../../src/core/encoding/bytes.ts";
 import { splitRange, type KeyRange } from "../../../../src/node/io/level/split-range.ts";

@@ -6,6 +6,7 @@ import { sleep } from "../../../../src/ports/clock.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
+// `stallMs` is the time reported as stalled: the added delay, or the whole write if LevelDB itself stalls.
 test.each([
   { tables: 7, writeMs: 2, totalMs: 2, stallMs: 0 },
   { tables: 8, writeMs: 2, totalMs: 32, stallMs: 30 },

@@ -12,7 +12,7 @@ afterEach(() => vi.unstubAllEnvs());
 /** Exports one span, if tracing is on. `problems` are the warnings and errors in the log. */
 async function traceWith(
   env: Record<string, string>,
-  state?: string,
+  tracestate?: string,
 ): Promise<{ collector: Collector; problems: readonly string[] }> {
   await using collector = await openCollector();
   vi.stubEnv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", collector.url);
@@ -24,7 +24,9 @@ async function traceWith(
     .filter(({ level }) => level !== "info")
     .map(({ level, fields }) => `${level}: ${String(fields["detail"] ?? fields["err"])}`);
   if (tracer === undefined) return { collector, problems };
-  tracer.serve("request", { traceId: "a".repeat(32), spanId: "b".repeat(16), state }).end();
+  tracer
+    .serve("request", { traceId: "a".repeat(32), spanId: "b".repeat(16), state: tracestate })
+    .end();
   await tracer.close();
   await expect.poll(() => collector.exports, { timeout: 20_000 }).toHaveLength(1);
   return { collector, problems };

@@ -6,6 +6,7 @@ import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.
 
 const ON = { OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector:4318/" };
 const BY_RATIO = { ...ON, OTEL_TRACES_SAMPLER: "traceidratio" };
+/** A timeout of 0 means none, which becomes the longest delay that a timer supports. */
 const NO_TIMEOUT = { exportTimeoutMs: 2 ** 31 - 1 };
 
 function read(env: Record<string, string | undefined>): { settings: unknown; warnings: unknown[] } {

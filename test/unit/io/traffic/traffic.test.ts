@@ -69,9 +69,11 @@ test("the traffic log keeps only the last five minutes", async () => {
     for (let nth = 0; nth < interval; nth += 1) recordRequest(telemetry, "read", 0.1);
     await time.advance(10_000);
   }
+  // Interval i had i reads. Five minutes are the last 30 intervals, 10 to 39.
   expect(sums()).toEqual(Array.from({ length: 30 }, (_, at) => [10 + at, 0, 0]));
 });
 
+// After 25 s, the interval with the read and one empty interval have ended. After an hour, all 30 are empty.
 test.each([
   [
     25_000,

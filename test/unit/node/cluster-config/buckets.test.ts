@@ -81,7 +81,7 @@ describe("a bucket configuration change (3 nodes)", () => {
   });
 
   test.each([1, 2, 3])(
-    "sent to n%i is on every node by the time it is acknowledged",
+    "that is sent to n%i is on every node by the time it is acknowledged",
     async (via) => {
       const cluster = await openCluster();
       const clusterConfig = await cluster.run(cluster.node(via).change(CREATE_CARTS));
@@ -115,6 +115,7 @@ describe("a bucket configuration change (3 nodes)", () => {
       ),
     );
     const outcomes = new Set(await cluster.run(Promise.all(puts)));
+    // A write fails as unavailable if too few of its replicas have stored the bucket yet.
     expect(outcomes).toEqual(new Set(["ok", "write-unavailable"]));
     await cluster.run(change);
   });
@@ -150,7 +151,7 @@ describe("a bucket configuration change (3 nodes)", () => {
     },
   );
 
-  test("completes within 100 ms once a dead member's lease has expired", async () => {
+  test("completes within 100 ms once a dead member's configuration lease has expired", async () => {
     const cluster = await openCluster();
     cluster.node(3).kill();
     await cluster.time.advance(LEASE_EXPIRY_MS);
@@ -186,7 +187,7 @@ describe("a bucket configuration change (3 nodes)", () => {
     expect(await cluster.run(n3.get("k", { bucket: CARTS, r: 1 }))).toMatchObject({ siblings: [] });
   });
 
-  test("could be missed by a partitioned node, so that node rejects writes once its lease expires", async () => {
+  test("may have happened unseen, so a partitioned node rejects writes once its configuration lease expires", async () => {
     const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
@@ -199,6 +200,7 @@ describe("a bucket configuration change (3 nodes)", () => {
   test("keeps earlier buckets when n1 has lost its disk and its heartbeats are dropped", async () => {
     const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    // n3 misses the new bucket, so only n2 has it once n1 is wiped.
     const normalDelivery = isolateAfterChange(cluster, n3);
     await cluster.run(n2.change(CREATE_CARTS));
     n1.kill();
@@ -222,6 +224,7 @@ describe("a bucket configuration change (3 nodes)", () => {
     const diskResumed = new Promise<void>((resolve) => {
       resumeDisk = resolve;
     });
+    // n2 misses the first change, and n3's write of it hangs until the second change is under way.
     n3.disk.pause = (work) =>
       work === "batch" && n1.clusterConfig.buckets.has(CARTS) ? diskResumed : Promise.resolve();
     void n1.change(CREATE_CARTS).catch(() => {});
@@ -302,7 +305,7 @@ describe("a node without the newest configuration", () => {
     ["get", 5_000],
     ["put", 100],
   ] as const)(
-    "fails a %s after its timeout of %i ms or after 2 s, whichever is shorter",
+    "fails a %s after waiting for the configuration for 2 s or the request's timeout (%i ms), if shorter",
     async (kind, timeoutMs) => {
       const cluster = await openCluster();
       const node = cluster.node(3);
@@ -351,6 +354,7 @@ describe("a cluster configuration on disk", () => {
 
   test("is kept when the database is salvaged, but is no longer trusted to be the newest", async () => {
     let from = await (await diskWithCartsBucket()).open();
+    // Salvaging copies a database's intact records into a new one. The second round salvages that copy.
     for (let time = 1; time <= 2; time++) {
       const to = await new MemoryDisk().open();
       await salvageDatabase({ from, to });
@@ -397,6 +401,7 @@ test("configuration changes never conflict or get lost after acknowledgement und
     fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 6 }), async (steps) => {
       const cluster = await openCluster();
       const seen = new Map<number, string>();
+      // A version number must mean the same configuration on every node, at all times.
       const checkVersions = (): void => {
         for (const node of cluster.nodes) {
           const text = configJsonOf(node);

@@ -89,6 +89,7 @@ test("if two configurations have the same version, the one that finalises the la
     laterRelease.finality,
     ["default", "b"],
   ]);
+  // Both conflicting configurations had version 3. Bucket "a" is lost with the losing one.
   expect(versions).toEqual([4, 4, 4]);
 });
 

@@ -45,7 +45,7 @@ function fetchDuringJoin(peerConfig: ClusterConfig): Promise<ReplicaResponse<Clu
   return client.send(parseNodeId("n2"), { ask: "get" }, 1_000);
 }
 
-test("a configuration fetched from a peer keeps its own membership epoch if a node joins during the request", async () => {
+test("a configuration fetched from a peer keeps the peer's layout, even if the local one changes during the request", async () => {
   const response = await fetchDuringJoin(THREE_MEMBERS);
   expect(response.kind === "ok" && response.value.layout.epoch).toEqual(THREE_MEMBERS.layout.epoch);
 });

@@ -59,7 +59,7 @@ test("a configuration that is being stored is not overwritten by its predecessor
   );
 });
 
-test("once a member confirms that a node's configuration is current, the node ignores newer epochs from non-members", async () => {
+test("a node ignores a non-member's claim of a newer configuration once a member has confirmed the current one", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
   const configManager = configManagerOf("n2", {
     clusterConfig: { ...initial, version: 5 },
@@ -69,6 +69,7 @@ test("once a member confirms that a node's configuration is current, the node ig
   configManager.onLaterEpoch();
   expect(configManager.isBehind).toBe(true);
   const caughtUp = configManager.caughtUp("not-applied", 1_000);
+  // The member n3 reports the same version as this node has.
   configManager.onHeartbeatResponse(parseNodeId("n3"), 5);
   await caughtUp;
   configManager.onLaterEpoch();
@@ -92,10 +93,11 @@ test("a node stops waiting for a newer configuration if the only peer that had i
   expect(configManager.isBehind).toBe(false);
 });
 
-test("a node that knows none of the current members cannot form its own cluster by adopting a change", async () => {
+test("a node whose peer list names none of the current members does not form a cluster of its own", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1"));
   const configManager = configManagerOf("n1", { clusterConfig: initial, isStored: true });
   configManager.checkMembers();
+  // n1's peer list names only itself, but an unknown node contacts it with a newer membership.
   configManager.onLaterEpoch();
   expect(() => configManager.checkMembers()).toThrow("lists none of the current members");
   // A change that was already in flight.
@@ -119,7 +121,7 @@ test("after an upgrade is finalised, a node rejects configurations from before i
   expect(configManager.current).toMatchObject({ version: 3, finality });
 });
 
-test("salvaging several databases into one prefers the configuration with a finalised upgrade to one with a higher version", async () => {
+test("when corrupt databases are salvaged into one, a configuration with a finalised upgrade beats a higher version", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
   const finality = { release: "0.2.0", identity: "0123456789abcdef" };
   const [older, finalised, to] = await Promise.all([0, 1, 2].map(() => new MemoryDisk().open()));

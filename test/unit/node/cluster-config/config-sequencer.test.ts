@@ -31,6 +31,7 @@ function configAfterJoin(id: string): ClusterConfig {
     member: { id: parseNodeId(id), zone: undefined, address },
   };
   let clusterConfig = changedConfig(INITIAL_CONFIG, add);
+  // Each "advance" moves the rebalance (`transfer`) to its next stage and layout epoch.
   while (clusterConfig.layout.transfer !== undefined) {
     const epoch = clusterConfig.layout.epoch.number;
     clusterConfig = changedConfig(clusterConfig, { kind: "advance", epoch });
@@ -86,10 +87,11 @@ test("a configuration change starts from the newest version, even if only a rece
   ]);
   const result = await changesOnN1(configs).change(createBucket("a"));
   expect(result.version).toBe(unfinished.version + 1);
+  // All members end up with the same partition layout.
   expect(new Set([...configs.values()].map(({ layout }) => layout.epoch.hash)).size).toBe(1);
 });
 
-test("a node refuses to run a configuration change when it discovers a member with a lower id", async () => {
+test("only the member with the lowest id runs configuration changes, so n1 refuses one when it discovers n0", async () => {
   const afterJoin = configAfterJoin("n0");
   const configs = new Map([
     ["n0", afterJoin],

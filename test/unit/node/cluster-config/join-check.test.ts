@@ -43,6 +43,7 @@ test("a node of another cluster is not added, and keeps serving its own keys", a
   const cluster = await VirtualCluster.open();
   await cluster.coordinator();
   const [n1, n4] = [cluster.node(1), cluster.machine()];
+  // n4 founds a cluster of its own, which has an identity once `finality` is set.
   n4.initialConfig = clusterConfigOf([n4.id]);
   await cluster.run(n4.start());
   await cluster.time.runUntil(() => n4.clusterConfig.finality !== undefined);
@@ -85,6 +86,7 @@ test.each([
     const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "alias", port: 1 } };
     const plan = { ...NO_PLAN, join: [member], ...rest };
     const planned = changedConfig(n1.clusterConfig, plan);
+    // The address given for n4 leads to n3.
     const state = { kind: "unreachable", reason: "refused: this is node 'n3', not 'n4'" } as const;
     const joinCheck = new JoinCheck({
       changes: { change: async (change) => changedConfig(planned, change) },
@@ -98,8 +100,9 @@ test.each([
   },
 );
 
-test("a join at a wrong address still reports that cause if a retry has already cancelled the join", async () => {
+test("a join with a wrong address fails with that cause, even if another attempt has already cancelled the join", async () => {
   const cluster = await VirtualCluster.open();
+  // The cluster's configuration has no join in progress, as after the cancellation.
   const { clock, clusterConfig: withdrawn } = cluster.node(1);
   const member = { id: parseNodeId("n4"), zone: undefined, address: { host: "alias", port: 1 } };
   const plan = { ...NO_PLAN, join: [member] };

@@ -1,3 +1,5 @@
+// Members decide a configuration change by Paxos. It is acknowledged once every member has either stored it or
+// lost its configuration lease, which lets a member serve requests with the configuration that it has.
 import { expect, test } from "vitest";
 import { parseBucketName, parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import type { ConfigVote, VoteRequest } from "../../../../src/core/messages/config-vote.ts";
@@ -17,6 +19,7 @@ const current = { ...clusterConfigOf([N1, N2, N3]), voters };
 function voteOf(id: NodeId, { ask }: VoteRequest): ConfigVote {
   // A "take" request makes the member store the new configuration.
   const version = current.version + (ask === "take" ? 1 : 0);
+  // The time since this voter last renewed each member's lease.
   const quietMs = { [N1]: 0, [N2]: 0, [N3]: 0 };
   return { directory: directoryIdOf(id), claims: false, version, granted: true, quietMs };
 }

@@ -1,3 +1,6 @@
+// Bootstrap. A node with an empty disk may be new or wiped, so it is "in sync" only once its peers have confirmed
+// that it lost nothing. Until then, `resync` says how many of the 256 partitions are in doubt, and whom it waits
+// for.
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
@@ -24,6 +27,7 @@ async function newCluster(
       () => true,
       () => false,
     );
+  // Retries until the cluster accepts the change.
   while (!(await cluster.run(create()))) await cluster.time.advance(5);
   await cluster.untilInSync();
   return [n1, n2, n3];

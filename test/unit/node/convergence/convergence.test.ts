@@ -65,6 +65,7 @@ test("a member whose disk is too full to store a missed write is reported as beh
   const cluster = await VirtualCluster.open({ options });
   await writeWhileN3IsDown(cluster);
   const node = cluster.node(3);
+  // Fills the disk.
   node.disk.capacityBytes -= node.disk.freeBytes;
   await cluster.time.advance(10_000);
   const members = await runRepair(cluster);
@@ -108,6 +109,7 @@ async function withoutTreeBuilder(
   nodes: number,
   nodeOptions: VirtualClusterOptions["options"] = options,
 ): Promise<{ cluster: VirtualCluster; invalidate: () => void; build: () => void }> {
+  // `watch` registers the callback that rebuilds stale trees. The mock only records it, for `build` to call.
   const watch = vi.spyOn(TreeStore.prototype, "watch").mockReturnValue();
   onTestFinished(() => watch.mockRestore());
   const cluster = await VirtualCluster.open({ nodes, options: nodeOptions });
@@ -123,6 +125,7 @@ test("if a partition's Merkle tree is stale, a repair still verifies the members
   const { cluster, invalidate } = await withoutTreeBuilder(5);
   invalidate();
   const verified = (await runRepair(cluster)).filter(({ state }) => state === "verified");
+  // Three of the five members store the partition.
   expect(verified.length).toBeGreaterThanOrEqual(2);
 });
 
@@ -168,6 +171,7 @@ test("a joining member is reported as behind during the rebalance, and as in syn
   const limit = (bytesPerSecond: number | null) =>
     cluster.run(n1.change({ kind: "transfer-limit", bytesPerSecond }));
   for (let i = 0; i < 30; i++) await cluster.run(n1.put(`key-${i}`, "v".repeat(10_000)));
+  // At 1 KiB/s, the new member needs minutes for its share of the 300 kB.
   await limit(1_024);
   await cluster.join();
   await cluster.time.advance(70_000);

@@ -23,6 +23,8 @@ test("a member stops serving if it is partitioned after voting for a configurati
     if (isAccepted && (from === n1.id || to === n1.id)) return [];
     const decoded = leg === "request" && to === n1.id ? decodeRequest(payload).request : undefined;
     const question = decoded?.kind === "document" ? decoded.question : undefined;
+    // A "take" request delivers a decided configuration. The network partition begins with the one that lists n3
+    // as a voter.
     const isCommit =
       question?.ask === "take" && JSON.stringify(question.document).includes(`"voters":{"n1"`);
     const addsN3AsVoter =
@@ -38,6 +40,7 @@ test("a member stops serving if it is partitioned after voting for a configurati
   );
   await cluster.time.runUntil(() => isAccepted);
   await cluster.time.advance(15_000);
+  // n1 never learned the result of the vote.
   expect([n1, n2].map((node) => node.clusterConfig.voters?.size)).toEqual([2, 3]);
   // The other two may have changed the configuration without n1 by now.
   expect(await cluster.errorOf(n1.get("k"))).toMatchObject({

@@ -27,6 +27,7 @@ async function afterFirstHeartbeat(put: () => Promise<void>) {
       telemetry: new RecordingTelemetry(),
     },
   );
+  // The first heartbeat only starts the disk write (`put`) that records that such nodes exist.
   expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
   await drain();
   return { time, coordinators };
@@ -45,6 +46,7 @@ test("a member stops tracking a coordinator-only node whose heartbeats have ende
   const { time, coordinators } = await afterFirstHeartbeat(() => Promise.resolve());
   coordinators.recordRequest(HEARTBEAT);
   await time.advance(1_000);
+  // c2 still uses an older configuration.
   coordinators.recordRequest({ ...HEARTBEAT, configVersion: 0, from: parseNodeId("c2") });
   coordinators.onConfig();
   expect(coordinators.quietMs).toBe(0);
@@ -52,6 +54,7 @@ test("a member stops tracking a coordinator-only node whose heartbeats have ende
   expect(coordinators.quietMs).toBe(Infinity);
   // c1 and c2 are still tracked, although their leases have expired.
   expect(coordinators.drainReports).toHaveLength(2);
+  // After `requestTimeoutMaxMs`, none of their operations can still be running.
   await time.advance(30_000);
   expect(coordinators.drainReports).toEqual([]);
   // No timer is pending.

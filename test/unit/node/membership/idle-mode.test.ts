@@ -7,7 +7,11 @@ import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/vi
 
 const IDLE_AFTER_MS = 3_000;
 const HEARTBEAT_MS = 200;
+/** The normal interval with the most jitter. */
 const HEARTBEAT_MS_MAX = 1.25 * HEARTBEAT_MS;
+const ROUND_TRIP_MS = 2 * LATENCY_MS;
+/** Lower limits for the mean idle interval, which grows with the number of members. */
+const IDLE_INTERVAL_MS_MIN = { threeNodes: 650, sixNodes: 1_600 };
 const OPTIONS = { restAfterMs: IDLE_AFTER_MS, clockOffsetMaxMs: 500 };
 
 interface SentHeartbeat {
@@ -46,10 +50,10 @@ async function meanIntervalMs(cluster: VirtualCluster, withinMs: number): Promis
   return (withinMs * length * (length - 1)) / heartbeats.length;
 }
 
-describe("members in idle mode", () => {
+describe("members in idle mode (fewer heartbeats while there are no requests)", () => {
   test.each([
-    { nodes: 3, minMs: 650, maxMs: 850 },
-    { nodes: 6, minMs: 1_600, maxMs: 2_100 },
+    { nodes: 3, minMs: IDLE_INTERVAL_MS_MIN.threeNodes, maxMs: 850 },
+    { nodes: 6, minMs: IDLE_INTERVAL_MS_MIN.sixNodes, maxMs: 2_100 },
   ])(
     "send heartbeats every $minMs to $maxMs ms in a cluster of $nodes",
     async ({ nodes, minMs, maxMs }) => {
@@ -63,7 +67,7 @@ describe("members in idle mode", () => {
     const cluster = await idleCluster(3);
     cluster.deliveryPolicy = () => [80];
     await cluster.time.advance(10_000);
-    expect(await meanIntervalMs(cluster, 20_000)).toBeGreaterThan(650);
+    expect(await meanIntervalMs(cluster, 20_000)).toBeGreaterThan(IDLE_INTERVAL_MS_MIN.threeNodes);
   });
 
   test.each([2_000, 60_000])(
@@ -75,7 +79,7 @@ describe("members in idle mode", () => {
       expect(cluster.nodes.flatMap((node) => node.clockProblem ?? [])).toEqual([]);
       const startedAt = cluster.time.now();
       await cluster.run(cluster.node(1).get("k"));
-      expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
+      expect(cluster.time.now() - startedAt).toBe(ROUND_TRIP_MS);
     },
   );
 
@@ -91,7 +95,7 @@ describe("members in idle mode", () => {
     skewed.wallOffsetMs = 0;
     await cluster.run(skewed.put("k", "v"));
     await cluster.time.advance(3 * IDLE_AFTER_MS);
-    expect(await meanIntervalMs(cluster, 10_000)).toBeGreaterThan(650);
+    expect(await meanIntervalMs(cluster, 10_000)).toBeGreaterThan(IDLE_INTERVAL_MS_MIN.threeNodes);
   });
 
   test("keep their configuration leases, and serve a read in one round trip", async () => {
@@ -99,7 +103,7 @@ describe("members in idle mode", () => {
     await cluster.time.advance(20_000);
     const startedAt = cluster.time.now();
     await cluster.run(cluster.node(1).get("k"));
-    expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
+    expect(cluster.time.now() - startedAt).toBe(ROUND_TRIP_MS);
   });
 
   test("return to the normal heartbeat rate after a write, and go idle again later", async () => {
@@ -108,7 +112,7 @@ describe("members in idle mode", () => {
     await cluster.time.advance(2 * HEARTBEAT_MS);
     expect(await meanIntervalMs(cluster, 2_000)).toBeLessThan(HEARTBEAT_MS_MAX);
     await cluster.time.advance(3 * IDLE_AFTER_MS);
-    expect(await meanIntervalMs(cluster, 10_000)).toBeGreaterThan(1_600);
+    expect(await meanIntervalMs(cluster, 10_000)).toBeGreaterThan(IDLE_INTERVAL_MS_MIN.sixNodes);
     expect(valueOf(await cluster.run(cluster.node(2).get("k")))).toBe("v");
   });
 
@@ -130,6 +134,7 @@ describe("members in idle mode", () => {
     const cluster = await idleCluster(5);
     const busy = cluster.node(5);
     await cluster.run(busy.stop());
+    // This node would go idle only after a day.
     await cluster.run(busy.start({ restAfterMs: 86_400_000 }));
     await cluster.time.advance(5 * IDLE_AFTER_MS);
     const heartbeats = await heartbeatsDuring(cluster, 10_000);
@@ -168,10 +173,10 @@ test("an active member of a 7-node cluster sends heartbeats to all peers in one 
   expect(heartbeats.filter(({ from }) => from === "n1").length).toBeGreaterThan(
     (6 * 10_000) / HEARTBEAT_MS_MAX,
   );
-  // A gap of more than 2 ms starts a new burst.
-  const rounds = sendTimes.filter((at, nth) => at - (sendTimes[nth - 1] ?? 0) > 2);
-  expect(rounds.length).toBeLessThan(sendTimes.length / 5);
+  // A gap of more than 2 ms starts a new burst, which should hold one heartbeat for each of the 6 peers.
+  const bursts = sendTimes.filter((at, nth) => at - (sendTimes[nth - 1] ?? 0) > 2);
+  expect(bursts.length).toBeLessThan(sendTimes.length / 5);
   const startedAt = cluster.time.now();
   await cluster.run(cluster.node(1).get("k"));
-  expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
+  expect(cluster.time.now() - startedAt).toBe(ROUND_TRIP_MS);
 });

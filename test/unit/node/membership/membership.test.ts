@@ -25,8 +25,12 @@ import { drain, valueOf, VirtualCluster } from "../../../support/virtual/virtual
 
 const [N1, N2, N3] = [parseNodeId("n1"), parseNodeId("n2"), parseNodeId("n3")];
 const HEARTBEAT_MS = 200;
+/** More than the longest interval with jitter, so that another heartbeat has been sent. */
+const NEXT_HEARTBEAT_MS = 260;
+/** A data directory's id, number of starts and commit position. Peers remember them to detect data loss. */
 const DIRECTORY = { directoryId: "0123456789abcdef", startEpoch: 1, position: 0 };
 const LAST_KNOWN_DIRECTORY = { directoryId: "fedcba9876543210", startEpoch: 4, position: 77 };
+/** Tombstone GC state, which heartbeats only pass along. */
 const WATERMARKS = {
   fence: timestampOfMs(3),
   compared: timestampOfMs(2),
@@ -169,7 +173,7 @@ describe("heartbeats", () => {
     expect(new Set(intervals).size).toBeGreaterThan(5);
   });
 
-  test("carry the sender's id, its data directory state, and the last state it saw of the receiver's", () => {
+  test("carry the sender's id, the state of its data directory, and the last known state of the receiver's directory", () => {
     const { connect, sent, start } = setUp();
     start();
     connect(N2);
@@ -235,7 +239,7 @@ describe("a peer's liveness", () => {
     expect(membership.isAtLeast(N2, "prompt")).toBe(false);
   });
 
-  test("stays down if it rejects the heartbeat with epoch-mismatch", () => {
+  test("stays down if the peer rejects the heartbeat because their partition layouts differ", () => {
     const { connect, responses, membership, refuse, start } = setUp();
     start();
     connect(N2);
@@ -267,6 +271,7 @@ describe("a peer's liveness", () => {
     start();
     connect(N2);
     respond(N2);
+    // The next heartbeat is sent within 250 ms, and is overdue at most 600 ms later.
     await time.advance(900);
     expect(membership.isAtLeast(N2, "prompt")).toBe(false);
     expect(membership.isAtLeast(N2, "met")).toBe(true);
@@ -300,6 +305,7 @@ describe("a reconnected peer", () => {
   test("is not suspected for slow responses on its previous connection", async () => {
     const { respond, responseDelays, connect, disconnect, membership, time, start } = setUp();
     start();
+    // Slower than `peerSuspectAfterMaxMs`.
     responseDelays.set(N2, 700);
     connect(N2);
     await time.advance(3_000);
@@ -317,8 +323,7 @@ describe("a reconnected peer", () => {
     connect(N2);
     for (let i = 0; i < 5; i++) {
       respond(N2, { wallMs: time.now() + 60_000 });
-      // Long enough for the next heartbeat to be sent.
-      await time.advance(260);
+      await time.advance(NEXT_HEARTBEAT_MS);
     }
     expect(membership.view(N2).clockOffset?.offsetMs).toBeGreaterThan(59_000);
     connect(N2);
@@ -347,12 +352,12 @@ describe("replica selection", () => {
 
   test("ranks a resyncing peer last, and a read-only peer last only for forwarded writes", async () => {
     const { respond, ranksBefore, membership, time } = withTwoPeers();
-    await time.advance(260);
+    await time.advance(NEXT_HEARTBEAT_MS);
     respond(N3, { resynchronising: true });
     respond(N2);
     expect(ranksBefore(N2, N3)).toBe(true);
     expect(ranksBefore(N2, N3, "forward")).toBe(true);
-    await time.advance(260);
+    await time.advance(NEXT_HEARTBEAT_MS);
     respond(N3, { readOnly: true });
     respond(N2);
     expect(ranksBefore(N2, N3, "forward")).toBe(true);
@@ -361,6 +366,7 @@ describe("replica selection", () => {
 
   test("ranks a suspect peer after a responsive one", async () => {
     const { responseDelays, ranksBefore, time } = withTwoPeers();
+    // Only n2 keeps responding.
     responseDelays.set(N2, 1);
     await time.advance(1_000);
     expect(ranksBefore(N2, N3)).toBe(true);

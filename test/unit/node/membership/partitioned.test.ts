@@ -17,6 +17,7 @@ describe("isolation from the majority", () => {
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       if (fault === "cut") cluster.cut([n3], [n1, n2]);
       else cluster.silence([n3]);
+      // A node reports isolation only after 2 s in a minority.
       await cluster.time.advance(1_500);
       expect(isolatedNodes(cluster)).toEqual([]);
       await cluster.time.advance(2_500);

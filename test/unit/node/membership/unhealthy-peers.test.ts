@@ -82,6 +82,7 @@ const dropping =
   };
 
 function expectNoErrors({ completed }: Run): void {
+  // Shows that the clients kept running throughout.
   expect(completed.length).toBeGreaterThan(2_500);
   expect(completed.filter(({ error }) => error !== undefined)).toEqual([]);
 }

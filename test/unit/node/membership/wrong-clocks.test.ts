@@ -139,6 +139,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     expect(n3.clockProblem).toMatch(
       /differ from this node's by more than 500 ms: n1 is 2000 ms behind, n2 is 2000 ms behind$/,
     );
+    // `errorMs` is the uncertainty of the measurement.
     expect(n1.member(n3)).toEqual({
       state: { kind: "connected" },
       release: VERSION,
@@ -147,6 +148,7 @@ describe("clock skew (N=3 R=W=2)", () => {
     expect(n3.member(n2).clockOffset).toEqual({ offsetMs: -2_000, errorMs: 2 });
     expect(n1.member(n1)).toEqual({ state: { kind: "self" }, release: VERSION });
     expect(n3.telemetry.gauge("clockUnsafe")).toBe(1);
+    // The gauge is in seconds.
     expect(n1.telemetry.gauge("clockOffset", "n3")).toBe(2);
   });
 

@@ -1,3 +1,5 @@
+// A mirror replicates a bucket from cluster a (the source) to cluster b (the target). One member of each cluster
+// runs it, and another takes over after `TAKEOVER_MS` without success.
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { TAKEOVER_MS } from "../../../../src/node/mirror/mirror-member.ts";
@@ -6,10 +8,11 @@ import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { writeAt } from "./support.ts";
 
-test("if a mirror's target is down, one of four source nodes tries to reach it at first, and three after the failover delay", async () => {
+test("an unreachable mirror target is tried by one of four source nodes at first, and by three after the failover delay", async () => {
   const sites = await TwoSites.open({ a: { nodes: 4 }, b: { nodes: 1 } });
   sites.b.node(1).kill();
   await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
+  // Counts the source nodes that have tried to run the mirror.
   const workers = (): number =>
     sites.a.nodes.filter(({ telemetry }) =>
       telemetry.lines.some(({ message }) => message === "a mirror cannot make progress"),
@@ -42,6 +45,7 @@ test("a mirror's target cluster counts a record as received only after storing i
   // Mirrors the bucket from cluster a to cluster b, and waits for the initial copy.
   await sites.mirror();
   const target = sites.b.node(1);
+  // Storing a record begins with a disk read, so this delays it.
   target.disk.pause = (work) =>
     work === "getMany" ? sleep(target.clock, 1_500) : Promise.resolve();
   await writeAt(sites, "a", { k: "1" });

@@ -1,6 +1,7 @@
 // A promotion makes a mirror's target the writable source. A forced one does not wait for the old
 // source. A reseed replaces one cluster's copy of the bucket with the other's.
 
+// Clusters a and b start as source and target. `sites.until` waits for a condition on one cluster's mirror status.
 import { describe, expect, test } from "vitest";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
@@ -57,8 +58,10 @@ describe("a planned promotion of a mirror's target", () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
     await sites.apply("b", { action: "promote" });
+    // Slows the link between the clusters, so that the promotion can be caught midway.
     sites.network.delayOf = () => 200;
     await sites.until("a", ({ state }) => state === "demoting");
+    // Drops b's requests, so that it cannot finish the promotion. Those of a still get through.
     sites.network.cut(["b"]);
     await sites.apply("b", { action: "cancel-promotion" });
 
@@ -68,7 +71,7 @@ describe("a planned promotion of a mirror's target", () => {
 
 describe("a forced promotion of a mirror's target", () => {
   test.each(MODES)(
-    "leaves unreplicated writes on the old source until that is reseeded from the new one (%s)",
+    "leaves unreplicated writes on the old source until its data is replaced with the new source's (%s)",
     async (mode) => {
       const sites = await TwoSites.open({
         bucket: { mode },
@@ -80,6 +83,7 @@ describe("a forced promotion of a mirror's target", () => {
       const cutMs = sites.a.node(1).clock.wallMs();
       // Writing undefined deletes the key.
       await writeAt(sites, "a", { changed: "2", created: "2", deleted: undefined });
+      // `completeUpToMs` is the time up to which b has all of a's writes.
       const { completeUpToMs } = await sites.apply("b", { action: "promote", force: true });
       sites.network.heal();
       const old = await sites.until("a", ({ state }) => state === "diverged");
@@ -132,7 +136,7 @@ test("after a mirror failover, timestamps are unaffected by one fast clock in th
   expect(msOfTimestamp(version.timestamp)).toBeLessThanOrEqual(b.node(1).clock.wallMs());
 });
 
-test("after a mirrored bucket is reseeded, a node writes under a new version vector id", async () => {
+test("after a mirrored bucket is replaced with the other cluster's copy, a node writes under a new version vector id", async () => {
   const sites = await TwoSites.open({
     nodes: 1,
     bucket: { mode: "siblings" },
@@ -149,7 +153,7 @@ test("after a mirrored bucket is reseeded, a node writes under a new version vec
   expect(new Set(versions.map(({ actor }) => actor)).size).toBe(2);
 });
 
-describe("reseeding a mirror's target from its source", () => {
+describe("reseeding a mirror's target (replacing its data with a full copy of the source's)", () => {
   // Starts a reseed of b, and returns just before b deletes its copy.
   async function openClearing(): Promise<TwoSites> {
     const sites = await TwoSites.open({ nodes: 1, options: { requestTimeoutMaxMs: 2_000 } });

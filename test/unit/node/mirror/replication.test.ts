@@ -1,3 +1,6 @@
+// A mirror replicates a bucket from cluster a (the source) to cluster b (the target), each of three nodes by
+// default. `caughtUp(site)` waits until that cluster has all of the other's writes; `reseed` replaces its data
+// with a full copy.
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
@@ -52,6 +55,7 @@ describe("a one-way mirror between two clusters", () => {
       );
       // With `partitionSegments: 1`, keys with the same first path segment share a partition.
       const keys = ["p/1", "p/2", "p/3", "p/4", "p/5"];
+      // n3 misses the writes and n1 then dies, so the copy must read from n2 and the stale n3.
       a.node(3).kill();
       for (const key of keys) await a.run(a.node(1).put(key, key.padEnd(100_000), { bucket }));
       a.node(1).kill();
@@ -129,11 +133,12 @@ describe("a one-way mirror between two clusters", () => {
     await writeAt(sites, "a", { k: "1" });
     await sites.caughtUp("b");
 
+    // The two surviving replicas have the write.
     expect(sites.b.stored("k").filter((value) => value === "1")).toHaveLength(2);
   });
 
   test.each(["a", "b"] as const)(
-    "copies nothing while paused at site %s, and its lag grows",
+    "copies nothing while paused in cluster '%s', and its lag grows",
     async (site) => {
       const sites = await TwoSites.open({ nodes: 1 });
       await sites.mirror();
@@ -178,6 +183,7 @@ describe("a two-way mirror", () => {
       await writeAt(sites, "a", { east: "1", east2: "1" });
       await writeAt(sites, "b", { west: "2", deleted: undefined });
       sites.network.heal();
+      // Two rounds, so that an echoed write would have time to come back.
       for (const site of ["b", "a", "b", "a"] as const) await sites.caughtUp(site);
 
       expect(await valuesAt(sites, "a", "east", "west", "deleted")).toEqual(["1", "2", undefined]);
@@ -235,7 +241,7 @@ describe("adding a mirror", () => {
     }
   });
 
-  test("prevents disabling the bucket's change feed or making its durability async", async () => {
+  test("prevents disabling the bucket's change feed or its fsync before acknowledgement", async () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
     for (const properties of [{ changes: "off" }, { durability: "async" }] as const) {

@@ -27,6 +27,7 @@ function openSites(): Promise<TwoSites> {
   });
 }
 
+/** Moves all clocks past the tombstones' retention period, and lets garbage collection run. */
 async function passRetention({ a, b, time }: TwoSites): Promise<void> {
   for (const node of [...a.nodes, ...b.nodes]) node.wallOffsetMs += 1_000 * RETENTION_SECONDS;
   await time.advance(COLLECTION_MS);
@@ -51,9 +52,10 @@ test("a mirrored bucket's tombstone is garbage-collected only after the other cl
   ]);
 });
 
-test("reseeding a two-way mirror keeps both clusters' writes and deletes, even after their tombstones were collected", async () => {
+test("a reseed (full recopy) of a two-way mirror keeps both clusters' writes and deletes, even after tombstone GC", async () => {
   const sites = await openSites();
   await writeAt(sites, "a", { deletedAtA: "1", deletedAtB: "1", changed: "1" });
+  // With a limit of 1 byte, any retained tombstone detaches the mirror.
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
   await writeAt(sites, "a", { lastBeforeCut: "1" });
   await sites.caughtUp("b");
@@ -76,6 +78,7 @@ test("removing a mirror makes the target writable, and eventually deletes the mi
   const sites = await openSites();
   await sites.mirror();
   await sites.b.run(sites.b.node(1).mirrors.remove(DEFAULT_BUCKET));
+  // The delete succeeds only if b is writable, and no mirror holds back its tombstone.
   await writeAt(sites, "b", { k: undefined });
   await passRetention(sites);
 
@@ -83,7 +86,7 @@ test("removing a mirror makes the target writable, and eventually deletes the mi
   expect(sites.b.node(1).record("k")).toBeUndefined();
 });
 
-test("reseeding a two-way mirror distinguishes keys that were never replicated from keys that were deleted", async () => {
+test("a reseed (full recopy) of a two-way mirror keeps a key that was never replicated, but not a deleted one", async () => {
   const sites = await openSites();
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
   // Drops only b's requests, so a still pulls from b, but b cannot pull from a.
@@ -114,13 +117,15 @@ test("a cluster that joins a two-way mirror with `replace` does not replicate it
   expect(await valuesAt(sites, "a", "stale")).toEqual([undefined]);
 });
 
-test("a key deleted during an outage between two reseeds of a mirror stays deleted", async () => {
+test("a key deleted during an outage between two reseeds (full recopies) of a mirror stays deleted", async () => {
   const sites = await openSites();
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
   await writeAt(sites, "b", { k: "1" });
+  // The first reseed, step by step. In the state "clearing", b is about to delete its copy.
   const { revision } = await sites.apply("b", { action: "freeze" });
   await sites.apply("b", { action: "reseed", revision });
   await sites.until("b", ({ state }) => state === "clearing");
+  // b finishes its copy, but a cannot pull from b any more.
   sites.network.cut(["a"]);
   await sites.until("b", ({ state }) => state === "active");
   sites.network.cut();
@@ -133,7 +138,7 @@ test("a key deleted during an outage between two reseeds of a mirror stays delet
   expect(await valuesAt(sites, "b", "k")).toEqual([undefined]);
 });
 
-test("restarting a mirror's reseed midway does not resurrect a deleted key", async () => {
+test("restarting a mirror's reseed (full recopy) midway does not resurrect a deleted key", async () => {
   const sites = await openSites();
   await writeAt(sites, "a", { k: "1" });
   await sites.mirror({ twoWay: true, retainedBytesMax: 1 });

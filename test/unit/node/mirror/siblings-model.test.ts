@@ -26,6 +26,7 @@ test.each(RULES)(
   },
 );
 
+// A known limit, which the model does not count as a violation.
 test("in the mirror model, a write on a node whose clock is ahead can expire a sibling early", () => {
   const models = Array.from({ length: SEEDS }, (_, seed) => new SiblingsModel(new SeededRng(seed)));
   expect(models.some((model) => model.run() === undefined && model.hasExpiredEarly)).toBe(true);

@@ -63,6 +63,7 @@ const HEARTBEAT_RESPONSE = {
 function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
   const time = new VirtualTime({ drain, wallMs: 0 });
   const telemetry = new RecordingTelemetry();
+  // A call to the replica is recorded as [kind, key, deadline, detail, record bytes].
   const calls: unknown[][] = [];
   const recordingReplica: PeerHandler = {
     read(key, deadline, onResponse) {
@@ -329,6 +330,7 @@ describe("a valid request from a peer", () => {
       },
       write: (_write, _deadline, onResponse) => onResponse({ kind: "ok", value: "applied" }),
     });
+    // A read, a timestamp query and a write. Only the query's response is deferred.
     for (const request of REQUESTS.slice(0, 3)) handle(encoded(request));
     const [read, write] = responses;
     expect(decodeReadResponse(read ?? utf8(""), KEY)).toMatchObject({
@@ -348,6 +350,7 @@ describe("a valid request from a peer", () => {
     { kind: "refused", reason: "damaged-record" },
     { kind: "unknown", reason: "storage-error" },
   ] as const)("gets the replica's failure with its reason: $reason", (failure) => {
+    // A failure has the same encoding for every kind of request, so `decodeWriteResponse` reads them all.
     const fail = (_a: unknown, _b: unknown, onResponse: (response: typeof failure) => void) =>
       onResponse(failure);
     const { handle, responses } = setUp({
@@ -366,7 +369,7 @@ describe("a valid request from a peer", () => {
 });
 
 test.each(["newer-record", "newer-message"] as const)(
-  "a replica's rejection reason %s is returned unchanged to the requesting peer",
+  "a replica's rejection of data in a newer release's format (%s) is returned unchanged to the requesting peer",
   (reason) => {
     const { handle, responses } = setUp({
       read: (_key, _deadline, onResponse) => onResponse({ kind: "refused", reason }),
@@ -403,6 +406,7 @@ describe("a heartbeat", () => {
 
 describe("a write with a timestamp ahead of the local clock", () => {
   const write = (aheadMs: number): Uint8Array => {
+    // The local clock starts at 0, so the timestamp equals the lead.
     const { record } = writeOf("k", "value", aheadMs);
     return encoded({ kind: "write", key: KEY, record, durability: "sync" });
   };
@@ -508,7 +512,7 @@ describe("an invalid request from a peer", () => {
     }
   });
 
-  test("is rejected as epoch-mismatch if the epoch number matches but the hash differs", () => {
+  test("is rejected as epoch-mismatch if the sender has a different partition layout with the same version number", () => {
     const { number, hash } = CONFIG.layout.epoch;
     const { handle, responses, calls } = setUp();
     const epoch = { number, hash: (hash ^ 1) >>> 0 };

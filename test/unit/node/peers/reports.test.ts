@@ -31,6 +31,7 @@ test("a node collects each peer's status report, or the reason why it is missing
     n2: "n2's report",
     n3: "n3's report",
     n4: "n4's report",
+    // n5's reports were never enabled.
     n5: "not-ready: it is resynchronising",
   });
   n2.kill();
@@ -42,6 +43,7 @@ test("a node collects each peer's status report, or the reason why it is missing
     n3: "unreachable: silent for 1000 ms with requests unanswered",
     n4: "n4's report",
   });
+  // The silent n3 delays the result by little more than 1 s.
   expect(cluster.time.now() - startedAt).toBeLessThan(1_250);
 });
 

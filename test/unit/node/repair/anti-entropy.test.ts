@@ -1,5 +1,6 @@
 // Anti-entropy: a periodic background pass that compares the replicas' keys and repairs differences.
 
+// A pass also starts when a peer reconnects. `divergentKeys` returns the keys whose replicas differ on disk.
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
@@ -101,6 +102,7 @@ describe("anti-entropy, without client reads,", () => {
     await cluster.run(n3.start({ commitQueueMax: 1 }));
     await cluster.time.advance(PASS_MS);
     n3.disk.pause = () => sleep(n3.clock, 20);
+    // Five concurrent writes overflow the commit queue of the slow n3, so it misses most of them.
     const keys = makeKeys(100)
       .filter((key) => cluster.preferenceList(key)[0] === n1.id)
       .slice(0, 5);
@@ -170,6 +172,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
     const keys = makeKeys(40);
     for (const key of keys) await cluster.run(cluster.node(1).put(key, key));
     await cluster.time.advance(PASS_MS);
+    // Each node loses a different key from the partitions that n1, as their first replica, compares.
     const compared = keys.filter((key) => cluster.preferenceList(key)[0] === "n1");
     for (const [i, node] of cluster.nodes.entries()) {
       node.disk.breakBlock(storageKeyOf(compared[i] ?? ""));

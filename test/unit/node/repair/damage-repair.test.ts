@@ -76,6 +76,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     await cluster.run(n1.put("k", "old"));
     await cluster.time.advance(100);
     n2.corruptRecord("k");
+    // Without n3, n2 cannot repair the record, so it stays quarantined.
     cluster.cut([n3], [n2]);
     expect((await cluster.run(n1.put("k", "new", { w: 3 }))).quorum.acked).toBe(3);
     expect(quarantinedCount(n2)).toBe(1);
@@ -119,6 +120,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     for (const key of keys) await cluster.run(n1.put(key, key));
     await cluster.time.advance(100);
     for (const key of keys) n2.corruptRecord(key);
+    // First with all replicas reachable: the reads detect the corruption, and the repairs succeed.
     for (const key of keys) await cluster.errorOf(n1.get(key, { r: 3 }));
     await cluster.time.advance(REPAIR_DELAY_MS + 5_000);
     expect(quarantinedCount(n2)).toBe(0);
@@ -128,6 +130,7 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     await cluster.time.advance(600_000);
     // The attempts per key in 10 minutes. "unproven" counts those that too few replicas answered.
     const attempts = n2.telemetry.count("recordRepairs", "unproven") / keys.length;
+    // The pause between attempts doubles from 0.5 s to at most 60 s.
     expect(attempts).toBeGreaterThan(10);
     expect(attempts).toBeLessThan(20);
   });
@@ -145,6 +148,7 @@ describe("corrupt records in a siblings bucket", () => {
     expect(quarantinedCount(n1)).toBe(200);
     await cluster.time.advance(REPAIR_DELAY_MS - 100);
     while (quarantinedCount(n1) !== 0) await cluster.run(n1.put("hot-key", "v"));
+    // n1's original actor id, and one new id for all 200 repairs.
     expect(n1.siblings("hot-key")?.entries).toHaveLength(2);
   });
 });
@@ -165,6 +169,7 @@ test("repairing 20 records that become corrupt one by one keeps another key's ve
     await cluster.time.advance(4_000);
     await cluster.run(n1.put("hot-key", "v"));
   }
+  // A node takes 8 new actor ids without delay, and then one every 20 minutes. The other repairs wait for that.
   expect(quarantinedCount(n1)).toBeGreaterThan(10);
   expect(n1.siblings("hot-key")?.entries.length).toBeLessThan(10);
   await cluster.time.advance(3_700_000);

@@ -18,6 +18,7 @@ import {
 
 /** Slow enough that an anti-entropy pass does not reach the MISSED keys during a test. */
 const options = { antiEntropyKeysPerSecond: 20, antiEntropyEveryMs: 3_600_000 };
+/** These sort before the MISSED keys, and keep the anti-entropy pass busy. */
 const FILLER_KEYS = Array.from({ length: 2_000 }, (_, i) => `a-${i}`);
 const MISSED = Array.from({ length: 40 }, (_, i) => `z-${i}`);
 /** Covers 1 s until hints are checked, and 2 s to repair the MISSED keys at that rate. */
@@ -56,7 +57,11 @@ describe("hints for a peer", () => {
   const PEER = parseNodeId("n3");
   const keyNamed = (name: string): RecordKey => recordKey(DEFAULT_BUCKET, parseKey(utf8(name)));
 
-  /** One node's hints, for a peer whose liveness the test controls. */
+  /**
+   * One node's hints, for a peer whose liveness the test controls.
+   * @param repair delivers one hint, and returns the record's size in bytes
+   * @param isServing whether client requests are in flight
+   */
   async function setUp(repair: (key: RecordKey) => Promise<number>, isServing = () => false) {
     const cluster = await VirtualCluster.open();
     const telemetry = new RecordingTelemetry();
@@ -115,13 +120,14 @@ describe("hints for a peer", () => {
         () => Promise.resolve(100),
         () => hasClients,
       );
+      // At 10 × 1,000 keys/s these take 5 s: some remain at the last sample (4.8 s), and none at 6 s.
       for (let i = 0; i < 50_000; i++) hints.add(PEER, keyNamed(`${i}`));
       await cluster.time.advance(FIRST_CHECK_MS);
       for (let i = 0; i < 5; i++) {
         remaining.push(hintCount() ?? Number.NaN);
         await cluster.time.advance(1_200);
       }
-      // The gauge shows the progress.
+      // The count falls from each sample to the next.
       expect(remaining).toEqual([...new Set(remaining)].toSorted((a, b) => b - a));
       expect(remaining.at(-1)).toBeGreaterThan(0);
       expect(hintCount()).toBe(0);

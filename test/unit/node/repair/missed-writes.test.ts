@@ -49,8 +49,10 @@ test("a node that stops while it reports missed writes leaves no timer behind", 
   const { time, sent, reporter } = await withReportInFlight();
   const closed = reporter.close();
   sent[0]?.onReply({ kind: "not-sent" });
+  // The report is sent once more, and fails again.
   await time.runUntil(() => sent.length === 2);
   sent[1]?.onReply({ kind: "not-sent" });
   await closed;
+  // `step` returns false if no timer is pending.
   await expect(time.step()).resolves.toBe(false);
 });

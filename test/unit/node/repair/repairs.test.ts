@@ -1,3 +1,5 @@
+// At most 16 repairs and 4 MiB of records are in flight. Each failure halves the concurrency, and successes raise
+// it.
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -39,6 +41,7 @@ test("repair concurrency drops under overload, and recovers when the overload en
   const keys = Array.from({ length: 300 }, (_, i) =>
     recordKey(DEFAULT_BUCKET, parseKey(utf8(`${i}`))),
   );
+  // Repairs all keys on a replica that rejects more than `capacity` concurrent repairs.
   const runWith = async (capacity: number): Promise<{ failed: number; concurrency: number }> => {
     const seen = { failed: 0, concurrency: 0 };
     let running = 0;

@@ -43,6 +43,7 @@ test("a wiped node does not count towards read quorums of a bucket that it does 
       partitionOfRecordKey(recordKey(FIVE_REPLICA_BUCKET, parseKey(utf8(key)))),
     );
   const key = Array.from({ length: 1_000 }, (_, i) => `k${i}`).find(isWanted) ?? "";
+  // Only n1 to n3 get the write. Once n1 is wiped, a quorum of n1, n4 and n5 would report the key as absent.
   cluster.cut([n1, n2, n3], [n4, n5]);
   await cluster.run(n1.put(key, "v", { bucket: FIVE_REPLICA_BUCKET }));
   cluster.heal([n1, n2, n3], [n4, n5]);
@@ -68,6 +69,7 @@ test("a node restored from an old disk snapshot does not count towards read quor
     .slice(0, 100);
   await cluster.time.advance(1_000);
   const snapshot = n1.disk.copy();
+  // n2 misses the writes, so only n3 can tell that the restored n1 has lost them.
   cluster.cut([n1, n3], [n2]);
   for (const key of keys) await cluster.run(n1.put(key, "v"));
   await cluster.time.advance(6_000);

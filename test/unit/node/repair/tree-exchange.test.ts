@@ -18,7 +18,7 @@ const ANTI_ENTROPY_ON = {
   antiEntropyEveryMs: EXCHANGE_INTERVAL_MS,
 };
 
-/** Only n3 repairs, and only with its trees: n1 and n2 keep no hints, and no node scrubs. */
+/** Only n3 repairs, and only with its trees: n1 and n2 keep no hints, and the key-by-key pass (scrub) is off. */
 async function restartN3AndExchangeTrees(cluster: VirtualCluster): Promise<void> {
   const scrub = vi.spyOn(AntiEntropy.prototype, "start").mockReturnValue();
   cluster.requests.length = 0;
@@ -96,7 +96,7 @@ test("identical replicas need one Merkle tree request per peer, even if buckets 
   expect(requestCount(cluster, "tree")).toBe(2);
 });
 
-test("a Merkle tree exchange does not reread keys for which the previous one found only the peer to be stale", async () => {
+test("once a Merkle tree exchange has found that only the peer is stale, the next one does not reread those keys", async () => {
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await putAll(cluster, [KEY], "old");
@@ -107,6 +107,7 @@ test("a Merkle tree exchange does not reread keys for which the previous one fou
   await restartN3AndExchangeTrees(cluster);
   const before = n1.disk.read.values;
   await cluster.time.advance(EXCHANGE_INTERVAL_MS);
+  // Two exchanges with each of the two peers.
   expect(n3.telemetry.count("treeExchanges", "verified")).toBe(4);
   expect([n1.disk.read.values - before, requestCount(cluster, "read-many")]).toEqual([0, 0]);
 });
@@ -114,6 +115,7 @@ test("a Merkle tree exchange does not reread keys for which the previous one fou
 test("a peer rebuilds its Merkle tree if the tree does not match its stored records", async () => {
   const cluster = await withN3Down(KEYS);
   await putAll(cluster, [KEY], "new");
+  // Changes n1's record without updating its tree.
   cluster.node(1).disk.overwrite(storageKeyOf(KEY), writeOf(KEY, "older").record.bytes);
   await restartN3AndExchangeTrees(cluster);
   expect(cluster.node(1).telemetry.count("treeMismatches")).toBe(1);

@@ -8,7 +8,8 @@ import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation
 import { ValueCheck } from "../../../../src/node/repair/value-check.ts";
 import { storageKeyOf, ReplicaHarness, writeOf } from "../support.ts";
 
-const HOUR_MS = 3_600_000;
+/** The first check begins an hour after the start. */
+const FIRST_CHECK_MS = 3_600_000;
 const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
 
 /** Runs one pass of the value check. */
@@ -21,7 +22,7 @@ async function runCheck(harness: ReplicaHarness): Promise<void> {
     telemetry: harness.telemetry,
   });
   check.start();
-  await harness.time.advance(HOUR_MS + 1_000);
+  await harness.time.advance(FIRST_CHECK_MS + 1_000);
   await harness.time.settled(check.close());
 }
 
@@ -34,6 +35,7 @@ test("the background checksum scan quarantines a corrupt large value, and delete
   // Zeroes 10 bytes inside the value.
   const corrupted = Uint8Array.from(valueOf("corrupt") ?? []).fill(0, 500, 510);
   harness.disk.rot(valueKey(storageKeyOf("corrupt")), corrupted);
+  // Orphans: the record of "small" holds its value inline, and "none" has no record.
   for (const name of ["small", "none"]) {
     harness.disk.overwrite(valueKey(storageKeyOf(name)), utf8("orphaned"));
   }

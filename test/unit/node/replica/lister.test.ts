@@ -1,6 +1,8 @@
 // One replica's part of a key listing. A request with `aliveAt` returns only the keys that are live at
 // that time; without it, tombstones and expired records are included.
 
+// A page has `ended` if it is the last; a page of live keys otherwise resumes after the key `through`. Notation:
+// writeOf(key, value, timestampMs, writeId, expiresAtMs). An undefined value is a delete.
 import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -13,6 +15,8 @@ import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { storageKeyOf, refused, ReplicaHarness, writeOf, type ReplicaOptions } from "../support.ts";
 
 const PARTITIONS = Array.from({ length: 256 }, (_, partition) => partition);
+/** More pages than keys. Ends a listing that makes no progress. */
+const PAGES_MAX = 310;
 const DEFAULT_TIMEOUT_MS = 60_000;
 
 interface ListOptions extends Partial<Omit<ListRequest, "range" | "keys">> {
@@ -22,6 +26,7 @@ interface ListOptions extends Partial<Omit<ListRequest, "range" | "keys">> {
   readonly withinMs?: number;
 }
 
+/** Returns an array that receives the response, usually during `harness.settle()`. */
 function requestPage(
   harness: ReplicaHarness,
   request: ListOptions = {},
@@ -88,7 +93,7 @@ describe("listing a replica's stored keys", () => {
       const harness = await harnessWith(KEYS);
       const all: (string | undefined)[] = [];
       let after: string | undefined;
-      for (let pages = 0; pages < 310; pages++) {
+      for (let pages = 0; pages < PAGES_MAX; pages++) {
         const page = await listPage(harness, { entriesMax, ...(after !== undefined && { after }) });
         expect(page.entries.length).toBeLessThanOrEqual(entriesMax);
         all.push(...keysOf(page));
@@ -120,6 +125,7 @@ describe("listing a replica's stored keys", () => {
     harness.write(writeOf("b", undefined));
     await harness.settle();
     const { entries } = await listPage(harness);
+    // "a" has its value stripped, and the tombstone "b" has no content at all.
     expect(entries.map(({ value }) => value.versions[0]?.content?.value.byteLength)).toEqual([
       0,
       undefined,
@@ -174,14 +180,13 @@ describe("the disk reads of a listing", () => {
   });
 
   test("skip large records that the previous listing read, unless they have changed", async () => {
-    const harness = await harnessWith(KEYS, large, { apartBytesMin: Infinity });
+    const harness = await harnessWith(KEYS, large, INLINE_VALUES);
     const versionsOf = ({ entries }: ListResponse): (number | undefined)[] =>
       entries.map(({ value }) => value.versions[0]?.timestamp);
     const first = await listPage(harness);
     const before = harness.disk.read.values;
     expect(versionsOf(await listPage(harness))).toEqual(versionsOf(first));
     expect(harness.disk.read.values).toBe(before);
-    // writeOf(key, value, timestampMs, writeId, expiresAtMs). An undefined value is a delete.
     harness.write(writeOf("key-007", "newer", 2));
     harness.write(writeOf("key-008", undefined, 2));
     await harness.settle();
@@ -193,7 +198,7 @@ describe("the disk reads of a listing", () => {
   });
 
   test("bypass cached records after a minute, so corruption is detected", async () => {
-    const harness = await harnessWith(KEYS, large, { apartBytesMin: Infinity });
+    const harness = await harnessWith(KEYS, large, INLINE_VALUES);
     await listPage(harness);
     harness.corruptRecord("key-007");
     expect(keysOf(await listPage(harness))).toEqual(KEYS);
@@ -206,14 +211,14 @@ describe("the disk reads of a listing", () => {
   // The last column is the number of records read: a first batch of 4, then batches of 32.
   test.each([
     ["200 ms", 60_000, 4 + 5 * 32],
-    ["half of the time that is left", 150, 4 + 2 * 32],
+    ["half of the time until the deadline", 150, 4 + 2 * 32],
   ])("stop after %s, and the next page resumes there", async (_name, withinMs, count) => {
     const harness = await harnessWith(KEYS);
     const { time } = harness;
     let calls = 0;
     harness.disk.pause = async (work) => {
-      // Key scans are instant; each batch of record reads takes 35 ms.
-      if (work === "getMany" && ++calls > 256) {
+      // The key scans, one per partition, are instant; each batch of record reads takes 35 ms.
+      if (work === "getMany" && ++calls > PARTITIONS.length) {
         await new Promise<void>((resolve) => void time.clock().after(35, resolve));
       }
     };
@@ -232,7 +237,7 @@ describe("the disk reads of a listing", () => {
     let found = 0;
     harness.disk.pause = async (work) => {
       // The last partition's keys are known, and no record has been read yet.
-      if (work !== "handOver" || ++found !== 256) return;
+      if (work !== "handOver" || ++found !== PARTITIONS.length) return;
       await Promise.all(
         ["a", "b"].map((key) =>
           harness.store.commits.maintain({
@@ -270,7 +275,7 @@ describe("a list request fails", () => {
     expect(keysOf(await listPage(harness, { entriesMax: 1 }))).toEqual(["a"]);
   });
 
-  test("if a lost record in its range is released from quarantine during the read", async () => {
+  test("if a key in its range was quarantined as corrupt when the read began, even if it is released meanwhile", async () => {
     const harness = await harnessWith(["a", "c"]);
     harness.store.quarantine.add(storageKeyOf("b"), "checksum");
     // Blocks each disk read just before it returns its result.
@@ -363,7 +368,7 @@ describe("listing a replica's live keys", () => {
       await harness.settle();
       const all: (string | undefined)[] = [];
       let after: string | undefined;
-      for (let pages = 0; pages < 310; pages++) {
+      for (let pages = 0; pages < PAGES_MAX; pages++) {
         const page = await listPage(harness, {
           aliveAt,
           entriesMax,
@@ -411,6 +416,7 @@ describe("listing a replica's live keys", () => {
     harness.write(writeOf("dead-0777", "value", 2));
     await harness.settle();
     expect(keysOf(await listPage(harness, { aliveAt }))).toEqual(["a", "dead-0777", "z"]);
+    // Finding this corruption proves that the tombstones are read again after a minute.
     harness.corruptRecord("dead-0007");
     await harness.time.advance(60_001);
     const responses = requestPage(harness, { aliveAt });

@@ -46,7 +46,7 @@ describe("reads", () => {
     expect(query).toEqual([{ kind: "ok", value: 0 }]);
   });
 
-  test("a slow getMany does not block later reads", async () => {
+  test("a slow storage read does not block later reads", async () => {
     const harness = await harnessWith({ a: "1" });
     let release: () => void = () => {};
     let calls = 0;
@@ -118,6 +118,7 @@ describe("reads", () => {
     const others = keys.filter((key) => key !== "key-17");
     expect(responses.filter((_, i) => i !== 17)).toEqual(others.map((key) => [key]));
     expect(harness.telemetry.count("damagedRecords", "block")).toBe(1);
+    // The failed batch is bisected: 1 call, and 2 more for each of at most 6 halvings.
     expect(harness.takeDiskCalls().getMany).toBeLessThanOrEqual(13);
   });
 
@@ -135,7 +136,7 @@ describe("reads", () => {
     expect(harness.telemetry.lines.filter(({ level }) => level === "error")).toHaveLength(1);
   });
 
-  test("after a transient getMany error, the keys are retried individually and succeed", async () => {
+  test("after a transient error in a batched storage read, the keys are retried individually and succeed", async () => {
     const harness = await harnessWith({ a: "1", b: "2" });
     harness.disk.fail("getMany");
     const reads = [harness.read("a"), harness.read("b")];
@@ -147,7 +148,7 @@ describe("reads", () => {
 describe("the record cache", () => {
   const opts = { recordCacheBytes: 1_000_000 };
 
-  test("serves repeated reads of present and absent keys without another getMany", async () => {
+  test("serves repeated reads of present and absent keys without reading the storage again", async () => {
     const harness = await harnessWith({ a: "1" }, opts);
     for (let i = 0; i < 3; i++) {
       const [read, none] = [harness.read("a"), harness.read("none")];
@@ -208,5 +209,5 @@ test("1,000 simultaneous reads of large values are served in batches of 128", as
   const responses = Array.from({ length: 1_000 }, () => harness.read("large"));
   await harness.settle();
   expect(responses.every(([response]) => response?.kind === "ok")).toBe(true);
-  expect(harness.takeDiskCalls().getMany).toBe(8);
+  expect(harness.takeDiskCalls().getMany).toBe(Math.ceil(1_000 / 128));
 });

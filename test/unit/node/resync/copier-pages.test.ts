@@ -39,7 +39,9 @@ interface CopyOptions {
   readonly n3?: Entries;
   /** The source that gets no hints, like one of release 0.6.0. */
   readonly legacySource?: string | undefined;
+  /** The node that reports client load. */
   readonly busyNode?: string;
+  /** The rate limit, in bytes per second. */
   readonly limit?: number;
 }
 
@@ -80,6 +82,7 @@ async function startCopy({
     fetches: 0,
   };
   const running = new Set<string>();
+  // Takes FETCH_MS, and fails if the same activity is already running.
   const exclusively = async (what: string): Promise<void> => {
     expect(running).not.toContain(what);
     running.add(what);
@@ -189,6 +192,7 @@ describe("resync throttling", () => {
     "while %s serves clients, the copy pauses most of the time",
     async (busyNode) => {
       const { fetches, tookMs } = await runCopy({ busyNode });
+      // Each fetch is followed by a pause twice as long, so the copy takes about 3 times as long as its fetches.
       expect(tookMs).toBeGreaterThan(2.5 * fetches * FETCH_MS);
     },
   );
@@ -213,6 +217,7 @@ describe("resync throttling", () => {
     await time.advance(21_000);
     const { bytesDone = 0, bytesPerSecond = 0, bytesTotal, leftMs } = progress() ?? {};
     const { tookMs } = await finish();
+    // Each is a reported or measured value divided by the expected one.
     const ratios = [
       bytesDone / (22 * limit),
       bytesPerSecond / limit,

@@ -71,6 +71,7 @@ test("a resync that starts over waits again for in-flight writes to time out bef
   // Each generation adds a wait of one request timeout.
   const early = copied.filter(({ generation, at }) => at - startedAt < generation * REQUEST_MS_MAX);
   expect(early).toEqual([]);
+  // Partition 1 is copied in both generations.
   expect(copied.map(({ partition }) => partition).toSorted((a, b) => a - b)).toEqual([1, 1, 2, 3]);
   await time.settled(copier.close());
 });
@@ -84,6 +85,7 @@ async function startCopier(
     readonly id: NodeId;
     readonly clusterConfig: ClusterConfig;
     readonly partition: number;
+    /** Whether the partition is gained in a rebalance, rather than lost with a disk. */
     readonly areInbound: boolean;
   },
 ) {
@@ -141,6 +143,7 @@ test.each([
       additionOf({ id: N4 }),
     );
     const { epoch } = planned.layout;
+    // Moves n4's join to the stage in which it copies partitions.
     const clusterConfig = changedConfig(planned, { kind: "advance", epoch: epoch.number });
     const partition = Array.from({ length: 256 }, (_, i) => i).find((it) =>
       clusterConfig.layout.gaining(it, { n: 3 }).includes(N4),
@@ -151,6 +154,7 @@ test.each([
       partition: partition ?? -1,
       areInbound: true,
     });
+    // `RESTART_MS_MAX` is the time that the unreachable n2 is given to restart.
     await time.advance(RESTART_MS_MAX);
     expect(missingPartitions.toCopy).toHaveLength(1);
     await time.advance(RESTART_MS_MAX);

@@ -33,7 +33,7 @@ import { drain } from "../../../support/virtual/virtual-cluster.ts";
 const N1 = parseNodeId("n1");
 const clock = { wallMs: () => 0 };
 
-test("if a node gains partitions just as it detects data loss, it stores them as needing a resync too", async () => {
+test("partitions that a node gains while it records a data loss are also marked for resync on disk", async () => {
   const first = firstClusterConfig(
     parsePeers(["n1", "n2", "n3", "n4", "n5"].map((id, i) => `${id}=h:${i + 1}`).join(",")),
   );
@@ -65,6 +65,7 @@ test("if a node gains partitions just as it detects data loss, it stores them as
   const gate = new Promise<void>((resolve) => {
     release = resolve;
   });
+  // Holds up the directory's writes, so that the loss is not yet stored when the configuration changes.
   const renewed = directory.renew(async (writes) => {
     await gate;
     await put(...writes);
@@ -76,6 +77,7 @@ test("if a node gains partitions just as it detects data loss, it stores them as
     directory: directory.state,
     remembered,
   });
+  // With a bucket of N=5, n1 replicates all 256 partitions.
   clusterConfig = changed;
   resyncState.onConfig();
   release();
@@ -112,6 +114,7 @@ test("a new data directory is persisted as in sync even if the configuration cha
       telemetry: new RecordingTelemetry(),
     },
   );
+  // Both peers know only this directory, so n1 is new and has lost nothing.
   const own = directory.state;
   resyncState.onHeartbeatRequest({ from: parseNodeId("n2"), directory: own, remembered: own });
   resyncState.onHeartbeatRequest({ from: parseNodeId("n3"), directory: own, remembered: own });
@@ -150,6 +153,7 @@ async function openResyncState(id: NodeId, first: ClusterConfig) {
       telemetry: new RecordingTelemetry(),
     },
   );
+  // By default the peer remembers the current directory, which means that nothing was lost.
   const heartbeatFrom = async (from: string, remembered = directory.state): Promise<void> => {
     resyncState.onHeartbeatRequest({
       from: parseNodeId(from),
@@ -260,6 +264,7 @@ test("a configuration change restarts a resync only if it affects partition owne
     await change({ kind: "put", name, properties: { ttlSeconds: 60 }, expect: "present" }),
   ).toBe(56);
   expect(resyncState.generation).toBe(generation);
+  // A new bucket changes what the node must store, so the resync starts over in a new `generation`.
   const other = parseBucketName("other");
   expect(await change({ kind: "put", name: other, properties: {}, expect: "absent" })).toBe(256);
   expect(resyncState.generation).toBeGreaterThan(generation);

@@ -109,21 +109,24 @@ describe("a node restarted on the same data directory", () => {
 
 describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
   interface Loss {
-    /** Returns a function that restarts n1 without the value `new`, which only n1 and n2 acknowledged. */
-    readonly lose: (cluster: VirtualCluster, n1: VirtualNode) => Promise<() => Promise<void>>;
+    /** Runs before the value "new" is written. Returns the function that later restarts n1 with data missing. */
+    readonly prepareLoss: (
+      cluster: VirtualCluster,
+      n1: VirtualNode,
+    ) => Promise<() => Promise<void>>;
   }
 
   const LOSSES: readonly (readonly [string, Loss])[] = [
     [
       "wiped",
       {
-        lose: async (cluster, n1) => () => restartOn(cluster, n1, new MemoryDisk()),
+        prepareLoss: async (cluster, n1) => () => restartOn(cluster, n1, new MemoryDisk()),
       },
     ],
     [
-      "salvaged",
+      "rebuilt from a corrupt database",
       {
-        lose: async (cluster, n1) => () =>
+        prepareLoss: async (cluster, n1) => () =>
           restartOn(cluster, n1, new MemoryDisk(), {}, async (damaged, fresh) => {
             // Corrupt the first record. The keys of records start with 0x72 ("r").
             const [key = new Uint8Array(0)] =
@@ -139,7 +142,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     [
       "restored from a copy of a stopped node",
       {
-        async lose(cluster, n1) {
+        async prepareLoss(cluster, n1) {
           await cluster.run(n1.stop());
           const copy = n1.disk.copy();
           await cluster.run(n1.start());
@@ -151,7 +154,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     [
       "rolled back to a copy of the running node",
       {
-        async lose(cluster, n1) {
+        async prepareLoss(cluster, n1) {
           const copy = n1.disk.copy();
           return () => restartOn(cluster, n1, copy);
         },
@@ -160,7 +163,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     [
       "swapped for an earlier one",
       {
-        async lose(cluster, n1) {
+        async prepareLoss(cluster, n1) {
           const outdated = n1.disk.copy();
           await restartOn(cluster, n1, new MemoryDisk());
           await cluster.time.advance(1_000);
@@ -174,12 +177,12 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
 
   test.each(LOSSES)(
     "serves no stale read and resyncs to identical records when its data directory was %s",
-    async (_name, { lose }) => {
+    async (_name, { prepareLoss }) => {
       const cluster = await VirtualCluster.open();
       const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       await writeAll(cluster, n1, "old");
       await cluster.time.advance(10_000);
-      const restart = await lose(cluster, n1);
+      const restart = await prepareLoss(cluster, n1);
       const actors = new Set([n1.actor]);
       // Only n1 and n2 store it, so a read quorum of n1 and n3 would miss it once n1 has lost it.
       await writeToTwo(cluster, [n1, n2], "new");
@@ -324,6 +327,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     n1.losePower();
     n1.disk.pause = () => Promise.resolve();
     await cluster.run(n1.start());
+    // Nothing was recorded, so n1 considers itself new until its peers report the loss again.
     expect(n1.resync).toMatchObject({ cause: "new", partitions: 256 });
     await cluster.untilConnected();
     await cluster.untilInSync();
@@ -337,6 +341,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.time.advance(10_000);
     n3.kill();
     const snapshot = n1.disk.copy();
+    // Only n1 and n2 get this write. n1 is then rolled back while n2 is down, and n3 cannot tell.
     await cluster.run(n1.put("k", "new"));
     await cluster.time.advance(10_000);
     n2.kill();
@@ -344,6 +349,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.run(n3.start());
     await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));
     await cluster.time.advance(3_000);
+    // New commits and another restart must not hide the rollback from n2.
     for (let i = 0; i < 10; i++) await cluster.run(n1.put(`more-${i}`, "v"));
     await restartOn(cluster, n1, n1.disk);
     await cluster.run(n2.start());
@@ -355,13 +361,13 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(valueOf(await cluster.run(n1.get("k")))).toBe("new");
   });
 
-  test("writes under a new actor id, so new writes do not replace a sibling that it lost", async () => {
+  test("writes under a new version vector id, so new writes do not replace a sibling that it lost", async () => {
     const cluster = await VirtualCluster.open({
       bucket: { mode: "siblings" },
       options: { requestTimeoutMaxMs: 2_000 },
     });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    // `keyOf` picks a key whose replicas are in this order.
+    // A key whose replicas are in this order.
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.stop());
     const snapshot = n1.disk.copy();
@@ -375,6 +381,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.run(n3.start());
     await cluster.time.runUntil(() => n1.isConnectedTo(n3) && n3.isConnectedTo(n1));
     await cluster.time.advance(5_000);
+    // n1 is unaware of its rollback. Under its old actor id, the context read here would cover the lost write too.
     await cluster.run(n1.put(key, "before"));
     const { context } = await cluster.run(n1.get(key));
     await cluster.run(n1.put(key, "after", { context }));
@@ -395,6 +402,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.run(n1.put("k", "new"));
     await cluster.time.advance(1_000);
     await restartOn(cluster, n1, snapshot);
+    // Fails the write of the new data directory id, with which n1 records the loss.
     n1.disk.fail("batch", { kind: "no-space", key: metaKey("identity") });
     await cluster.time.runUntil(() => n1.readOnly);
     await cluster.time.runUntil(() => !n1.readOnly);
@@ -460,6 +468,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.time.advance(1_000);
     await restartOn(cluster, n1, new MemoryDisk());
     const missing = () => n1.telemetry.gauge("resyncPartitions") ?? 0;
+    // Once the first partitions are copied, the disk is full for 5 s.
     await cluster.time.runUntil(() => missing() < 250);
     n1.disk.capacityBytes -= n1.disk.freeBytes;
     for (let passedMs = 0; missing() > 0; passedMs += 10) {
@@ -535,6 +544,7 @@ describe("what a node knows about a peer's data directory", () => {
     const batches = cluster.nodes.map(({ disk }) => disk.calls.batch);
     await cluster.time.advance(60_000);
     expect(cluster.nodes.map(({ disk }) => disk.calls.batch)).toEqual(batches);
+    // After a restart, the peers can detect n1's rollback only from what they have persisted.
     for (const node of [n2, n3]) {
       node.kill();
       await cluster.run(node.start());

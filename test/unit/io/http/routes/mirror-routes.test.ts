@@ -62,7 +62,8 @@ test("a user with the writer role can list the mirrors of its own buckets, but n
   });
 });
 
-test("a mirror replication request needs only the reader role, and is not logged", async () => {
+test("a mirror's request for records to replicate needs only the reader role, and is not logged", async () => {
+  // The stub echoes the request body.
   const { call, lines } = await open({ serve: async (_, request) => request });
   expect(await call("reader", "POST", "/carts/replication", 7)).toMatchObject({
     status: 200,
@@ -113,14 +114,15 @@ test("a malformed mirror action returns 400 and names the invalid field", async 
   }
 });
 
-// An HLC timestamp has 2,048 ticks per millisecond.
-test("comparing a mirrored bucket with its peer lists every version of a differing key, and distinguishes empty values from tombstones", async () => {
+test("GET …/differences lists every version of a differing key, and tells empty values from tombstones", async () => {
   const content = { value: utf8(""), contentType: "a/b", contentEncoding: "gzip" };
+  // An empty value, and a tombstone. An HLC timestamp has 2,048 ticks per ms, so these are from 1 and 2 ms.
   const versions = [
     { timestamp: 2_049, writeId: "a", content, expiresAt: 9 },
     { timestamp: 4_096, writeId: "b" },
   ];
   const difference = {
+    // Not valid UTF-8. In base64 it is "/w==".
     key: parseKey(Uint8Array.of(255)),
     local: { versions } as unknown as KvRecord,
     peer: undefined,
@@ -141,6 +143,7 @@ test("comparing a mirrored bucket with its peer lists every version of a differi
     },
     { timestamp: 4_096, writtenAtMs: 2, writeId: "b", deleted: true },
   ];
+  // `after` is a page cursor in base64url, which the stub echoes as `next`.
   const { body } = await call("operator", "GET", "/carts/differences?after=_g");
   expect(JSON.parse(body)).toEqual({
     compared: 3,

@@ -1,3 +1,5 @@
+// The health, status and error documentation routes, served by a stub of n1 in a cluster of n1 to n3. A `view`
+// overrides parts of the stub's state.
 import { afterEach, describe, expect, test } from "vitest";
 import { parsePeers } from "../../../../../src/core/config/config.ts";
 import { ERROR_DOCS } from "../../../../../src/core/error-docs.ts";
@@ -122,6 +124,8 @@ describe("/v1/cluster", () => {
       await api?.drain();
       return (await (await sendRequest("/v1/cluster", view)).json()) as Record<string, unknown>;
     };
+    // Finalisation ends a rolling upgrade, and gives the cluster its identity. In `MEMBER_RELEASES` all members
+    // run the current release (`FORMAT_RELEASE`): n1 always has, n2 since 1 January and n3 since 2 January.
     const finalAtMs = Date.UTC(2026, 0, 3);
     const common = { release: FORMAT_RELEASE, final: null, identity: null };
     const scheduled = await clusterStatus({ upgrade: { releases: MEMBER_RELEASES, finalAtMs } });

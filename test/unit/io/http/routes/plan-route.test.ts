@@ -44,6 +44,8 @@ test("GET /v1/plan returns the rebalance in progress, or null", async () => {
   };
   expect(plan).toMatchObject({ stage: "planned", join: [], leave: ["n4"], dead: [], adjust: [] });
   const replication = { n: 3, nextN: 3, buckets: ["default"] };
+  // Hashing spreads the 3 × 256 replicas almost evenly over four members. Each of the remaining three needs all
+  // 256.
   const stays = (id: string, now: number) => ({ id, now, next: 256, toCopy: 256 - now });
   const members = [stays("n1", 193), stays("n2", 193), stays("n3", 189)];
   const leaves = { id: "n4", now: 193, next: 0, toCopy: 0 };
@@ -79,6 +81,7 @@ test("POST /v1/plan with dryRun validates and previews a rebalance without start
   const { requestPlan, submitted } = await open(configWithVoters(`${FOUR_MEMBERS},n5=h5:5`));
   const dry = await requestPlan("POST", { dead: ["n4"], dryRun: true });
   expect(await dry.json()).toMatchObject({ plan: { stage: "planned", dead: ["n4"] } });
+  // With W=2, these two may hold the only copies of an acknowledged write.
   const lossy = await problemOf(await requestPlan("POST", { dead: ["n3", "n4"], dryRun: true }));
   expect(lossy).toMatchObject({ status: 409, code: "data-at-stake" });
   expect(lossy.detail).toMatch(/n3, n4.*'default' \(w=2\) in \d+ partitions/);
@@ -100,6 +103,7 @@ test("POST /v1/plan refuses to declare a running member dead", async () => {
 });
 
 test("POST /v1/plan returns 409 until the upgrade to 0.3.0 is finalised", async () => {
+  // A configuration without voters, as before that upgrade.
   const { requestPlan } = await open(INITIAL_CONFIG);
   const refused = await problemOf(await requestPlan("POST", { leave: ["n3"] }));
   const detail = "plans are available once the upgrade to 0.3.0 or a later release is final";

@@ -24,6 +24,10 @@ afterEach(async () => {
   api = undefined;
 });
 
+/**
+ * Sends a request (by default a POST) to a stub that throws `error` or reports the counter value -7. `written` is
+ * the parsed write that reached the stub.
+ */
 async function request(query: string, overrides: Partial<RawRequest> = {}, error?: KvError) {
   let written: WriteRequest | undefined;
   const write = async (requested: WriteRequest) => {
@@ -47,8 +51,9 @@ describe("an increment", () => {
     ["w", 2, "retry"],
     ["w", undefined, "unmarked"],
   ])(
-    "with write id %s and attempt %s is classified as '%s', alone and in a batch",
+    "with write id %s and attempt number %s is parsed with the retry status '%s', alone and in a batch",
     async (writeId, attempt, kind) => {
+      // KV-After names a version that the client saw before its first attempt.
       const after = etagOf(version);
       const headers = {
         "KV-After": after,
@@ -118,7 +123,7 @@ test.each<[string, Partial<RawRequest>, string]>([
   },
 );
 
-test("a TTL is rounded up to a millisecond", () => {
+test("a TTL in seconds is rounded up to whole milliseconds, and is invalid below 1 ms", () => {
   const texts = ["1.1", "0.5", "0.0011", "0.30000000000000004", "2.0000", "0.0009"];
   expect(texts.map(ttlSecondsOf)).toEqual([1.1, 0.5, 0.002, 0.301, 2, undefined]);
 });
