@@ -37,7 +37,8 @@ test.skipIf(!needs("faketime"))(
     expect((await kv(["bucket", "create", "locks", "--mode", "strong", "-e", url])).exitCode).toBe(
       0,
     );
-    // A new cluster finalises itself shortly after its start, and a touch is refused until then.
+    // A new cluster enables its release's features shortly after its start. Wait until a TTL update (a "touch") of a
+    // missing key gets 404 instead of being refused.
     const touchStatus = async () =>
       (await fetch(`${url}/v1/kv/locks/none?ttl=1`, { method: "PATCH" })).status;
     await expect.poll(touchStatus, { timeout: TIMEOUT_MS }).toBe(404);
@@ -48,6 +49,7 @@ test.skipIf(!needs("faketime"))(
     ] as const) {
       const first = await acquire(url, name);
       await setClocks(`+${hoursAfter}h`);
+      // Nobody releases the lock, so this waits for the first lease to expire.
       const second = await acquire(cluster.node("n2").url, name);
       const heldMs = second.grantedAt - first.sentAt;
       await annotate(

@@ -5,13 +5,15 @@ import { violationsOf } from "../../bench/locks/tenures.ts";
 import { KvClient } from "../../src/client/client.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 
-test("a lock never has two holders and its fencing tokens increase, while holders and nodes are killed and paused (4 processes, 60 handovers)", async () => {
+test("a lock stays exclusive and its fencing tokens increase while holders and nodes are killed and paused", async () => {
   await using cluster = await startCluster({ nodes: 3 });
   await using client = new KvClient({ endpoints: cluster.urls });
   await client.admin.putBucket("locks", { mode: "strong" });
+  // One holder and one node get a fault in every 12 handovers.
   const options = { bucket: "locks", processes: 4, handovers: 60, ttlSeconds: 2, faultEvery: 12 };
   const { tenures, counts } = await contend(cluster, options);
   expect(violationsOf(tenures)).toEqual([]);
+  // The first holder, and one more per handover.
   expect(tenures).toHaveLength(61);
   expect([...counts.keys()]).toEqual(
     expect.arrayContaining(["holders killed", "holders paused", "nodes killed", "leases lost"]),

@@ -10,6 +10,7 @@ import { temporaryFolder } from "../support/temporary-folder.ts";
 const SHORT_RUN_FLAGS = ["--rate", "50", "--keys", "50", "--request-timeout-max-ms", "3000"];
 
 test.each([
+  // [title, scenario, number of steps that it reports]
   ["a cluster with a dead node is reconfigured", "dead", 6],
   ["a cluster grows from one node to five and shrinks", "growth", 5],
 ])(
@@ -24,6 +25,7 @@ test.each([
     const { scenarios } = JSON.parse(await readFile(join(out, "members.json"), "utf8")) as Members;
     const steps = scenarios.flatMap((scenario) => scenario.steps);
     const outcomes = steps.map(({ name, failures, missing }) => [name, failures, missing]);
+    // Every step has no failed requests ({}) and no missing writes (0).
     expect(outcomes).toEqual(steps.map(({ name }) => [name, {}, 0]));
     expect(steps).toHaveLength(stepCount);
     expect(result.exitCode).toBe(0);

@@ -83,8 +83,10 @@ test("no key is lost and no read is stale while a fourth node joins and the firs
     ]);
     for (const node of others) expect(await wrongKeysAt(node)).toEqual([]);
   });
+  // The load ran long enough to overwrite a key, so a stale read was possible.
   expect(rounds).toBeGreaterThan(COUNTERS);
 
+  // The decommissioned node is not ready, and refuses to start again on its old data.
   expect(await readinessOf(n1)).toMatchObject([503, { detail: "the node has left the cluster" }]);
   await n1.stop();
   n1.start();

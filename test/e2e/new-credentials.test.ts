@@ -63,12 +63,12 @@ class ClientLoad {
 async function restartAll(
   { nodes }: Cluster,
   env: Readonly<Record<string, string>>,
-  operator: Readonly<Record<string, string>>,
+  kvStatusEnv: Readonly<Record<string, string>>,
 ): Promise<void> {
   for (const node of Object.values(nodes)) {
     await node.stop();
     node.start({ env });
-    await waitUntilHealthy(operator);
+    await waitUntilHealthy(kvStatusEnv);
   }
 }
 
@@ -94,11 +94,14 @@ test.skipIf(!needs("openssl"))(
     const { context } = await plainClient.get("kept", { bucket: BUCKET });
     const load = new ClientLoad(plainClient);
 
+    // Rotate the cluster secret in two rounds: accept both secrets, then only the new one.
     const newSecret = { KV_SECRET: "the new one" };
     await restartAll(cluster, { ...newSecret, KV_SECRET_FORMER: "the old one" }, plainEnv);
+    // A causal context signed with the old secret must still replace "before", rather than add a sibling.
     await load.client.put("kept", "after", { bucket: BUCKET, context });
     await restartAll(cluster, newSecret, plainEnv);
 
+    // Enable TLS in two rounds: optional, then required once the clients have switched.
     const tls = { ...newSecret, KV_TLS_CERT: cert, KV_TLS_KEY: key, KV_TLS_CA: testCa.ca };
     await restartAll(cluster, { ...tls, KV_TLS_OPTIONAL: "all" }, plainEnv);
     load.use(secureClient);
@@ -165,6 +168,7 @@ test.skipIf(!needs("openssl") || !needs("nginx"))(
       expect([name, reading.kind === "value" && reading.text()]).toEqual([name, value]);
     }
     const logLines = await nginx.accessLog(load.acknowledged.size);
+    // 404 is each worker's first read of its own key.
     expect(new Set(logLines.map(({ status }) => Number(status)))).toEqual(new Set([200, 204, 404]));
   },
 );

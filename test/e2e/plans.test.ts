@@ -26,7 +26,7 @@ async function lostKeys(urls: readonly string[], bucket: string): Promise<readon
   });
 }
 
-test("one rebalance replaces a dead node and raises N from 2 to 3 without losing a key, and a pending one can be cancelled", async () => {
+test("one rebalance replaces a dead node and raises N without losing a key; a second rebalance can be cancelled", async () => {
   // n1 to n4 are members. The joiner n5 is neither started nor added yet.
   await using cluster = await startCluster({ nodes: 4, joiners: 1 });
   const [n4, n5] = [cluster.node("n4"), cluster.node("n5")];

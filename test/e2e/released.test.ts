@@ -1,5 +1,6 @@
 // Backward compatibility: the current build reads the data directories, backups, exports and tokens that earlier
 // releases wrote. The fixtures are in test/released. Expected values are written as "CONTENT-TYPE BASE64".
+// Finalising an upgrade enables the new storage formats, and rules out a rollback.
 import { execFile } from "node:child_process";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -86,8 +87,10 @@ test("the current build reads a data directory and an export written by release 
     ["default", "lww"],
     ["jobs", "strong"],
   ]);
+  // Every fixture has a removed bucket named "gone".
   expect(removed).toEqual(["gone"]);
 
+  // Importing the old export must undo these two changes.
   await client.put("text", "changed");
   await client.delete("job", { bucket: "jobs" });
   const env = { KV_ENDPOINTS: cluster.urls.join(",") };
@@ -97,7 +100,8 @@ test("the current build reads a data directory and an export written by release 
   await cluster.stop();
 });
 
-/** The first and last commits of 0.1.0, and later releases, whose clusters were finalised. `single` is the N of that bucket. */
+// `final` is the release at which the stored cluster was finalised: null for the first and last commits of 0.1.0.
+// `single` is the N of the bucket "single".
 test.each([
   { commit: "bbc5f6d", final: null },
   { commit: "c877369", final: null },
@@ -191,6 +195,7 @@ test.skipIf(!needs("faketime")).each([
       }
       ({ isCurrent, cursor: since } = page);
     }
+    // After the old release saved the cursor, it overwrote the key "changed" and deleted the key "deleted".
     expect(Object.fromEntries(received)).toEqual({
       changed: "after",
       deleted: "absent",
@@ -220,12 +225,13 @@ test("counters, leases, session tokens, cursors and causal contexts from release
 
   const session = { "KV-Session": await token("session") };
   expect(await send("default/text", { headers: session })).toBe("200 hello again");
+  // The listing cursor was saved after the key "one", so only "two" is left.
   expect(await send(`single/?cursor=${await token("listing")}`)).toMatch(/^200 (?!.*"one").*"two"/);
   // The context covers the two siblings that were written before the third.
   await send("carts/both", { method: "DELETE", headers: { "KV-Context": await token("context") } });
   await using client = new KvClient({ endpoints: cluster.urls });
   const left = valuesOf(await client.get("both", { bucket: "carts" }));
-  expect(left).toEqual(["application/octet-stream cGx1bXM="]);
+  expect(left).toEqual(["application/octet-stream cGx1bXM="]); // "plums"
 });
 
 test.skipIf(!needsPreviousReleases())(
@@ -247,6 +253,7 @@ test.skipIf(!needsPreviousReleases())(
     }
     await client.admin.finaliseUpgrade(FORMAT_RELEASE);
 
+    // Try to roll n1 back to 0.6.0.
     const n1 = cluster.node("n1");
     upgraded.delete("n1");
     await n1.stop();

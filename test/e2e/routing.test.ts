@@ -5,7 +5,7 @@ import { KvClient } from "../../src/client/client.ts";
 import { startCluster } from "../support/processes/cluster.ts";
 import { metricsOf } from "../support/processes/scrape.ts";
 
-test("a client that discovers the cluster from one seed node sends each strong write straight to the key's Paxos proposer", async () => {
+test("given one seed node, a client learns to send each strong write straight to the key's Paxos proposer", async () => {
   await using cluster = await startCluster({ nodes: 5 });
   const { url } = cluster.node("n1");
   await using client = new KvClient({ endpoints: url, discoverNodes: true, timeoutMs: 30_000 });
@@ -23,11 +23,13 @@ test("a client that discovers the cluster from one seed node sends each strong w
       for (let at = 0; at < 5; at++) await client.put(key, "v", { bucket });
       return (await proposerRequestCount()) - before;
     };
+    // Repeat until the client has learned the route, and all five writes take it.
     await expect.poll(writesReachingProposer, { timeout: 90_000 }).toBe(5);
   }
   // Behind a proxy, a client is told not to contact the nodes directly.
   const proxied = await fetch(`${url}/v1/routing/${bucket}`, { headers: { via: "1.1 proxy" } });
   expect(await proxied.json()).toMatchObject({ node: "n1", direct: false });
+  // The client no longer depends on its seed node.
   await cluster.node("n1").stop();
   for (const key of keys) expect((await client.get(key, { bucket })).kind).toBe("value");
 });

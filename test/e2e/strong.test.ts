@@ -19,7 +19,7 @@ import { kv } from "../support/processes/shell.ts";
 const CLIENTS = 10;
 const LOCKS = 20;
 const KILLS = 3;
-/** Increments between one kill and the next event. */
+/** Acknowledged increments to wait for before each kill and each restart. */
 const INCREMENTS = 30;
 const BUCKET = "strong";
 const LONG_TIMEOUT = { bucket: BUCKET, timeoutMs: 20_000, roundsMax: 1_000 } as const;
@@ -124,7 +124,7 @@ function expectNoLostOrDuplicateIncrement({ total, acknowledged, unknown }: Incr
   expect(total).toBeLessThanOrEqual(acknowledged + unknown);
 }
 
-/** Whether the client got the lock, and the ETag that it has now. */
+/** Whether the client got the lock, and the lock's current ETag in either case. */
 async function tryLock(
   client: KvClient,
   key: string,
@@ -180,13 +180,13 @@ describe("a strong bucket on three nodes", () => {
     ]);
   });
 
-  test(`kill -9 of the proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
+  test(`kill -9 of a key's Paxos proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
     expectNoLostOrDuplicateIncrement(await countUnderKills("hits", cluster.urls));
   });
 });
 
 describeEachProxy("a strong bucket behind the proxy", (program) => {
-  test(`kill -9 of the proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
+  test(`kill -9 of a key's Paxos proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
     const [a, b, c] = nodes;
     const host = ({ url }: ClusterNode): string => new URL(url).host;
     proxy = await startProxy(program, { upstreams: [host(a), host(b), host(c)] });

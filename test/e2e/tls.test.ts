@@ -153,6 +153,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     );
     const trusted = { ...own, "token-file": token };
     expect(await runKv(["put", "k", "x"], trusted, "n3")).toMatchObject({ exitCode: 0 });
+    // Only n3 has a users file, so kv status warns about the other nodes.
     const { stdout: status } = await runKv(["status", "-e", cluster.urls.join()], own);
     expect(status.toString()).toContain(
       "n1 does not authenticate users and allows every operation",
@@ -199,6 +200,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     const names = ["KV_TLS_CA", "KV_TLS_CLIENTS", "KV_TLS_CERT", "KV_TLS_KEY"];
     const plain = Object.fromEntries(names.map((name) => [name, undefined]));
     for (const [issued, env, loggedByN1, loggedByN3] of [
+      // n3 starts with: a certificate from another CA; a trusted certificate for the wrong name; no TLS.
       [untrusted, {}, /unable to verify/, /refused: the certificate was rejected/],
       [clientCertificate, {}, /does not match/, /refused: .* does not match/],
       [clientCertificate, plain, /wrong version number/, /other side closed/],
@@ -254,6 +256,7 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     // A restart forces new connections in both directions.
     await cluster.node("n3").restart();
     for (const one of nodes) await waitConnected(one);
+    // A client certificate from the old CA is now rejected.
     const oldCertificate = { ca: otherCa.ca, ...clientCertificate };
     expect(await runKv(["get", "k"], oldCertificate)).toMatchObject({ exitCode: 7 });
   });

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { OWNER_VARIABLE } from "../support/processes/cluster-node.ts";
-import { removeFolder, setup } from "../support/processes/leftovers.ts";
+import { removeFolder, setup as removeOrphans } from "../support/processes/leftovers.ts";
 import { PROJECT } from "../support/project.ts";
 import { run } from "../support/processes/run.ts";
 import { needsLoopDisks } from "./nemesis/loop-disk.ts";
@@ -32,14 +32,14 @@ describe.skipIf(!needsSmallDisks() || !needsNetwork())("cleanup before a fault t
     run("ip", "netns", "add", `qt${deadPid}-n1`);
     run("ip", "link", "add", `qt${deadPid}`, "type", "bridge");
 
-    // The cleanup under test.
-    setup();
+    removeOrphans();
 
     expect(await ended).toEqual([null, "SIGKILL"]);
     expect(existsSync(orphanedMount)).toBe(false);
     expect(run("ip", "-o", "link", "show")).not.toContain(`qt${deadPid}:`);
     expect(run("ip", "netns", "list")).not.toContain(`qt${deadPid}-n1`);
     expect(existsSync(liveMount)).toBe(true);
+    // kill() returns true only if the process is still running.
     expect(child.kill()).toBe(true);
     removeFolder(dirname(liveMount));
   });
@@ -62,6 +62,7 @@ test.skipIf(!needsLoopDisks() || !needsNetwork())(
       systemResources().filter((line) =>
         new RegExp(`(qt|quorate-[a-z]+-)${harness.pid}-`).test(line),
       );
+    // Wait until the run has started a node (`kv serve`).
     while (!resourcesOfRun().some((line) => line.includes("serve"))) await sleep(100);
     harness.kill("SIGINT");
     expect(await ended).toEqual([130, null]);

@@ -34,9 +34,9 @@ test(
   },
 );
 
-/** Runs on every machine, because proxies need no privileges. */
+/** Runs on every machine, because partitions made with TCP proxies (--links proxies) need no root. */
 describe("R = W = 1 under network partitions", () => {
-  test("passes the checks for weak quorums, but shows anomalies that R + W > N would prevent", () => {
+  test("keeps its own weaker guarantees, but shows anomalies that R + W > N would prevent", () => {
     const weak = ["--r", "1", "--w", "1", "--faults", "partition-halves", "--links", "proxies"];
     const { status, output, results } = runJepsen(
       out,
@@ -78,6 +78,7 @@ describe("builds with a deliberate bug (mutants)", () => {
 
 describe("the fault test command", () => {
   test.each([
+    // [arguments, part of the error message]. The first message lists the valid workloads.
     [["--workload", "nothing"], "register, churn"],
     [["--faults", "partition,rain"], "'rain' is not one of"],
     [["--r", "4"], "--r 4 is more than --n 3"],
@@ -86,7 +87,7 @@ describe("the fault test command", () => {
       ["--workload", "cas-register", "--r", "1"],
       "a strong bucket always uses majorities: give --r 2",
     ],
-  ])("refuses %j and names the option", (args, message) => {
+  ])("rejects the arguments %j with an explanation, and starts no run", (args, message) => {
     const { status, output } = runJepsen(out, "run", ...args);
     expect(status).not.toBe(0);
     expect(output).toContain(message);

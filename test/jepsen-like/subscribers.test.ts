@@ -14,6 +14,7 @@ test(
   { timeout: TIMEOUT_MS },
   () => {
     const out = temporaryFolder();
+    // "followers" names this list of runs. In the results, `followed` holds the subscriber's statistics.
     const { status, output, results } = runJepsen(out, "matrix", "followers", "--seed", "1");
     expect(status, output).toBe(0);
     console.log(output);

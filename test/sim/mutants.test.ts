@@ -11,7 +11,8 @@ describe.concurrent("the simulator", () => {
   });
 });
 
-test("each mutant's first seed is within the range of seeds that the simulator tries for it", () => {
+test("the seed that last detected each mutant is within that mutant's budget of random runs", () => {
+  // `first` is the 1-based number of that seed, which the simulator tries first.
   const outside = [...MUTANTS].filter(([, { seeds = 1, first = 1 }]) => first < 1 || first > seeds);
   expect(outside).toEqual([]);
 });

@@ -23,6 +23,7 @@ function scenarioOf(seed: string): Scenario {
 describe("simulated clusters on virtual time", () => {
   test(`${SEEDS} seeds violate no guarantee, and cover every tracked fault and code path often enough`, async () => {
     const out = temporaryFolder();
+    // A campaign also fails if a tracked event occurs too rarely.
     const seeds = ["--from", "1", "--seeds", String(SEEDS)];
     const { status, output } = await runSimulator([
       "--campaign",
@@ -43,7 +44,7 @@ describe("simulated clusters on virtual time", () => {
     },
   );
 
-  test("no guarantee is violated while nodes enter and leave idle mode", async () => {
+  test("no guarantee is violated while nodes enter and leave idle mode (less frequent heartbeats)", async () => {
     const { status, output } = await runSimulator([
       "--workload",
       "rests",
@@ -53,6 +54,7 @@ describe("simulated clusters on virtual time", () => {
       "20",
     ]);
     expect(status, output).toBe(0);
+    // The simulator prints how often each event occurred. The "rests" workload must really let nodes become idle.
     expect(Number(/a node entered idle mode: (\d+)/.exec(output)?.[1])).toBeGreaterThan(200);
   });
 

@@ -26,6 +26,7 @@ describe("kv test matrix on a temporary cluster", () => {
     });
     const [{ exitCode, stderr }, mutantResult] = await Promise.all([run.ended, mutant.ended]);
     expect(mutantResult.exitCode, mutant.stdout + mutant.stderr).toBe(9);
+    // The buggy build lowers a quorum if peers are suspect, so R=3 succeeds on the majority side (two nodes).
     expect(mutant.stdout).toContain("! R=3 W=1 MAJ READ: the request succeeded");
     expect(exitCode, run.stdout + stderr).toBe(0);
     const { rows } = JSON.parse(run.stdout) as Matrix;
@@ -98,12 +99,14 @@ describe("on a running cluster without background repair (N=3)", () => {
     await retryUntilSuccess("put", "user/joe", "new", "-w", "1");
     // Exit code 5: too few replicas are available.
     expect((await run("test", "quorum")).exitCode).toBe(5);
+    // Only n1 is up. That is enough to run the check with R=W=1, but the check fails.
     expect((await run("test", "quorum", "user/joe", "--r", "1", "--w", "1")).exitCode).toBe(9);
     await cluster.recoverNodes();
     await retryUntilSuccess("test", "quorum");
     // The second pass shows that the first has repaired nothing.
     for (let pass = 0; pass < 2; pass++) {
       const { exitCode, text } = await run("test", "quorum", "--prefix", "user/");
+      // Each key whose replicas differ has a line that starts with the quoted key. The replicas' order varies.
       const differences = text.match(/^'.*/gm) ?? [];
       expect(differences.map((line) => line.split(/[:,] /).toSorted().join(", "))).toEqual([
         "'user/bob', n1 agrees, n2 agrees, n3 stale",

@@ -1,4 +1,5 @@
-// How `kv test run` exits. The store is an in-memory driver, and a fault is active while the file `fault` exists.
+// How `kv test run`, the Jepsen-style fault test, exits. The store is an in-memory driver with one node, "a".
+// A fault is active while the file `fault` exists. Puts then fail, unless the driver option `bug` says otherwise.
 // The file `namespace` stands for the test data. In JSON, the verdict is "true" (passed), "false" or "unknown".
 // Exit codes of kv: 2 = usage error, 9 = check failed, 130 = interrupted.
 import { spawn } from "node:child_process";
@@ -40,6 +41,7 @@ const RUN = ["test", "run", "--driver", "./memory.mjs", "--clients", "2", "--out
 const LONG_RUN = [...RUN, "--nemesis", "nemesis.json", "--time", "600", "--fault-seconds", "600"];
 const SHORT_RUN = [...RUN, "--nemesis", "nemesis.json", "--time", "1"];
 
+// A working directory with the driver and nemesis.json, whose shell commands inject (kill) and heal (start) the fault.
 function workspace(commands: object = {}) {
   const cwd = temporaryFolder();
   const nemesis = { nodes: ["a"], kill: "touch fault", start: "rm -f fault", ...commands };
@@ -71,6 +73,7 @@ test("kv test run and kv test report say UNDECIDED if killing a node had no visi
   const run = await kv([...SHORT_RUN, "--time", "3", "--driver-option", "bug=survives"], { cwd });
   for (const { exitCode, stdout } of [run, await kv(["test", "report", folder()], { cwd })]) {
     expect(exitCode).toBe(9);
+    // The summary shows that every put succeeded, although the only node was killed.
     expect(stdout.toString()).toMatch(/^put +\d+ +0 +0$[^]*UNDECIDED.*\n.*an effect of kill a/m);
   }
 });
@@ -171,6 +174,7 @@ test("if a fault cannot be healed, kv test run exits with 1 and suggests kv test
 });
 
 test.for([
+  // [the driver's bug, exit code, files left behind]
   ["throws", 9, []],
   ["exits", 7, ["namespace"]],
 ] as const)(
@@ -204,6 +208,7 @@ test.for([
   [["--faults", "pause"], "has no pause, only kill"],
   [["--r", "1"], "apply only to the driver quorate"],
   [["--driver-option", "x=1"], "has no option x; it takes:\n  bug: what goes wrong"],
+  // The driver has no `acquire` method.
   [["--workload", "lock"], "acquire"],
 ] as const)(
   "kv test run rejects %j with exit code 2, and leaves no fault or test data",

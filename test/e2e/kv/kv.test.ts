@@ -90,7 +90,7 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
     await waitConnected(cluster.node("n1"));
     const behind = await inspect();
     expect(relations(behind)).toEqual({ n1: "equal", n2: "equal", n3: "behind" });
-    // The possible results of a read at R=1, 2 and 3. Only at R=3 is there just one.
+    // One row each for R=1, 2 and 3, with the possible results of a read, depending on which replicas respond.
     expect(behind.reads.map(({ results }) => results.map(({ outcome }) => outcome))).toEqual([
       ["found", "found"],
       ["found", "found"],

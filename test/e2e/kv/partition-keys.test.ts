@@ -62,15 +62,17 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
     expect(await run(`key locate -b ${bucket} user/42/z`)).toContain("partition key 'user/42'");
     const measured = new AbortController();
     const top = run("top --once --seconds 2").finally(() => measured.abort());
+    // Keep the partition key busy while kv top measures.
     while (!measured.signal.aborted) await client.listPage({ bucket, prefix });
     expect(await top).toMatch(new RegExp(`HOT PARTITION KEY\\n.* ${bucket}/user/42$`));
   });
 
-  test("a restore keeps an existing bucket's partitionSegments, and gives a new bucket the value from the backup", async () => {
+  test("a restore takes the partition key length from the backup only if it creates the bucket", async () => {
     const folder = temporaryFolder();
     await run(`backup create ${folder}/full.backup.gz`);
     await client.delete("user/42/a", { bucket });
     await run(`backup create ${folder} --since ${folder}`);
+    // The target "…-1" exists and keeps its 1 segment. The restore creates "…-2" with the backup's 2.
     await client.admin.putBucket(`${bucket}-1`, { mode: bucket, partitionSegments: 1 });
     for (const partitionSegments of [1, 2]) {
       const name = `${bucket}-${partitionSegments}`;

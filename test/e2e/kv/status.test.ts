@@ -22,7 +22,7 @@ async function waitForStatus(urls: readonly string[], what: RegExp): Promise<{ e
 }
 
 describe("kv status", () => {
-  test("kv status and kv bucket show a bucket's size, and kv ls --long shows a key's size", async () => {
+  test("shows the same bucket size as kv bucket, and kv ls --long shows the size of each value", async () => {
     const env = { KV_ENDPOINTS: cluster.urls.join(",") };
     const stdoutOf = async (...argv: readonly string[]): Promise<string> =>
       (await kv(argv, { env })).stdout.toString();
@@ -32,6 +32,7 @@ describe("kv status", () => {
     await waitForStatus(cluster.urls, /^sized +1 +6 B +0$/m);
     expect(await stdoutOf("bucket", "ls")).toMatch(/^sized .* 1 +6 B$/m);
     expect(await stdoutOf("bucket", "show", "sized")).toMatch(/^1 +6 B +0$/m);
+    // Columns: value size, remaining TTL (36,000 s is 10 h), content type, key.
     expect(await stdoutOf("ls", "--long", "-b", "sized")).toMatch(/^ +5 B +1\d h +text\/csv +k\n$/);
     await stdoutOf("bucket", "rm", "sized", "--yes");
     expect(await stdoutOf("status")).not.toContain("sized");

@@ -13,6 +13,7 @@ let client: KvClient;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3 });
   client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
+  // A new cluster enables its release's features shortly after its start.
   await untilFinalised(cluster, client);
   await client.admin.putBucket(bucket, { mode: "strong" });
 });
@@ -45,6 +46,7 @@ test("a put with ifAbsent and wait is not applied after its client has disconnec
     /timeout/,
   );
   await client.get("abandoned", { bucket });
+  // If the aborted put were still waiting, it would take the key after this delete and block the next put.
   await client.delete("abandoned", { bucket });
   await client.put("abandoned", "next", { ...WAIT_UNTIL_ABSENT, timeoutMs: 10_000 });
   const found = await client.get("abandoned", { bucket });

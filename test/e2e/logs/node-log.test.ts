@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { startCluster } from "../../support/processes/cluster.ts";
 
+// All three contain "hunter2", so one search of the log finds any of them.
 const KEY = "hunter2-the-key";
 const VALUE = "hunter2-the-value";
 const SECRET = "hunter2-the-secret";
@@ -33,6 +34,7 @@ test("a node's debug log of slow and failed operations contains no key, value or
   expect(operations.find(({ requestId }) => requestId === "asked-once")).toMatchObject({
     level: "info",
     bucket: "default",
+    // "met": the phase reached its quorum.
     phases: expect.arrayContaining([expect.objectContaining({ end: "met" })]),
   });
   expect(operations.find(({ requestId }) => requestId === "failed-once")).toMatchObject({

@@ -113,7 +113,9 @@ async function generateLogs(): Promise<ReadonlyMap<string, string>> {
   });
   await Promise.all([n1.stop(), n2.stop()]);
   await send(nginx.url, "no-node");
+  // Wait until each proxy has logged three requests.
   await Promise.all([nginx.accessLog(3), haproxy.accessLog(3)]);
+  // nginx's error log quotes the URL, so the shipper has a key to redact.
   await eventually(async () => expect(await nginx.output()).toContain(KEY));
   return new Map([
     ...[n1, n2, n3].map((node) => [node.id, node.log()] as const),
@@ -143,6 +145,7 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("the rsyslog log
     await using receiver = new BulkReceiver();
     await receiver.listen(port);
     await using shipper = new Shipper(`http://127.0.0.1:${port}`);
+    // append(container, output, Docker log tag) returns the number of lines. This foreign tag must not be shipped.
     shipper.append("stranger", "another project's line\n", "other");
     const count = [...logs].reduce((sum, [name, log]) => sum + shipper.append(name, log), 0);
     shipper.start();
@@ -213,7 +216,7 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("the rsyslog log
     await expectLines(receiver, 14_000);
   });
 
-  test("a restart of the shipper during an outage loses at most the two batches in flight (1,000 lines)", async () => {
+  test("loses at most the two batches in flight (1,000 lines) if it restarts during an Elasticsearch outage", async () => {
     const [port = 0] = await freePorts(1);
     await using shipper = new Shipper(`http://127.0.0.1:${port}`);
     shipper.append("n1", numberedLines(0, 3_000));
@@ -227,9 +230,10 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("the rsyslog log
     await eventually(() => expect(receiver.documents.length).toBeGreaterThanOrEqual(2_000));
   });
 
-  test("stores each line once after 429s and a lost response", async () => {
+  test("delivers each line exactly once although Elasticsearch returns 429s and one response is lost", async () => {
     const [port = 0] = await freePorts(1);
     await using receiver = new BulkReceiver();
+    // The first 150 documents get 429, and one bulk request is stored without a response.
     receiver.rejections = 150;
     receiver.lostResponses = 1;
     await receiver.listen(port);
@@ -241,6 +245,7 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("the rsyslog log
 });
 
 describe.skipIf(!needs("curl"))("the setup script for Elasticsearch and Kibana", () => {
+  // Runs setup.sh against a stub that plays both servers, and returns the body of each request by "METHOD path".
   async function setUp(importReport: object): Promise<ReadonlyMap<string, string>> {
     const requests = new Map<string, string>();
     const server = createServer((request, response) => {

@@ -28,7 +28,7 @@ interface SecuredSite {
 }
 
 test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
-  "two clusters with different secrets and CAs mirror a bucket through TLS proxies, and leak no token in diagnostics",
+  "two clusters with different CAs mirror a bucket through TLS proxies, and leak no token in diagnostics",
   async () => {
     const caOfA = CertificateAuthority.create(temporaryFolder(), "a");
     const caOfB = CertificateAuthority.create(temporaryFolder(), "b");
@@ -38,6 +38,7 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
     onTestFinished(() => setGlobalDispatcher(originalDispatcher));
     const a = await startSecured(NGINX, caOfA, caOfB);
     const b = await startSecured(HAPROXY, caOfB, caOfA);
+    // The sites reach each other's proxies through this relay.
     await using relay = new SiteRelay();
     const [urlOfA, urlOfB] = [await relay.expose(a.proxy.url), await relay.expose(b.proxy.url)];
     await setPeerToken(a, urlOfB, b.readerToken);
@@ -49,6 +50,7 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
 
     await a.site.kv("mirror", "add", BUCKET, "--to", urlOfB, "--two-way");
     const add = ["mirror", "add", BUCKET, "--from", urlOfA, "--two-way", "--wait"];
+    // Fails until the nodes have reloaded the file that setPeerToken wrote.
     await vi.waitFor(() => b.site.kv(...add), UNTIL_RELOADED);
     await b.site.client.put("from-b", large, { bucket: BUCKET });
 
@@ -60,6 +62,7 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
       const forbidden = { code: "forbidden" };
       await expect(reader.put("k", "v", { bucket: BUCKET })).rejects.toMatchObject(forbidden);
     }
+    // The peer's token does not allow mirroring any other bucket.
     await a.site.kv("mirror", "add", "default", "--to", urlOfB);
     await expect(b.site.kv("mirror", "add", "default", "--from", urlOfA)).rejects.toThrow(
       "no access to bucket 'default'",
@@ -76,6 +79,7 @@ test.skipIf(!["openssl", "nginx", "haproxy"].every(needs))(
         for (const { readerToken } of [a, b]) expect(text, name).not.toContain(readerToken);
       }
     }
+    // No node has logged an internal error.
     expectNoBugs(a.site, b.site);
   },
 );
@@ -111,6 +115,7 @@ async function startSecured(
   return { site, proxy, readerToken, tokensFile };
 }
 
+// Sets the token that the site sends to its peer at `url`.
 function setPeerToken({ tokensFile }: SecuredSite, url: string, token: string): Promise<void> {
   return writeFile(tokensFile, JSON.stringify({ peers: [{ urls: [url], token }] }));
 }

@@ -11,7 +11,7 @@ import { CertificateAuthority } from "../../support/processes/certificate-author
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startApi } from "../../unit/io/http/api.ts";
 
-test("a mirror connects to a cluster that requires mutual TLS only if it has both --mirror-ca and a client certificate", async () => {
+test("a mirror needs both --mirror-ca and a client certificate to reach a cluster that requires mutual TLS", async () => {
   const testCa = CertificateAuthority.create(temporaryFolder(), "ca");
   const { cert: tlsCert, key: tlsKey } = testCa.issue("IP:127.0.0.1");
   const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };

@@ -32,7 +32,7 @@ const WITHOUT_MINIMUMS = `
 import { PROPERTIES } from "${CORE}/buckets/bucket-properties.js";
 import { OPTIONS } from "${CORE}/config/config.js";
 OPTIONS.forgetAfterMs.parse = PROPERTIES.deletesKeptSeconds.parse = Number;`;
-/** A bucket with a change feed has its own retention, in addition to `forgetAfterMs`. */
+/** A bucket with a change feed has its own retention, in addition to `forgetAfterMs` (Cassandra's gc_grace). */
 const SHORT_FEED = { changes: "on", deletesKeptSeconds: 3 } as const;
 /** Nodes refuse a retention of seconds. A preloaded module lifts the minimums in the unbundled build. */
 const SHORT_RETENTION: SiteOptions = {
@@ -63,14 +63,14 @@ test(
     // stopLoad returns the clients' errors.
     expect.soft(await stopLoad()).toEqual([]);
     await expectConverged(sites, models);
-    // The killed nodes still store the values that were deleted since.
+    // Restart the killed nodes. They still store values that were deleted since, which must not come back.
     await Promise.all([sites.a.cluster.recoverNodes(), sites.b.cluster.recoverNodes()]);
     await expectConverged(sites, models);
   },
 );
 
 test(
-  "a mirrored bucket keeps its tombstones past their retention while the clusters are partitioned, so no deleted key returns",
+  "partitioned mirror clusters keep tombstones past their retention, so no deleted key returns",
   TIMEOUT,
   async () => {
     await using sites = await startSites(SHORT_RETENTION);
@@ -92,12 +92,12 @@ test(
     for (const { model, site, op, key } of probes) await model.apply(site, op, key);
     await killWorkers(sites);
     await sleep(Math.max(CUT_MS / 3, TTL_SECONDS * 1_000));
-    // The control's tombstone is newer than the probes, so they would be collected no later.
+    // A control: once this newer tombstone of an unmirrored bucket is collected, only the mirror keeps the probes.
     for (const site of both) {
       await site.client.delete("control", { bucket: UNMIRRORED });
       expect(await isStored(site, UNMIRRORED, "control")).toBe(true);
     }
-    // Collection needs every member.
+    // Restart the killed nodes, because tombstone GC needs every member.
     await Promise.all(both.map(({ cluster }) => cluster.recoverNodes()));
     for (const site of both) await untilCollected(site, UNMIRRORED, "control");
     await cutEnded;
@@ -107,6 +107,7 @@ test(
 
     expect.soft(await stopLoad()).toEqual([]);
     await expectConverged(sites, models);
+    // Now that they are replicated, the tombstones are collected.
     // A `siblings` bucket keeps the record of a deleted key, for its causal context.
     for (const { model, key } of probes.filter((it) => it.model.bucket !== BUCKETS.siblings))
       for (const site of both) await untilCollected(site, model.bucket, key);

@@ -103,7 +103,7 @@ describe("failover to a mirror cluster whose clocks are ten minutes behind", () 
     await expectComplete(sites, writers);
   });
 
-  test("a forced failover loses only writes newer than the reported recovery point, and failback saves them to a file", async () => {
+  test("a forced failover loses only writes after the reported recovery point, which failback saves to a file", async () => {
     await using sites = await startSites(SITE, SITE_WITH_CLOCKS_BEHIND);
     const { a, b, relay } = sites;
     const writers = await mirrorBuckets(sites);
@@ -117,6 +117,7 @@ describe("failover to a mirror cluster whose clocks are ten minutes behind", () 
     const unreplicatedToken = await fencingToken(a);
     await Promise.all(Object.values(a.cluster.nodes).map((node) => node.kill()));
 
+    // Force the failover of each bucket, and note which acknowledged writes b lacks.
     const losses = await Promise.all(
       writers.map(async (writer) => {
         const output = await b.kv(
@@ -143,6 +144,7 @@ describe("failover to a mirror cluster whose clocks are ten minutes behind", () 
     const promotedToken = await fencingToken(b);
     expect(promotedToken).toBeGreaterThan(unreplicatedToken);
 
+    // Site a returns. It must reject writes, and save exactly the writes that b lacked.
     await a.cluster.recoverNodes();
     relay.restore();
     const folder = temporaryFolder();
@@ -154,6 +156,7 @@ describe("failover to a mirror cluster whose clocks are ten minutes behind", () 
       await a.kv("mirror", "reseed", bucket, "--save", join(folder, bucket), "--yes");
       await expectSaved(join(folder, bucket), missing);
     }
+    // Fail back to a under load.
     const stopFailbackLoad = await startWriting(writers);
     for (const bucket of MODES) await a.until(bucket, ({ state }) => state === "active");
     await promote(a);

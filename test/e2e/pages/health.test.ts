@@ -51,6 +51,7 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
 
   test("lets the user store a first key, and read it after a node is killed", async () => {
     await expectHeadline("Healthy");
+    // The form suggests greeting = "Hello, world". Another client writes that key first, so the user picks another.
     await fetch(`${dev.url(0)}/v1/kv/default/greeting`, { method: "PUT", body: "theirs" });
     await press("Save");
     await expectText("The key 'greeting' already has a value.");

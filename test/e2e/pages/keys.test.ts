@@ -103,7 +103,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     expect(await accessibilityViolations(page)).toEqual([]);
   });
 
-  it("an edit that overwrites a concurrent write takes its expiry from that write", async () => {
+  it("does not restore a key's old TTL when an edit overwrites a concurrent write that has none", async () => {
     await otherClient.put("lease", "old", { ttlSeconds: 3_600 });
     await open("default/lease");
     await press("Edit");
@@ -165,6 +165,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     const listed = page.waitForResponse((response) => response.url().endsWith("/v1/buckets"));
     await fetch(`${nodeUrl}/v1/buckets/short`, { method: "DELETE" });
     await listed;
+    // A 401 on the console's background poll hides the editor behind the token prompt, until a poll succeeds again.
     await page.route("**/v1/nodes", (route) => route.fulfill({ status: 401 }));
     await page.getByLabel("Token").fill("second");
     expect(await field.isVisible()).toBe(false);
@@ -182,6 +183,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
       questions.push(dialog.message());
       void dialog.dismiss();
     });
+    // The field is still empty, so this opens the question, which is dismissed.
     await press("Replace value");
     await page.getByRole("textbox", { name: "Value" }).fill("a: 2");
     await press("Replace value");
@@ -193,6 +195,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
   it("increments a counter and removes its expiry without undoing concurrent writes", async () => {
     const bucket = "counters";
     await otherClient.admin.putBucket(bucket, { mode: "strong", ttlSeconds: 3_600 });
+    // A new cluster enables its release's features shortly after its start.
     await untilFinalised(cluster, otherClient);
     await otherClient.increment("stock", { bucket, by: 40 });
     await open("counters/stock");
@@ -210,7 +213,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     expect(await otherClient.get("stock", { bucket })).toMatchObject({ expiresAt: undefined });
   });
 
-  it("changes the expiry of a key in a strong bucket if the node rejects PATCH with upgrade-incomplete", async () => {
+  it("can change a strong key's expiry during a rolling upgrade, while nodes still reject PATCH", async () => {
     const bucket = "unfinalised";
     await otherClient.admin.putBucket(bucket, { mode: "strong" });
     await put(bucket, "k", "v");

@@ -26,6 +26,7 @@ test.skipIf(!needs("chromium"))(
     expect(await holder()).toBe("<b>ada</b>");
     expect(await accessibilityViolations(page)).toEqual([]);
 
+    // While the confirmation dialog is open, the lock passes from ada to grace.
     await press("Force release");
     await client.delete("job", { bucket });
     const next = await client.lock("job", { bucket, value: "grace", ttlSeconds: 600 });
@@ -36,7 +37,7 @@ test.skipIf(!needs("chromium"))(
 
     await page.getByText(String(next.token)).waitFor();
     await press("Force release");
-    // Simulate a renewal.
+    // A renewal keeps the fencing token (stored in the content type), so the release still succeeds.
     const contentType = `text/plain; lease=600; token=${next.token}`;
     await client.put("job", "grace", { bucket, contentType, ttlSeconds: 600 });
     await press("Release");
@@ -68,6 +69,7 @@ test.skipIf(!needs("chromium"))(
       .getByText(/TTL \d/)
       .waitFor();
 
+    // The key was written by a plain put, not by the lock API.
     await page.getByRole("button", { name: "Force release" }).click();
     expect(await page.getByRole("dialog").innerText()).toMatch(
       /may not be a lock.*deletes the key/s,

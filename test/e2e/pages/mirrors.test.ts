@@ -1,3 +1,5 @@
+// A mirror replicates a bucket from a source cluster (site a) to a read-only target (site b). The tests run the shell
+// commands that `kv dev` suggests in its output.
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -19,6 +21,7 @@ describe("a mirror between the two clusters of kv dev --sites 2", () => {
   const sh = async (script: string): Promise<string> =>
     (await promisify(execFile)("sh", ["-ec", script], { cwd: cwd })).stdout;
   const get = async (url: string): Promise<string> => (await fetch(url)).text();
+  // Falls back to the shell command `false`, which fails the test.
   const printedCommand = (pattern: RegExp): string => pattern.exec(dev.stdout)?.[1] ?? "false";
 
   async function start(command: string): Promise<Subprocess> {
@@ -54,6 +57,7 @@ describe("a mirror between the two clusters of kv dev --sites 2", () => {
       await expect
         .poll(() => get(`${url}/metrics`), WAIT)
         .toMatch(/^kv_mirror_lag_seconds\{bucket="default"\} \d/m);
+    // Columns: bucket, role, state, lag.
     expect(await sh(`'${KV_PATH}' status -e ${targetUrl} || true`)).toMatch(
       /default\s+target\s+active\s+\d/,
     );

@@ -81,7 +81,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     expect(requested.filter((address) => !address.startsWith(url))).toEqual([]);
   };
 
-  it("the first guided scenario ends in a stale read, and its replay with R = W = 2 does not", async () => {
+  it("shows a stale read in the first guided scenario, but not in its replay with R = W = 2", async () => {
     await open(url);
     await press("Start");
     await press("Next");
@@ -96,6 +96,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
   it("advances one step per click, even if the clicks come faster than the steps", async () => {
     await open(url);
     await page.getByRole("button", { name: "Start" }).waitFor();
+    // The first scenario takes four clicks: Start, and three times Next.
     await page.evaluate(
       "for (let pressed = 0; pressed < 4; pressed += 1) document.querySelector('.guide .primary').click()",
     );
@@ -103,7 +104,7 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     expectNoErrorsOrOutsideRequests();
   });
 
-  it("a copied link replays the same run", async () => {
+  it("replays the same simulation from a copied link", async () => {
     await open(`${url}#story=carts`);
     await press("Add to the cart through n1");
     await press("Add to the cart through n2");

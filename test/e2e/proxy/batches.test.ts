@@ -42,10 +42,10 @@ describeEachProxyAndSize("batches", ({ program, size, start }) => {
     // Columns: name, what the first node does, query, KV-Attempt of the retry.
     ["a lost response", "reset", "", "2"],
     ["a hung node", "hang", "", "2"],
-    ["a lost response, with a long timeout,", "reset", "?timeout=5000", "2"],
+    ["a lost response to a batch with ?timeout=5000", "reset", "?timeout=5000", "2"],
     ["a 503", problem(503), "", "1"],
   ] as const)(
-    "after %s the batch is retried on another node with the same write id",
+    "after %s, the proxy retries the batch with the same write id",
     async (_what, failure, query, attempt) => {
       const { port, forwarded } = await start((_, nth) => (nth === 1 ? failure : BATCH_RESPONSE), {
         readTimeoutMs: TIMEOUT_MS,
@@ -73,7 +73,7 @@ describeEachProxyAndSize("batches", ({ program, size, start }) => {
     expect(forwarded).toHaveLength(20);
   });
 
-  test("if two attempts lose their response, the client gets 502, and both attempts carry the client's write id", async () => {
+  test("if nodes reset every connection, a batch is sent twice with the client's write id, then gets 502", async () => {
     const { port, forwarded } = await start(() => "reset");
     const headers = { "KV-Write-Id": "mine" };
     expectProblem(await send({ ...BATCH, port, headers }), "gateway-unavailable");
@@ -83,7 +83,7 @@ describeEachProxyAndSize("batches", ({ program, size, start }) => {
     ]);
   });
 
-  test("a batch with KV-Attempt: 2 but no write id is forwarded once, and the proxy adds no write id", async () => {
+  test("a client's own retry (KV-Attempt: 2) without a write id gets no generated id, and is not retried", async () => {
     const { port, forwarded } = await start(() => "reset");
     const headers = { "KV-Attempt": "2" };
     expectProblem(await send({ ...BATCH, port, headers }), "gateway-unavailable");

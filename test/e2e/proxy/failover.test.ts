@@ -20,9 +20,9 @@ const POLLS_MAX = 800;
 const RECOMMENDED = { attemptsMax: 30, timeoutMs: 10_000 };
 
 const FAULTS: readonly (readonly [string, (machine: ProxyMachine) => void | Promise<void>])[] = [
-  ["proxy is killed", (machine) => machine.signalProxy("SIGKILL")],
-  ["proxy hangs", (machine) => machine.signalProxy("SIGSTOP")],
-  ["machine loses power", (machine) => machine.powerOff()],
+  ["the active proxy is killed", (machine) => machine.signalProxy("SIGKILL")],
+  ["the active proxy hangs", (machine) => machine.signalProxy("SIGSTOP")],
+  ["the active machine loses power", (machine) => machine.powerOff()],
 ];
 
 const canRun = ["nginx", "keepalived", "curl"].map(needs).every(Boolean) && needsNetwork();
@@ -47,6 +47,7 @@ describe.skipIf(!canRun)("two proxies that share a virtual IP", () => {
   });
 
   function boot(id: string, peer: string): ProxyMachine {
+    // The command prefix that runs a program in this machine's network namespace.
     const wrap = network.wrap(id);
     // Undo what an earlier test has left on the machine.
     const [nsenter = "", ...inside] = wrap;
@@ -60,7 +61,7 @@ describe.skipIf(!canRun)("two proxies that share a virtual IP", () => {
   }
 
   test.for(FAULTS)(
-    "when the active %s under load, the virtual IP moves within 4 s and no write is lost",
+    "when %s under load, the virtual IP moves within 4 s and no write is lost",
     async ([name, inject]) => {
       await using a = boot("na", "nb");
       await using b = boot("nb", "na");
@@ -81,6 +82,7 @@ describe.skipIf(!canRun)("two proxies that share a virtual IP", () => {
           `  recommended client: ${recommended.summary()}\n  default client: ${defaults.summary()}`,
       );
       expect(movedMs).toBeLessThan(MOVE_MS_MAX);
+      // A client with default retries may see errors during the move, but must not lose an acknowledged write either.
       expect(recommended.failures).toEqual([]);
       expect(await recommended.lost()).toEqual([]);
       expect(await defaults.lost()).toEqual([]);

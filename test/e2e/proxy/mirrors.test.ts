@@ -9,7 +9,7 @@ const REPLICATION_REQUEST = { method: "POST", target: "/v1/mirrors/a.b-c/replica
 
 describeEachProxy("mirrors", (program) => {
   test.each(["reset", { status: 504, body: "" }] as const)(
-    "a replication request that fails with %j is retried unchanged on another node, whose 16 MiB response arrives in full",
+    "after the failure %j, a replication request is retried on another node and returns all 16 MiB",
     async (failure) => {
       const page = { status: 200, body: "x".repeat(16 * 1024 * 1024) };
       // `nth` is the attempt number, and `forwarded` lists the requests that reach a stub.

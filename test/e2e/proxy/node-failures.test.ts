@@ -1,3 +1,5 @@
+// Each client of a ProxyLoad writes a new key twice, reads it, and never retries. `keysWithWrongValue` lists the keys
+// that lack their second value, as they would if a delayed copy of the first write were applied again.
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ERRORS, type ErrorCode } from "../../../src/core/errors.ts";
 import { startCluster, waitConnected, type Cluster } from "../../support/processes/cluster.ts";
@@ -91,7 +93,8 @@ describeEachProxy("in front of real nodes", (program) => {
       expect(response.status, response.body).toBe(207);
       const json = JSON.parse(response.body) as { results: { error?: Record<string, string> }[] };
       const { code, writeId } = json.results[0]?.error ?? {};
-      // The failing node is the key's proposer. As for a single request, only the client retries that.
+      // write-unknown means that the failing node is the key's Paxos proposer. The proxy does not retry that, so the
+      // client does, with the returned write id. It is attempt 3 because the proxy may have made two.
       return code === "write-unknown" ? run(op, key, { writeId, attempt: 3 }) : json;
     };
     const expectAll = async (op: string, value: string): Promise<void> =>
@@ -124,7 +127,7 @@ describeEachProxy("in front of real nodes", (program) => {
     for (const { url } of nodes) expect(await clients.keysWithWrongValue(url)).toEqual([]);
   });
 
-  test(`when two of three nodes hang, every request fails in time, and no write reported as not-applied takes effect (N=3 R=W=2)`, async () => {
+  test(`when two of three nodes hang, requests get errors, and no write reported as not-applied takes effect`, async () => {
     const { nodes, proxy } = await start(program);
     for (const node of nodes.slice(1)) node.pause();
     const { port } = proxy;

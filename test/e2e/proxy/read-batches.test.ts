@@ -1,5 +1,6 @@
-// nginx does not count a request as failed if it aborts it because the client disconnected. It therefore lets batches
-// with the read-only header run on, so that it still detects a hung node. The nodes here are stubs.
+// When a client disconnects, nginx normally aborts the upstream request and counts no failure, so impatient clients
+// would hide a hung node. Our configuration therefore lets batches with the read-only header run on.
+// The nodes are stubs that respond, "reset" the connection or "hang". `forwarded` lists their requests.
 import { describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -67,6 +68,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
       abort.abort();
       await Promise.allSettled([sent]);
     };
+    // The first node holds each batch, and resets its connection only after the clients have left.
     while (pendingResets.length < MAX_FAILS) await sendAndDisconnect();
     await send({ port, method: "GET", target: "/healthz" }); // nginx has now seen the clients leave
 

@@ -15,6 +15,7 @@ import { PROJECT } from "../../support/project.ts";
 const target = "/v1/kv/default/k";
 const MiB = 1024 * 1024;
 
+// The proxy with the previous release's configuration file, edited to use the test's node and listen address.
 function withPreviousConfig(program: ProxyProgram, host: string): ProxyProgram {
   const text = execFileSync("git", ["show", `${PREVIOUS_COMMIT}:${program.conf}`], {
     cwd: PROJECT,
@@ -36,6 +37,7 @@ describe.skipIf(!needsPreviousReleases()).each([
   (configRelease, nodeRelease) => {
     let cluster: Cluster;
     beforeAll(async () => {
+      // kvMain(undefined) is the current build.
       const main = nodeRelease === "previous" ? previousRelease().main : kvMain(undefined);
       cluster = await startCluster({ nodes: 1, main: () => main });
     });

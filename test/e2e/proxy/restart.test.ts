@@ -46,12 +46,14 @@ describe.each([3, 7])("%i nodes", (nodes) => {
   describeEachProxy("a rolling restart", (program) => {
     test("causes no failed request, even for clients that never retry", async () => {
       const proxy = await startProxyByDiscovery(program, cluster);
+      // Clients that write and read back new keys, and never retry.
       const load = new ProxyLoad({ port: proxy.port, clients: 8 });
       onTestFinished(() => load.stop());
       await load.waitForRequests(100);
       for (const node of Object.values(cluster.nodes)) {
         expect(await node.stop()).toEqual(CLEAN_EXIT);
         await load.waitForRequests(50);
+        // Starts the stopped node again.
         await cluster.recoverNodes();
         await proxy.waitForNodes();
         await load.waitForRequests(50);

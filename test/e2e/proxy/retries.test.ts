@@ -1,5 +1,6 @@
 // Retries of the real proxy in front of stub nodes. A stub's handler gets `nth`: 1 for a request's first attempt, 2 for
 // its retry. The header KV-Attempt: 2 tells a node that an earlier attempt may have been applied.
+// A write id is the idempotency key of a write. A POST to a key is an increment.
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
@@ -66,7 +67,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
   );
 
   test.each(["PUT", "DELETE"])(
-    "after a connection reset, %s is retried on another node with the same body and write id, and KV-Attempt: 2",
+    "after a connection reset, %s is resent with the same body and write id, marked as attempt 2",
     async (method) => {
       const { port, forwarded } = await start((_, nth) => (nth === 1 ? "reset" : NO_CONTENT));
       const body = method === "PUT" ? Buffer.alloc(MiB, "0123456789abcdef~") : Buffer.alloc(0);
@@ -132,7 +133,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
     ["5", "5"],
     ["12", "12"],
   ])(
-    "a client's KV-Attempt: %s is forwarded unchanged, and is %s on the retry",
+    "a write that the client numbered as attempt %s is resent as attempt %s after a connection reset",
     async (attempt, attemptOnRetry) => {
       const { port, forwarded } = await start((_, nth) => (nth === 1 ? "reset" : NO_CONTENT));
       await send({
@@ -165,7 +166,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
     expect(forwarded).toHaveLength(2);
   });
 
-  test("both attempts carry If-Match and If-None-Match, which the proxy does not evaluate", async () => {
+  test("a retried write keeps If-Match and If-None-Match, which the proxy does not evaluate itself", async () => {
     const unmet = { ...nodeError(412), headers: { etag: '"a-b"' } };
     const { port, forwarded } = await start(({ headers }, nth) =>
       nth === 1 || headers["x-lost"] !== undefined ? "reset" : unmet,
@@ -173,6 +174,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
     const condition = { "If-Match": '"a-a"', "If-None-Match": '"c"' };
     const put = { port, method: "PUT", target: KEY_PATH, headers: condition, body: "v" };
     expect(await send(put)).toMatchObject({ status: 412, headers: { etag: '"a-b"' } });
+    // X-Lost makes the stub reset the retry too.
     const lost = await send({
       ...put,
       headers: { ...condition, "X-Lost": "1", "KV-Write-Id": "w" },
@@ -209,7 +211,7 @@ describeEachProxyAndSize("read retries", ({ size, start }) => {
   );
 
   test.each([503, 504])(
-    "if both attempts return %i, the client gets the node's response unchanged",
+    "if a read and its retry both get %i, the client gets the node's response unchanged",
     async (status) => {
       const { port, forwarded } = await start(() => nodeError(status));
       const response = await send({ port, target: KEY_PATH });
@@ -288,7 +290,7 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
   });
 
   test.runIf(size > 1).each([KEY_PATH, `${KEY_PATH}?timeout=5000`, "/v1/batch"])(
-    "POST %s keeps KV-Attempt: 1 when it is retried after a refused connection",
+    "POST %s still counts as attempt 1 when it is resent because a node refused the connection",
     async (target) => {
       const { port, nodes, forwarded } = await start(() => NO_CONTENT);
       await nodes[0].close();
@@ -297,10 +299,11 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
     },
   );
 
-  test("an increment that is lost on a reused connection is resent with KV-Attempt: 2", async () => {
+  test("an increment is resent as attempt 2 if a node resets the keep-alive connection that carried it", async () => {
     const { port, forwarded } = await start(({ method }, nth) =>
       method === "POST" && nth === 1 ? "reset" : NO_CONTENT,
     );
+    // Open keep-alive connections for the increments to reuse.
     await sendMany(48, { port, method: "PUT", target: KEY_PATH, body: "v" });
     for (let i = 0; i < 6; i++) await send({ port, method: "POST", target: KEY_PATH });
     const attempts = forwarded.slice(48).map(({ headers }) => headers["kv-attempt"]);
@@ -343,7 +346,7 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
     expect(forwarded[1]?.node === forwarded[0]?.node).toBe(size === 1);
   });
 
-  test("if both attempts hang, requests get 504, with outcome unknown for a write and not-applied for a read", async () => {
+  test("if all nodes hang, requests get 504, with outcome unknown for a write and not-applied for a read", async () => {
     const { port, forwarded } = await start(() => "hang", {
       readTimeoutMs: SHORT_READ_TIMEOUT_MS,
     });
@@ -372,6 +375,7 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
       const { port, forwarded } = await start(() => slow, {
         readTimeoutMs: SHORT_READ_TIMEOUT_MS,
       });
+      // 2,400 ms is the client's default. "%35000" is 5000 with its first digit percent-encoded.
       const long = ["timeout=2401", "r=1&timeout=5000", "timeout=30000", "timeout=%35000"].map(
         (query) => send({ port, method, target: `${KEY_PATH}?${query}` }),
       );
@@ -388,18 +392,21 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
     },
   );
 
-  test.each(["PUT", "GET"])("%s with a long ?timeout= is also retried", async (method) => {
-    const { port, forwarded } = await start((_, nth) => (nth === 1 ? "hang" : FOUND), {
-      longReadTimeoutMs: RETRY_READ_TIMEOUT_MS,
-    });
-    const response = await send({ port, method, target: `${KEY_PATH}?timeout=5000` });
-    expect(response).toMatchObject({ status: 200, body: "value" });
-    const attemptOnRetry = method === "PUT" ? "2" : undefined;
-    expect(forwarded.map(({ headers }) => headers["kv-attempt"])).toEqual([
-      undefined,
-      attemptOnRetry,
-    ]);
-  });
+  test.each(["PUT", "GET"])(
+    "%s with a long ?timeout= is retried if its node hangs",
+    async (method) => {
+      const { port, forwarded } = await start((_, nth) => (nth === 1 ? "hang" : FOUND), {
+        longReadTimeoutMs: RETRY_READ_TIMEOUT_MS,
+      });
+      const response = await send({ port, method, target: `${KEY_PATH}?timeout=5000` });
+      expect(response).toMatchObject({ status: 200, body: "value" });
+      const attemptOnRetry = method === "PUT" ? "2" : undefined;
+      expect(forwarded.map(({ headers }) => headers["kv-attempt"])).toEqual([
+        undefined,
+        attemptOnRetry,
+      ]);
+    },
+  );
 });
 
 test.skipIf(!needs(HAPROXY.program))(
@@ -419,6 +426,7 @@ test.skipIf(!needs(HAPROXY.program))(
       NO_CONTENT,
     );
     const attempts = forwarded.map(({ headers }) => headers["kv-attempt"]);
+    // The GET, its retry, the PUT, its retry. Only a write's retry is marked.
     expect(attempts).toEqual([undefined, undefined, undefined, "2"]);
   },
 );
@@ -450,6 +458,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: passive health checks", () => {
     const { port, forwarded } = await startProxyWithStubs(
       NGINX,
       ({ node }) => {
+        // The first node to get a request is the one that hangs, `hangs` times.
         hung ??= node;
         if (node !== hung || hangs === 0) return NO_CONTENT;
         hangs -= 1;

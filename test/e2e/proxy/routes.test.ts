@@ -1,4 +1,6 @@
 // Which requests the real proxy forwards to its stub nodes, and with which headers.
+// A stub responds, or returns "reset" to reset the connection; `nth` is the attempt number. `expectProblem` expects the
+// proxy's own JSON error. /v1/kv64 takes base64 keys, and ?explain is an operator's view of a key's replicas.
 import { Agent } from "node:http";
 import { describe, expect, test } from "vitest";
 import type { ProxyProgram } from "../../support/proxy/proxy.ts";
@@ -46,14 +48,14 @@ const GENERATED_ID = /^[0-9a-f-]{32,36}$/;
 describeEachProxy("forwarded requests", (program) => {
   test.each([
     ["%2F in a key", "/v1/kv/b/a%2Fb"],
-    ["//", "/v1/kv/b/a//b//"],
+    ["doubled slashes", "/v1/kv/b/a//b//"],
     ["an empty segment that .. cancels", "/v1/kv/b//%2e%2e/%2e%2e/k"],
     ["an encoded dot segment that stays below the route", "/v1/kv/b/x/%2e%2E/y"],
     ["a trailing slash", "/v1/kv/b/k/"],
     ["lower and upper case escapes", "/v1/kv/b/%e2%82%AC"],
     ["an unnecessary escape", "/v1/kv/b/%6B"],
-    ["kv64", "/v1/kv64/b/AP8"],
-    ["changes", "/v1/changes/b?prefix=a%2Fb&since=x-_&wait&timeout=250"],
+    ["a base64 key", "/v1/kv64/b/AP8"],
+    ["a change feed request", "/v1/changes/b?prefix=a%2Fb&since=x-_&wait&timeout=250"],
     ["a query", "/v1/kv/b/k?r=1&w=all&timeout=250"],
     ["a key that contains &explain", "/v1/kv/b/a&explain"],
     ["a key of 1,024 bytes, all percent-encoded", `/v1/kv/b/${"%C3".repeat(1024)}`],
@@ -190,11 +192,11 @@ describeEachProxy("blocked and locally handled requests", (program) => {
     ["dot segments that lead into /v1/kv", "/metrics/../v1/kv/b/k"],
     ["encoded dot segments that lead into /v1/kv", "/v1/cluster/%2e%2e/kv/b/k"],
     ["an encoded route", "/%761/kv/b/k"],
-    ["explain", "/v1/kv/b/k?explain"],
-    ["explain among other parameters", "/v1/kv/b/k?r=1&explain&w=1"],
-    ["explain with a value", "/v1/kv/b/k?explain=1"],
+    ["the operators' ?explain query", "/v1/kv/b/k?explain"],
+    ["?explain among other parameters", "/v1/kv/b/k?r=1&explain&w=1"],
+    ["?explain with a value", "/v1/kv/b/k?explain=1"],
     ["percent-encoded explain", "/v1/kv/b/k?%65xpl%61in"],
-    ["explain of kv64", "/v1/kv64/b/AP8?explain"],
+    ["?explain for a base64 key", "/v1/kv64/b/AP8?explain"],
     ...(program === NGINX ? PATH_TRAVERSALS : []),
   ] satisfies LabelledCase[])("does not forward %s: %s", async (_name, target) => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
@@ -250,7 +252,7 @@ describeEachProxy("blocked and locally handled requests", (program) => {
 });
 
 describeEachProxy("limits and malformed requests", (program) => {
-  // Below the limit of a batch, nginx leaves the decision to the node: releases.test.ts.
+  // nginx enforces only the 4 MiB limit of a batch. The node rejects values between 1 and 4 MiB (releases.test.ts).
   const tooLarge = (program === NGINX ? 4 * MiB : MiB) + 1;
 
   test("a value of 1 MiB is forwarded, and one above the proxy's limit gets 413", async () => {
@@ -294,10 +296,10 @@ describeEachProxy("limits and malformed requests", (program) => {
   });
 
   test.each([
-    ["no HTTP", "hello\r\n\r\n"],
+    ["text that is not HTTP", "hello\r\n\r\n"],
     ["a fragment", `GET ${KEY_PATH}#f HTTP/1.1\r\n${HOST}\r\n`],
-    ["explain behind a fragment", `GET ${KEY_PATH}#?explain HTTP/1.1\r\n${HOST}\r\n`],
-    ["a read with a chunked body", `GET ${KEY_PATH} HTTP/1.1\r\n${CHUNKED}zz\r\n`],
+    ["?explain behind a fragment", `GET ${KEY_PATH}#?explain HTTP/1.1\r\n${HOST}\r\n`],
+    ["a read with a broken chunk", `GET ${KEY_PATH} HTTP/1.1\r\n${CHUNKED}zz\r\n`],
     ["a broken chunk", `PUT ${KEY_PATH} HTTP/1.1\r\nKV-Write-Id: w-1\r\n${CHUNKED}zz\r\n`],
     [
       "an unknown transfer encoding",
@@ -391,7 +393,7 @@ describe.skipIf(!needs(HAPROXY.program))("HAProxy: access log", () => {
 
 describeEachProxy("TTL updates (PATCH) and increments (POST)", (program) => {
   // KV-Attempt: 1 tells a node that no earlier attempt can have been applied; 2 means that one may have been.
-  test("the proxy adds KV-Attempt: 1 to an increment only if it generated the write id itself", async () => {
+  test("the proxy marks an increment as a first attempt only if the proxy generated its write id", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     const sent = [{}, { "KV-Attempt": "1" }, { "KV-Write-Id": "mine" }, { "KV-Attempt": "2" }];
     for (const headers of sent) await send({ port, method: "POST", target: KEY_PATH, headers });

@@ -13,7 +13,7 @@ const TARGET = "/v1/changes/b?since=now";
 const ORIGIN = "https://app.example.com";
 const HEADERS = { accept: "text/event-stream", origin: ORIGIN, "last-event-id": "c7" };
 
-/** Expects a response after which an EventSource of another origin reconnects with the id that it has. */
+/** Expects a response that makes a cross-origin EventSource reconnect after 1 s with its last event id, "c7". */
 function expectProblemEvent({ status, headers, body }: RawResponse, code: string): void {
   expect(status).toBe(200);
   expect(headers).toMatchObject({
@@ -43,7 +43,7 @@ describeEachProxy("a change feed request for server-sent events", (program) => {
     expectProblemEvent(await send({ port, target: TARGET, headers: HEADERS }), "gateway-timeout");
   });
 
-  test("gets a node's 410 unchanged, even if that node is not ready", async () => {
+  test("gets a node's 410 (cursor too old) unchanged, even if that node is not ready", async () => {
     const tooOld = { status: 410, body: "too old" };
     const { port } = await startProxyWithStubs(program, () => tooOld, { isReady: false });
     const response = await send({ port, target: TARGET, headers: HEADERS });

@@ -1,3 +1,6 @@
+// The test connects over TLS to a real nginx or HAProxy, which connects over mutual TLS to one real node. The kernel
+// accepts TCP connections for a paused node, but the TLS handshake stalls. With TLS, the proxy therefore needs a longer
+// connect timeout than its usual 500 ms.
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
@@ -11,15 +14,16 @@ import { CertificateAuthority } from "../../support/processes/certificate-author
 import { startCluster } from "../../support/processes/cluster.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
-/** Longer than two connect timeouts without TLS, and shorter than one read timeout. */
+/** Outlasts two attempts at the usual connect timeout (2 × 500 ms), but not the read timeout (2,500 ms). */
 const STALL_MS = 1_800;
 
 describeEachProxy("TLS to clients and to the nodes", (program) => {
   test.skipIf(!needs("openssl"))(
-    "the proxy waits for the TLS handshake of a briefly paused node, and verifies the node's name",
+    "requests succeed if a node's handshake is slow, but get 502 if its certificate has the wrong name",
     async () => {
       const testCa = CertificateAuthority.create(temporaryFolder(), "authority");
       const proxyFiles = { ca: testCa.ca, ...testCa.issue("DNS:proxy,IP:127.0.0.1") };
+      // Make fetch trust the CA. It borrows the proxy's certificate, because the node requires one from every client.
       const originalDispatcher = getGlobalDispatcher();
       const [ca, cert, key] = await Promise.all(
         [proxyFiles.ca, proxyFiles.cert, proxyFiles.key].map((file) => readFile(file, "utf8")),
@@ -27,6 +31,7 @@ describeEachProxy("TLS to clients and to the nodes", (program) => {
       setGlobalDispatcher(new Agent({ connect: { ca, cert, key } }));
       onTestFinished(() => setGlobalDispatcher(originalDispatcher));
       const nodeFiles = testCa.issue(NODE_NAMES);
+      // With a single node, a retry cannot avoid the stall by going elsewhere.
       await using cluster = await startCluster({
         nodes: 1,
         nodeEnv: () => ({
@@ -38,16 +43,17 @@ describeEachProxy("TLS to clients and to the nodes", (program) => {
       });
       const node = cluster.node("n1");
       const { host } = new URL(node.url);
-      // Every attempt goes to the same node, as it does when the others are down or equally busy.
+      // The proxy presents this certificate to both sides. HAProxy needs it in one file with its key.
       const certificate = program === NGINX ? proxyFiles : { cert: writePemBundle(proxyFiles) };
-      const start = async (name: string): Promise<string> => {
+      // Starts a proxy that requires `name` in the node's certificate, and returns the bucket's URL through that proxy.
+      const startProxyExpectingName = async (name: string): Promise<string> => {
         const upstreamTls = { ca: testCa.ca, name, certificate };
         const proxy = await startProxy(program, { upstreams: [host], certificate, upstreamTls });
         onTestFinished(() => proxy.stop());
         return `${proxy.url}/v1/kv/default`;
       };
       // "quorate" is one of the NODE_NAMES in the node's certificate.
-      const bucketUrl = await start("quorate");
+      const bucketUrl = await startProxyExpectingName("quorate");
 
       node.pause();
       const [written, notFound] = await Promise.all([
@@ -59,8 +65,10 @@ describeEachProxy("TLS to clients and to the nodes", (program) => {
       expect([written.status, notFound.status]).toEqual([204, 404]);
       const read = await fetch(`${bucketUrl}/written`);
       expect([read.status, await read.text()]).toEqual([200, "value"]);
-      const unverified = await fetch(`${await start("another-name")}/written`);
-      expect(unverified.status).toBe(502);
+
+      const wrongNameUrl = await startProxyExpectingName("another-name");
+      const rejected = await fetch(`${wrongNameUrl}/written`);
+      expect(rejected.status).toBe(502);
     },
   );
 });

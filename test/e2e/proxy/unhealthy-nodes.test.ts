@@ -62,6 +62,7 @@ async function failuresThrough(program: ProxyProgram): Promise<readonly string[]
 describeEachProxy("one of three nodes is unhealthy (N=3 R=W=2)", (program) => {
   test.skipIf(!needsSmallDisks())("no request fails while the node's disk is full", async () => {
     disk?.fill();
+    // n3 stays ready with a full disk, so the proxy keeps sending it requests.
     await waitForReadyz(200);
     expect(await failuresThrough(program)).toEqual([]);
     await waitForReadyz(200);

@@ -45,6 +45,7 @@ describe.skipIf(!needs("python3"))("the Python client", () => {
 
   // The last test of this cluster, because the node stays down.
   test("keeps counters exact, locks exclusive and the change feed complete when a node is killed", async () => {
+    // The assertions are in scenarios.py; a failed one rejects this call. The scenario asks for n1 to be killed.
     await python(scenario("node_killed"), cluster);
     expect(cluster.node("n1").running).toBe(false);
   });
@@ -69,7 +70,7 @@ describe.skipIf(!needs("python3"))("the Python client", () => {
   );
 });
 
-/** Lengthens the time limit of a lock's release, which a busy machine could exceed. */
+/** A program that runs one function of scenarios.py. It allows 60 s for a lock's release on a busy machine. */
 function scenario(name: string): string {
   return `import quorate, scenarios; quorate._FAILOVER_TIME = 60; scenarios.${name}()`;
 }

@@ -33,6 +33,7 @@ test.each([
     .poll(() => collector.exports)
     .toMatchObject([{ path, headers: { "content-type": type } }]);
   const body = String(collector.exports[0]?.body);
+  // The service name, the resource attribute and a span of the put. Health probes are not traced.
   for (const text of ["carts", "staging", "fsync"]) expect(body).toContain(text);
   expect(body).not.toContain("readyz");
 });

@@ -72,6 +72,7 @@ describe.skipIf(!needsConda("jaeger") || !needsFsyncFaults() || !needs("chromium
         }),
       });
       const requestId = randomBytes(8).toString("hex");
+      // Only the last write carries the request id that the test searches for.
       for (let left = WARM_UP_WRITES; left >= 0; left--) {
         const headers = left === 0 ? { "kv-request-id": requestId } : {};
         const init = { method: "PUT", body: "v", headers };

@@ -93,8 +93,8 @@ async function expectPaths(traceId: string, ...paths: readonly (string | RegExp)
 const WRITE_SPAN_PATH = "PUT /v1/kv/{bucket}/{key} > coordinate write";
 
 test.each([
-  ["the fast path", () => PUT],
-  // A chunked body makes the node use node:http instead of its own HTTP parser, the fast path.
+  ["the node's own HTTP parser", () => PUT],
+  // A chunked body makes the node use node:http instead of its own HTTP parser.
   ["node:http", () => ({ ...PUT, body: new Blob([PUT.body]).stream(), duplex: "half" }) as const],
 ])(
   "a PUT parsed by %s is traced from the caller to each replica's commit queue and fsync",
@@ -113,7 +113,7 @@ test.each([
   ["siblings", "write"],
   ["strong", "accept"],
 ])(
-  "the trace of a write to a %s bucket continues from a coordinator-only node to the replica that it is forwarded to",
+  "a write to a %s bucket stays in one trace when a coordinator-only node forwards it to a replica",
   async (bucket, phase) => {
     const forwarded = "^PUT .* > forward on n\\d > serve forward";
     await expectPaths(
@@ -174,6 +174,7 @@ test("a request that the caller did not sample has no spans, but its log line ha
       ? sent
       : undefined;
   });
+  // Once a later request's spans have arrived, those of the unsampled request would have too.
   await expectPaths(await send(urlOf("n2", "kv/default/sampled"), PUT), `${WRITE_SPAN_PATH} @n2`);
   expect(pathsOf(traceId)).toEqual([]);
 });
@@ -232,7 +233,7 @@ test("no export from the tests above contains a key or a value", () => {
 });
 
 describe.skipIf(!needsPreviousReleases())("in a cluster with one 0.6.0 node", () => {
-  test("a trace continues to and from that node, without its tracestate", async () => {
+  test("a trace continues to and from the old node, but the caller's tracestate does not pass through it", async () => {
     const [previous, current] = [previousRelease(PREVIOUS_COMMIT).main, kvMain(undefined)];
     await using mixed = await startCluster({
       nodes: 3,
@@ -258,7 +259,7 @@ describe.skipIf(!needsPreviousReleases())("in a cluster with one 0.6.0 node", ()
 });
 
 describe.skipIf(!needsPreviousReleases())("in a cluster with one 0.5.0 node", () => {
-  test("a traced write reaches that node without a trace context", async () => {
+  test("a traced write reaches the old node, and the coordinator records a span for that call", async () => {
     const [previous, current] = [previousRelease(RELEASE_0_5_0).main, kvMain(undefined)];
     await using mixed = await startCluster({
       nodes: 3,

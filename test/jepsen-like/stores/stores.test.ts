@@ -1,3 +1,5 @@
+// Runs the Jepsen-style harness against real etcd and Redis clusters, whose known behaviour validates its checkers. A
+// driver adapts a store to the harness, and keeps its test keys in a namespace.
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
@@ -30,7 +32,7 @@ function verdictsOf(output: string): readonly string[] {
 describe.skipIf(!needsNetwork() || !needsConda("etcd", "redis-server"))(
   "fault tests of other stores",
   () => {
-    test("under identical network partitions, the only violations are Redis' lost writes and etcd's stale serializable reads", () => {
+    test("under the same partitions, only Redis (lost writes) and etcd's serializable reads (stale) fail", () => {
       const { status, output } = runJepsen(
         scratch(),
         "stores",
@@ -49,7 +51,7 @@ describe.skipIf(!needsNetwork() || !needsConda("etcd", "redis-server"))(
         "Quorate set passed",
         "etcd register passed",
         "etcd set passed",
-        "etcd register failed",
+        "etcd register failed", // etcd-serializable
         "Redis set failed",
       ]);
       expect(output).toMatch(/\| serializable reads .*\| stale reads/);

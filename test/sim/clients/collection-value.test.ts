@@ -1,5 +1,6 @@
 // Simulated clients store a grow-only set or counter (CRDTs) in one key, and merge its siblings on each write. "1.2" is
 // the id of a write and also the element that it adds; "c0.0" names one client's entry in a counter.
+// addElement and addAmount take the siblings that a client has read, and return the merged value that it writes.
 import { expect, test } from "vitest";
 import { addAmount, addElement, elementsIn, sumOf } from "./collection-value.ts";
 

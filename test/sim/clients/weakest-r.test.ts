@@ -1,4 +1,5 @@
 // While a bucket's R is being raised, the checkers do not know which R a write used, and must assume the worst.
+// The lowest R is not always the worst: with N=3, a write queries three replicas for timestamps at R=1, but two at R=2.
 import { expect, test } from "vitest";
 import type { Operation } from "../../../src/checker/history.ts";
 import { queriesFrom } from "../../../src/checker/indexed/version-history.ts";
@@ -10,7 +11,7 @@ const requiredEarlierW = (n: number, r: number, w: number): number =>
   queriesFrom({ n, r, w } as Operation);
 
 test.for(oneTo(7))(
-  "weakestR picks, from the requested R up to N = %i, the R with the weakest write-order guarantee",
+  "while a bucket's R is being raised, checkers assume the R that guarantees least about write order (N=%i)",
   (n) => {
     for (const r of oneTo(n)) {
       for (const w of oneTo(n)) {

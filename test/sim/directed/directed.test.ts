@@ -9,11 +9,12 @@ const LISTED_MUTANTS = [...new Set(SCHEDULES.flatMap(({ catches }) => catches))]
 
 describe("scripted simulations", () => {
   test.each(SCHEDULES)("$name", async ({ run }) => {
+    // Each checker returns a verdict, and "true" is a pass.
     const violations = (await run()).filter(({ verdict }) => verdict !== "true");
     expect(violations).toEqual([]);
   });
 
-  test("every script targets a known mutant, and every mutant is covered by a script or by random seeds", () => {
+  test("every script targets a known deliberate bug, and every such bug is covered by a script or by random runs", () => {
     expect(SCHEDULES.filter(({ catches }) => catches.length === 0)).toEqual([]);
     expect(LISTED_MUTANTS.filter((name) => !MUTANTS.has(name))).toEqual([]);
     const uncovered = [...MUTANTS].filter(
@@ -22,13 +23,14 @@ describe("scripted simulations", () => {
     expect(uncovered).toEqual([]);
   });
 
-  /** ../mutants.test.ts runs the mutants without seeds in the same way. */
+  // A mutant has `seeds` if random runs can detect it. ../mutants.test.ts runs the scripts of all other mutants.
   const listedMutantsWithSeeds = LISTED_MUTANTS.filter(
     (name) => MUTANTS.get(name)?.seeds !== undefined,
   );
   test.each(listedMutantsWithSeeds)(
-    "the mutant %s is detected by every script that targets it",
+    "the deliberate bug %s is detected by every script that targets it",
     async (name) => {
+      // "directed" stands for the script's own assertions. The simulator exits with 0 if the mutant is detected.
       const checkers = [...(MUTANTS.get(name)?.checkers ?? []), "directed"];
       const args = ["--directed", "--catching", name, "--caught-by", checkers.join(",")];
       const { status, output } = await runSimulator(args, name);

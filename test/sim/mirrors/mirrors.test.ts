@@ -7,7 +7,7 @@ import { simulateMirror } from "./simulate.ts";
 
 const SEEDS = 40;
 // Regression scenarios. A scenario holds the settings of one simulation.
-const KEPT = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
+const REGRESSION_SCENARIOS = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
   .trim()
   .split("\n")
   .map((line) => JSON.parse(line) as MirrorScenario);
@@ -25,14 +25,14 @@ describe("two simulated clusters with a mirrored bucket", () => {
     expect(status, output).toBe(0);
   });
 
-  test.each(KEPT)(
+  test.each(REGRESSION_SCENARIOS)(
     "the regression scenario with seed $seed violates no guarantee",
     async (scenario) => {
       expect((await simulateMirror(scenario)).findings).toEqual([]);
     },
   );
 
-  test("a seed that runs twice has the same trace", async () => {
+  test("two runs of the same seed produce the same events", async () => {
     const first = await simulateMirror(mirrorScenario("2"));
     const second = await simulateMirror(mirrorScenario("2"));
     expect(second.traceHash).toBe(first.traceHash);

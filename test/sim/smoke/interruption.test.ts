@@ -42,9 +42,10 @@ test("the simulator prints a failing seed immediately, and prints its results so
     ["--from", "1000001", "--seeds", "1000", ...REGISTER_WORKLOAD],
     { signal: "SIGINT", after: "FAILED: seed", mutant: "query-quorum-of-one" },
   );
+  // The command that reproduces the failure, then a summary with at least one failed seed.
   expect(output).toMatch(/npm run sim -- --seed \d+ --mode lww --workload register --trace/);
   expect(output).toMatch(/^INTERRUPTED during seed \d+\n\d+ of 1000 seeds from 1000001: [1-9]/m);
-  expect(status).toBe(130);
+  expect(status).toBe(130); // 128 + SIGINT
 });
 
 test("after SIGTERM, the simulator's results include the seeds that its worker process had completed", async () => {
@@ -59,5 +60,5 @@ test("after SIGTERM, the simulator's results include the seeds that its worker p
   expect(done).toBeLessThan(500);
   const result: unknown = JSON.parse(readFileSync(join(out, "campaign.json"), "utf8"));
   expect(result).toMatchObject({ seeds: 50_000, done, failures: [] });
-  expect(status).toBe(143);
+  expect(status).toBe(143); // 128 + SIGTERM
 });

@@ -46,7 +46,7 @@ describe("the simulator", () => {
     expect(caught, output).toBe(true);
   });
 
-  test("QUICK_MUTANTS has a mutant for every bucket mode", () => {
+  test("is smoke-tested with a deliberate bug in every bucket mode", () => {
     const modes = new Set(quick.map(([, { mode = "lww" }]) => mode));
     expect(modes).toEqual(new Set(["lww", "siblings", "strong"]));
   });

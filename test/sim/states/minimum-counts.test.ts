@@ -1,5 +1,6 @@
 // The simulator counts events ("states"), and fails if one is too rare: "fault kill" must occur once per seed on
 // average.
+// belowMinimums(counts, number of seeds) lists the events that are too rare.
 import { expect, test } from "vitest";
 import { belowMinimums } from "./minimum-counts.ts";
 

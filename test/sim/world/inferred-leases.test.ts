@@ -1,5 +1,7 @@
 // A conditional write with a short TTL is treated as a lease even if it did not request one ("inferred"). Replicas time
 // it from when they store it, so it may outlive its TTL. InferredLeases tells the expiry checker by how much.
+// The other kinds of lease are "plain" (an ordinary TTL) and "requested" (by the client). The previous release is
+// 0.6.0.
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
@@ -28,7 +30,7 @@ function storeLease(kind: LeaseKind) {
 }
 
 test.each(["plain", "requested"] as const)(
-  "the simulator's expiry check allows a '%s' lease no time beyond its TTL",
+  "the simulator's expiry check allows no grace period for a TTL of kind '%s'",
   (kind) => {
     const { leases, read } = storeLease(kind);
     expect(leases.limitsOf(read)).toBeUndefined();
@@ -65,6 +67,7 @@ test.each([
 ])("the simulator's model of a lease timer %s", (_, replica, timersEndAt) => {
   const { leases, bytes, read } = storeLease("inferred");
   leases.noteStored({ ...replica, wallMs: replica.now }, KEY, bytes);
+  // marginMs is a fixed grace period after the expiry time, which applies whatever the timers say.
   expect(leases.limitsOf(read)).toEqual({ marginMs: 1_000, timersEndAt });
 });
 
@@ -72,7 +75,7 @@ test("the simulator's model of a lease timer is reset by a node restart only on 
   const { leases, bytes, read } = storeLease("inferred");
   const replica = { id: "n1", now: 1_000, wallMs: 1_000 };
   leases.noteStarted({ ...replica, isPreviousRelease: false }, [[KEY, bytes]]);
-  expect(leases.limitsOf(read)?.timersEndAt).toBe(2_500);
+  expect(leases.limitsOf(read)?.timersEndAt).toBe(2_500); // still timed from 0
   leases.noteStarted({ ...replica, isPreviousRelease: true }, [[KEY, bytes]]);
-  expect(leases.limitsOf(read)?.timersEndAt).toBe(3_500);
+  expect(leases.limitsOf(read)?.timersEndAt).toBe(3_500); // timed from the restart at 1,000
 });

@@ -34,14 +34,14 @@ function isInHistory(
 }
 
 describe.for([
-  ["from before majority voting", BEFORE_VOTING],
-  ["that names the first voters", WITH_FIRST_VOTERS],
+  ["made before changes needed a majority vote", BEFORE_VOTING],
+  ["that introduces majority voting", WITH_FIRST_VOTERS],
 ] as const)("in the simulator, a cluster configuration %s", ([, clusterConfig]) => {
-  test("is not checked if it was lost before all members had it", () => {
+  test("is exempt from the agreement check if its only copy was lost with a disk", () => {
     expect(isInHistory(clusterConfig, { appliedBy: 1, disksLost: 1 })).toBe(false);
   });
 
-  test("is checked if a disk still has it, or if all members had it", () => {
+  test("is checked for agreement if a disk still has it, or if all members once had it", () => {
     expect(isInHistory(clusterConfig, { appliedBy: 2, disksLost: 1 })).toBe(true);
     expect(isInHistory(clusterConfig, { appliedBy: 3, disksLost: 3 })).toBe(true);
   });

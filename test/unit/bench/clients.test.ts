@@ -40,6 +40,7 @@ test("the client benchmark reports the median of the per-round ratios, not the r
   expect(tableOf(calls, samples).split("\n").at(-1)).toBe(
     "| GET | etcd3 | 1,000 | 1.00 | 9.00 | 50.0 | 70.0 | 3 | 4.00 (1.00–9.00) |",
   );
+  // Each sample's p50 is the inverse of its rate, so these ratios are 1/4, 1 and 1/9.
   expect(tableOf(lone, samples)).toContain("| 0.25 (0.11–1.00) |");
 });
 
@@ -56,6 +57,7 @@ test("the client benchmark counts a missing key, a wrong value and a rejected ca
     },
     (why) => failures.push(why),
   );
+  // send returns the reason for a failure, or undefined on success.
   expect(await session.send("put", "a")).toBeUndefined();
   expect(await session.send("get", "a")).toBeUndefined();
   expect(await session.send("get", "b")).toContain("instead of the stored value");
@@ -80,8 +82,11 @@ test("each benchmark round runs every workload on every system, and rotates whic
   ).toBe("0Pa 0Pb 0Ga 0Gb 1Pb 1Pa 1Gb 1Ga");
 });
 
-test("the comparison benchmark rejects --before without --matrix clients, and an unknown --part", () => {
+test("the comparison benchmark rejects --before (a baseline commit) unless it compares clients", () => {
   expect(() => parseOptions(["--before", "HEAD"])).toThrow("need --matrix clients");
+});
+
+test("the client benchmark accepts only the name of one of its parts for --part", () => {
   expect(() => parseOptions(["--matrix", "clients", "--part", "all"])).toThrow("--part must be");
   expect(parseOptions(["--matrix", "clients", "--part", "lone"])).toMatchObject({
     parts: ["lone"],

@@ -33,6 +33,7 @@ test.each(COMMANDS)(
     const source = program.replace(/^dist\/(.*)\.js$/, "$1.ts");
     const parsers = [source, join(dirname(source), "options.ts")].filter((it) => existsSync(it));
     expect(parsers).toContain(source);
+    // Finds parseArgs declarations in the source, such as `rounds: { type: "string"`.
     const parsed = parsers.flatMap((file) => [
       ...readFileSync(file, "utf8").matchAll(/([\w-]+)"?: \{ type: "(?:string|boolean)"/g),
     ]);

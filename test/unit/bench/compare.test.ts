@@ -1,4 +1,5 @@
 // `npm run bench -- compare`. A contender is a store being compared, and a matrix is a set of workloads.
+// HTML_INJECTION is a <script> tag, which the report must escape wherever it appears.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { spawn } from "node:child_process";
@@ -125,6 +126,7 @@ describe("benchmarked stores", () => {
       ["SET", "k", expect.stringMatching(/^.$/)],
       ["WAIT", "1", "2000"],
     ]);
+    // The replies to SET and WAIT. The primary and one replica are a quorum of three.
     expect(target.succeeded("put", ["OK", 1])).toBe(true);
     expect(target.succeeded("put", ["OK", 0])).toBe(false);
     expect(target.succeeded("get", [null])).toBe(false);

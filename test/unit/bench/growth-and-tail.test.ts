@@ -1,4 +1,5 @@
 // The benchmarks `growth` (cost by data and cluster size) and `tail` (latency during faults).
+// HTML_INJECTION is a <script> tag, which the reports must escape.
 import { describe, expect, test } from "vitest";
 import * as growthOptions from "../../../bench/growth/options.ts";
 import { pageOf as growthPage } from "../../../bench/growth/page.ts";
@@ -82,6 +83,7 @@ describe("the tail latency report", () => {
       format: 1,
       machine: MACHINE,
       options: tailOptions.parseOptions([]),
+      // "spares" are hedged requests.
       series: [series, seriesOf("without spares", [[1], [900], [1]])],
       absent: [{ name: HTML_INJECTION, why: HTML_INJECTION }],
     });
@@ -104,6 +106,7 @@ test("the growth benchmark's report has charts only for the parameter that was v
     starts: [{ keys: 1_000, folderBytes: 1, startMs: 300 }],
   });
   expect(page).not.toContain("<script");
+  // One chart for gets and one for puts.
   expect(page.match(/<svg/g)).toHaveLength(2);
   expect(page).toContain("1,000 keys");
 });

@@ -31,6 +31,7 @@ test("uniform key selection over 200,000 records picks more than half of them", 
 test("a benchmark data set is reused only if it loaded completely, and changes to a copy do not affect it", async () => {
   const directory = await mkdtemp(join(tmpdir(), "large-"));
   onTestFinished(() => rm(directory, { recursive: true }));
+  // loadOnce runs its loader unless an earlier one succeeded. Here run 1 fails, run 2 loads, and run 3 is skipped.
   await expect(loadOnce(directory, () => Promise.reject(new Error("full")))).rejects.toThrow(
     "full",
   );
@@ -45,7 +46,8 @@ test("a benchmark data set is reused only if it loaded completely, and changes t
     expect(await readFile(join(directory, name), "utf8")).toBe("loaded");
 });
 
-test("the large-data benchmark runs only the systems that support --part, and fails if there are none", () => {
+test("the large-data benchmark skips stores that cannot run the chosen scenarios, and fails if none can", () => {
+  // "before" is Quorate's previous release, and "current" is this build.
   expect(parseOptions(["--part", "join,upgrade"]).systems).toEqual(["before", "current"]);
   expect(() => parseOptions(["--part", "upgrade", "--only", "etcd"])).toThrow("needs before");
   expect(() => parseOptions(["--only", "redis"])).toThrow("not 'redis'");

@@ -65,6 +65,7 @@ describe("generated values", () => {
         Buffer.from((JSON.parse(body) as { value: string }).value, "base64"),
       );
       expect(new Set(values.map(({ length }) => length))).toEqual(new Set([100]));
+      // Each value of 100 bytes still takes over 90 after compression.
       expect(gzipSync(Buffer.concat(values)).length).toBeGreaterThan(90 * values.length);
     },
   );
@@ -91,6 +92,7 @@ describe("wrk", () => {
       targetAt("http://127.0.0.1:1"),
     );
     expect(script).toMatch(/^[ -~\n]*$/);
+    // \034 is Lua's decimal escape for a double quote.
     expect(script).toContain(String.raw`{\034key\034:\034`);
     expect(script).toContain("math.random() < 0.9");
   });
@@ -161,6 +163,7 @@ test.skipIf(!hasWrk())(
 );
 
 describe("load generators", () => {
+  // Starts a server that holds each response until `gate` resolves, and returns a 1 s load against it.
   async function serve(gate: (arrived: number) => Promise<unknown>): Promise<Load> {
     let arrived = 0;
     const server = createServer((request, response) => {

@@ -9,7 +9,7 @@ const frame = (functionName: string, url = "", lineNumber = -1) => ({
 });
 
 /**
- * The root calls a and also idles; a calls b. There is one sample every 100 µs from 1,000 µs on.
+ * The root calls a and also idles; a calls a function whose name is HTML. The samples are at 1,100, 1,200, … 1,600 µs.
  */
 const PROFILE: CpuProfile = {
   nodes: [

@@ -1,3 +1,5 @@
+// The soak benchmark detects leaks by comparing each resource gauge's median in the middle and last thirds of a run.
+// HTML_INJECTION is a <script> tag, which the report must escape.
 import { describe, expect, test } from "vitest";
 import { failoverSession } from "../../../bench/load/failover-session.ts";
 import type { Session } from "../../../bench/load/session.ts";
@@ -77,6 +79,7 @@ describe("leak detection in a soak test", () => {
   });
 
   test("gives no verdict for a short run, in which growth may be cache warm-up", () => {
+    // 60 samples are 10 minutes, all of which count as warm-up.
     const short = samplesOf((share) => ({ ...BASELINE, handles: 15 + 100 * share })).slice(0, 60);
     expect(new Set(judge(short, ["n1"]).map(({ verdict }) => verdict))).toEqual(
       new Set(["too short to tell"]),
@@ -155,6 +158,7 @@ describe("the soak report", () => {
     });
     expect(page).not.toContain("<script");
     expect(page).toContain("70 % of the 10000");
+    // Five gauges, and the request latency.
     expect(page.match(/<svg/g)).toHaveLength(6);
     // Both restarts are marked in each of the six charts.
     expect(page.match(/class="mark"/g)).toHaveLength(12);

@@ -8,6 +8,9 @@ import { checkAll, STRONG_CHECKERS } from "../../../src/checker/check-all.ts";
 import type { History } from "../../../src/checker/history.ts";
 import { get, history, replicasHolding, put, refused, remove } from "./support/operations.ts";
 
+// The less familiar checkers: "regular" reports stale reads, "write-order" timestamps that contradict real time,
+// "unwritten" values that nobody wrote, and "outcome-honesty" rejected writes that took effect.
+
 /** The names of the checkers that report a violation. */
 function failingCheckers(recorded: History): readonly string[] {
   return checkAll(recorded, STRONG_CHECKERS)

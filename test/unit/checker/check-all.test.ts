@@ -140,8 +140,9 @@ describe("all checkers", () => {
     });
   });
 
-  test("list at most VIOLATIONS_MAX violations, but count every operation examined", () => {
+  test(`list at most ${VIOLATIONS_MAX} violations, but count every operation examined`, () => {
     const stale = Array.from({ length: 100 }, (_, i) => get(undefined, 2 + i, 3 + i));
+    // `regular` is the checker for stale reads.
     const finding = regular(history([put("a", 0, 1), ...stale]));
     expect(finding).toMatchObject({ verdict: "false", examined: 100 });
     expect(finding.violations).toHaveLength(VIOLATIONS_MAX);
@@ -183,7 +184,7 @@ describe("the summary of checker results", () => {
     examined: 5,
   });
 
-  test("reports a pass if every verdict is true", () => {
+  test("reports a pass if every checker passed", () => {
     const findings = [finding("regular", "true"), finding("durability", "true")];
     expect(passed(findings)).toBe(true);
     expect(summary(findings)).toBe(

@@ -69,7 +69,7 @@ describe("the durability checker", () => {
     expect(convergence(recorded).verdict).toBe("false");
   });
 
-  test("reports a lost write with W=1, but ignores a lost async write", () => {
+  test("reports a lost write even with W=1, unless it was acknowledged without an fsync", () => {
     const emptyReplicas = replicasHolding(undefined, undefined, undefined);
     expect(durability(history([put("a", 0, 1, { w: 1 })], emptyReplicas)).verdict).toBe("false");
     const asyncWrite = put("a", 0, 1, { durability: "async" });
@@ -79,7 +79,7 @@ describe("the durability checker", () => {
     });
   });
 
-  test("a write that completed earlier does not supersede a later one, even with a higher timestamp", () => {
+  test("reports a write as lost if the replicas keep an earlier write that has a higher timestamp", () => {
     const operations = [put("a", 0, 1, { timestamp: 9 }), put("b", 2, 3, { timestamp: 5 })];
     const { violations } = durability(
       history(operations, replicasHolding(["a", 9], ["a", 9], ["a", 9])),
@@ -90,7 +90,7 @@ describe("the durability checker", () => {
     ]);
   });
 
-  test("uses the newest version on any replica", () => {
+  test("accepts that an acknowledged write is gone if at least one replica has a newer version", () => {
     const operations = [put("b", 0, 1, { timestamp: 2 }), put("c", 0, undefined)];
     expect(durability(history(operations, replicasHolding(["a", 1], ["c", 3]))).verdict).toBe(
       "true",
@@ -109,7 +109,7 @@ describe("the durability checker", () => {
     expect(writeOrder(recorded).verdict).toBe("false");
   });
 
-  test("accepts that an earlier W=1 or async write wins, because a later write may not see its timestamp", () => {
+  test("lets an earlier write with W=1 or no fsync win, because a later write may not see its timestamp", () => {
     for (const weakWrite of [{ w: 1 }, { durability: "async" }] as const) {
       const operations = [
         put("a", 0, 1, { timestamp: 9, ...weakWrite }),

@@ -1,4 +1,5 @@
 // Compares the set and counter checkers with brute force. `add` and `read` take (value, callTime, endTime).
+// The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type {

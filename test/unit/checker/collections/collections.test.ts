@@ -104,13 +104,13 @@ describe("the set checker's verdict", () => {
       verdict: "unknown",
     },
   ];
-  test.each(cases)("for $name is $verdict", ({ input, verdict, message = "" }) => {
+  test.each(cases)("for $name is valid=$verdict", ({ input, verdict, message = "" }) => {
     const found = setFull(input);
     expect(found.verdict).toBe(verdict);
     expect(found.violations.map(({ sentence }) => sentence).join()).toContain(message);
   });
 
-  test("with R + W ≤ N is 'true' for a stale read, and 'unknown' if the last read lacks an element", () => {
+  test("with R + W ≤ N is a pass for a stale read, and undecided if the last read lacks an element", () => {
     const weak = (it: CollectionOperation): CollectionOperation => ({
       ...it,
       sizes: { n: 3, r: 1, w: 1 },
@@ -160,7 +160,7 @@ describe("the counter checker's verdict", () => {
       message: "between 0 and 4",
     },
   ];
-  test.each(cases)("for $name is $verdict", ({ input, verdict, message = "" }) => {
+  test.each(cases)("for $name is valid=$verdict", ({ input, verdict, message = "" }) => {
     const found = counter(input);
     expect(found.verdict).toBe(verdict);
     expect(found.violations.map(({ sentence }) => sentence).join()).toContain(message);
@@ -225,6 +225,7 @@ describe("a random history of an atomic set or counter", () => {
 });
 
 test("the set checker lets reads see and then miss an in-flight addition with R=1 W=3, but not with R=W=2", () => {
+  // Two reads at R=1 may query different replicas, whereas two at R=2 always overlap.
   const sizes = { n: 3, r: 1, w: 3 };
   const operations = [add("a", 0, 9), read(["a"], 1, 2), read([], 3, 4), read(["a"], 10, 11)];
   const input = historyOf(...operations.map((it) => ({ ...it, sizes })));

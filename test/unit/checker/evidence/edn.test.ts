@@ -15,6 +15,7 @@ import { atomicHistory } from "../support/register-histories.ts";
 
 const verdictOf = (text: string): string =>
   linearizableValues(parseJepsenHistory(text).history).verdict;
+// With `plainValues`, two puts of one value are separate writes. Otherwise they are attempts of one write.
 const exported = (operations: readonly Operation[], plainValues = false): string =>
   jepsenLines(history(operations), { plainValues }).join("\n");
 const entry = (process: number, type: string, f: string, value: string): string =>
@@ -42,6 +43,7 @@ describe("importing a Jepsen EDN history", () => {
       { kind: "put", version: "2", condition: { version: "1" } },
       { kind: "get", version: "1" },
     ]);
+    // The entries have no :time, and the read of 1 after the cas to 2 is stale.
     expect([untimed, verdictOf(text)]).toEqual([true, "false"]);
   });
 
@@ -99,7 +101,7 @@ describe("importing a Jepsen EDN history", () => {
   });
 });
 
-test("for histories that write a value twice, the linearizability verdict matches brute force before and after an EDN round trip", () => {
+test("with repeated values, the linearizability verdict matches brute force before and after an EDN round trip", () => {
   const verdicts = new Map<string, number>();
   forAll([plainHistory(11, { wrongReads: true })], (operations) => {
     const verdict = String(isRegisterOfValues(operations));
@@ -119,7 +121,7 @@ describe("exporting a Jepsen EDN history", () => {
     });
   });
 
-  test("a retry that changed nothing does not become a violation", () => {
+  test("a deduplicated retry of an overwritten write does not make the exported history non-linearizable", () => {
     expect(
       verdictOf(
         exported([put("a", 0), get("a", 1, 2), put("b", 3, 4), put("a", 5, 6), get("b", 7, 8)]),
@@ -127,7 +129,7 @@ describe("exporting a Jepsen EDN history", () => {
     ).toBe("true");
   });
 
-  test("exports a delete as a write of nil, a failed cas with an extra read, and a new process id after :info", () => {
+  test("a delete becomes a write of nil, and a failed compare-and-set becomes a :fail and a read", () => {
     const found = {
       condition: { version: "a", timestamp: 1 },
       found: { version: undefined, timestamp: undefined },
@@ -136,6 +138,7 @@ describe("exporting a Jepsen EDN history", () => {
       remove("d", 0, 1, { outcome: "unknown", error: "timeout" }),
       { ...refused("b", 2, 3), ...found },
     ];
+    // Jepsen never reuses a process id after :info (unknown outcome). The extra read records what the cas found.
     expect(exported(operations).split("\n")).toEqual([
       "{:index 0, :time 0, :type :invoke, :process 0, :f :write, :value nil}",
       '{:index 1, :time 1, :type :info, :process 0, :f :write, :value nil, :error "timeout"}',

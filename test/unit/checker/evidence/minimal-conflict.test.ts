@@ -28,6 +28,7 @@ const ifVersion = (version: string | undefined) => ({
 });
 const conflictSets = ({ violations }: Finding) =>
   violations.map(({ operations }) => operations as readonly Operation[]);
+// The version that a get returned, that a failed conditional write found, or that a successful one required.
 const observedVersion = (it: Operation) =>
   (it.kind === "get" ? it : (it.found ?? it.condition))?.version;
 
@@ -41,6 +42,7 @@ function selfContained(set: readonly Operation[], all: readonly Operation[]): re
   });
 }
 
+// Expects each reported set to be non-linearizable, but linearizable without any one operation. Returns their number.
 function expectMinimal(all: readonly Operation[]): number {
   const sets = conflictSets(linearizableRegister(history(all)));
   for (const set of sets) {
@@ -85,7 +87,8 @@ describe("a reported linearizability violation has no unnecessary operation", ()
   });
 });
 
-describe("every subhistory of a linearizable history is linearizable", () => {
+describe("shrinking a linearizable history never creates a violation", () => {
+  // One number from 0 to 3 per operation. A 0 drops the operation, so about three quarters are kept.
   const mask = fc.array(fc.nat(3), { minLength: 40, maxLength: 40 });
   function expectLinearizablePart(
     all: readonly Operation[],
@@ -139,13 +142,14 @@ describe("a stale read after a chain of 300 conditional writes", () => {
     ]);
   });
 
-  test("is found by searching only nearby operations", () => {
+  test("is found without searching the whole chain", () => {
     expect(localConflict(all, {})?.operations).toEqual(all.slice(-3));
     expect(localConflict(chain, {})).toBeUndefined();
   });
 
   test("is reported with extra operations, marked as not minimal, if the step limit is reached", () => {
-    const { operations, isMinimal } = minimalConflict(all, {}, 500);
+    const stepLimit = 500;
+    const { operations, isMinimal } = minimalConflict(all, {}, stepLimit);
     expect([isMinimal, operations.length > 3]).toEqual([false, true]);
   });
 });

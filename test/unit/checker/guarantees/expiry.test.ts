@@ -16,7 +16,7 @@ const ACCURATE: ClockRange = { least: 0, greatest: 0 };
 const AHEAD: ClockRange = { least: 0, greatest: 500 };
 const BEHIND: ClockRange = { least: -500, greatest: 0 };
 
-/** Checks these gets against a version that expires at 1000. */
+/** Checks these gets against a version that expires at 1000. `clocks` has one entry per node. */
 function verdict(clocks: readonly ClockRange[], ...gets: readonly Operation[]): string {
   const recorded = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), ...gets]);
   return expiry(clocks)(recorded).verdict;
@@ -53,8 +53,18 @@ describe("the expiry checker", () => {
 
   // A lease may outlive its expiry time (1000) by a margin, or until the nodes' lease timers end (second column).
   test.each([
-    ["accepts a read of an expired lease within the margin", 0, [liveRead(1_990)], "true"],
-    ["reports a read of an expired lease after the margin", 0, [liveRead(2_001)], "false"],
+    [
+      "accepts a read of an expired lease within the 1 s grace period",
+      0,
+      [liveRead(1_990)],
+      "true",
+    ],
+    [
+      "reports a read of an expired lease after the 1 s grace period",
+      0,
+      [liveRead(2_001)],
+      "false",
+    ],
     [
       "accepts a read of an expired lease while a node's timer runs",
       3_000,
@@ -89,10 +99,11 @@ describe("the expiry checker", () => {
     expect(verdict([BEHIND, ACCURATE, ACCURATE], liveRead(1_100))).toBe("false");
     expect(verdict([BEHIND, ACCURATE, ACCURATE], liveRead(1_100, 1))).toBe("true");
     expect(verdict([BEHIND, BEHIND, ACCURATE], liveRead(1_100))).toBe("true");
+    // By now even a clock that is 500 ms behind has passed the expiry time.
     expect(verdict([BEHIND, BEHIND, ACCURATE], liveRead(1_502))).toBe("false");
   });
 
-  test("with one slow clock, accepts a read of an expired value only if clockOffsetMaxMs is too small to correct that clock", () => {
+  test("accepts a read of an expired value if one clock is too slow for the allowed clock correction", () => {
     const recorded = history([
       put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }),
       liveRead(1_300),
@@ -107,6 +118,7 @@ describe("the expiry checker", () => {
     const recorded = history([put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }), liveRead(900)]);
     const verdictWith = (coordinator: ClockRange, ...replicas: readonly ClockRange[]): string =>
       expiry([], { decidingOn: () => ({ coordinator, replicas }) })(recorded).verdict;
+    // At the read's time of 900, this clock is already past the expiry time.
     const alwaysAhead: ClockRange = { least: 500, greatest: 500 };
     expect(verdictWith(ACCURATE, ACCURATE, ACCURATE, alwaysAhead)).toBe("true");
     expect(verdictWith(BEHIND, ACCURATE, alwaysAhead, alwaysAhead)).toBe("false");
@@ -118,6 +130,7 @@ describe("the expiry checker", () => {
     const verdictOfReadAt = (call: number): string =>
       expiry([BEHIND, BEHIND, ACCURATE])(
         history([
+          // The put has a TTL, but its expiry time is unknown.
           put("a", 0, 10, { expires: true }),
           get("a", 20, 30, { ...read, expired: true }),
           get("a", call, call + 1, read),
@@ -155,6 +168,7 @@ describe("the expiry checker", () => {
 test("a get that reports a version as expired counts as a read of that version", () => {
   const [first, second] = [put("a", 0, 1, { timestamp: 1 }), put("b", 2, 3, { timestamp: 2 })];
   const stale = history([first, second, get("a", 4, 5, { timestamp: 1, expired: true })]);
+  // `regular` is the checker for stale reads.
   expect(regular(stale).verdict).toBe("false");
   const newThenOld = [
     get("b", 4, 5, { timestamp: 2, expired: true }),
@@ -177,17 +191,19 @@ test("the checkers accept a get that finds nothing after the value's expiry time
   expect(verdicts(get("a", 20, 30), before)).toEqual(["false", "false", "false"]);
 });
 
-test("a get that finds nothing is accepted after an older version's expiry, unless gets in the history identify expired versions", () => {
+test("an overwritten value's expiry excuses an empty read only if reads cannot tell expired from missing", () => {
   const operations = [
     put("a", 0, 10, { timestamp: 1, expiresAt: 1_000 }),
     put("b", 2_000, 2_010, { timestamp: 2 }),
     get(undefined, 5_000, 5_010),
   ];
+  // Over HTTP, an expired key looks like a missing one. `identifiesExpired` says that this history tells them apart.
   expect(regular(history(operations)).verdict).toBe("true");
   expect(regular({ ...history(operations), identifiesExpired: true }).verdict).toBe("false");
 });
 
 test("a lock cannot be acquired again within its TTL, unless clock skew or a release explains it", () => {
+  // The condition "if absent".
   const free = { version: undefined, timestamp: undefined };
   const verdictOfSecondAcquire = (clockAhead: number, ...between: readonly Operation[]): string => {
     const first = put("a", 0, 5, { expires: true, expiresAt: 3_000, condition: free });

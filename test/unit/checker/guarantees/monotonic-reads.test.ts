@@ -140,7 +140,7 @@ describe("a get that returns an older version than an earlier get", () => {
     expect(verdict({ durability: "async" })).toBe("true");
   });
 
-  test("is accepted if the version was written async, and so may have been lost", () => {
+  test("is accepted if the newer version was written without an fsync, and so may have been lost", () => {
     const operations = [
       put("a", 0, undefined, { durability: "async", timestamp: 5 }),
       get("a", 1, 2, { timestamp: 5 }),

@@ -68,7 +68,7 @@ test("the no-resurrection checker agrees with a naive implementation on up to 7 
   expect(Math.min(verdictCounts.get(true) ?? 0, verdictCounts.get(false) ?? 0)).toBeGreaterThan(0);
 });
 
-describe("a deleted value, N=3 R=W=2", () => {
+describe("in the no-resurrection check (N=3 R=W=2), a deleted value", () => {
   const deleted = [put("a", 0, 1), remove("b", 2, 3)];
 
   test("is reported if it reappears after a get saw the delete", () => {

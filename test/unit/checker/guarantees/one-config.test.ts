@@ -38,28 +38,28 @@ function verdict(documents: Partial<ConfigHistory>): string {
 
 describe("the cluster configuration checker", () => {
   const [raiseR, setTtl] = [put({ r: 3 }), put({ ttlSeconds: 7 })];
-  const second = changedConfig(INITIAL_CONFIG, raiseR);
-  const third = changedConfig(second, setTtl);
+  const version2 = changedConfig(INITIAL_CONFIG, raiseR);
+  const version3 = changedConfig(version2, setTtl);
 
   test("accepts sequential changes only if every member ends with the last one", () => {
-    const requests = [acked(10, raiseR, second), acked(30, setTtl, third)];
+    const requests = [acked(10, raiseR, version2), acked(30, setTtl, version3)];
     const observations = [
       configAt("a", 0, INITIAL_CONFIG),
-      configAt("a", 11, second),
-      configAt("b", 12, second),
+      configAt("a", 11, version2),
+      configAt("b", 12, version2),
     ];
-    const last = ["a", "b"].map((node) => configAt(node, 31, third));
+    const last = ["a", "b"].map((node) => configAt(node, 31, version3));
     expect(verdict({ seen: [...observations, ...last], requests, last })).toBe("true");
     // Member b missed the last change.
     expect(
       verdict({
         seen: observations,
         requests,
-        last: [configAt("a", 31, third), configAt("b", 12, second)],
+        last: [configAt("a", 31, version3), configAt("b", 12, version2)],
       }),
     ).toBe("false");
     // No member has the last change, although it was acknowledged.
-    expect(verdict({ seen: observations, requests, last: [configAt("a", 12, second)] })).toBe(
+    expect(verdict({ seen: observations, requests, last: [configAt("a", 12, version2)] })).toBe(
       "false",
     );
   });
@@ -72,15 +72,15 @@ describe("the cluster configuration checker", () => {
       outcome: "unknown",
       clusterConfig: undefined,
     }));
-    expect(verdict({ seen: [configAt("a", 2, second), configAt("b", 9, second)], requests })).toBe(
-      "true",
-    );
-    expect(verdict({ seen: [configAt("a", 2, second), configAt("b", 9, other)], requests })).toBe(
+    expect(
+      verdict({ seen: [configAt("a", 2, version2), configAt("b", 9, version2)], requests }),
+    ).toBe("true");
+    expect(verdict({ seen: [configAt("a", 2, version2), configAt("b", 9, other)], requests })).toBe(
       "false",
     );
-    expect(verdict({ seen: [configAt("a", 2, second)], requests: [acked(1, setTtl, other)] })).toBe(
-      "false",
-    );
+    expect(
+      verdict({ seen: [configAt("a", 2, version2)], requests: [acked(1, setTtl, other)] }),
+    ).toBe("false");
   });
 
   test("reports an acknowledged change that is missing from the configuration in its response", () => {
@@ -91,23 +91,24 @@ describe("the cluster configuration checker", () => {
     const withoutRaisedR = { ...changedConfig(INITIAL_CONFIG, setTtl), version: 3 };
     const observations = [
       configAt("a", 0, INITIAL_CONFIG),
-      configAt("a", 11, second),
+      configAt("a", 11, version2),
       configAt("a", 31, withoutRaisedR),
     ];
-    const requests = [acked(10, raiseR, second), acked(30, setTtl, withoutRaisedR)];
+    const requests = [acked(10, raiseR, version2), acked(30, setTtl, withoutRaisedR)];
     expect(verdict({ seen: observations, requests })).toBe("false");
     // Reverting to R=2 is legal only if an earlier request for it may have been applied.
     const revert: RequestedChange = {
       ...acked(20, put({ r: 2 }), INITIAL_CONFIG),
       clusterConfig: undefined,
     };
-    const reverted = { ...changedConfig(second, put({ r: 2 })), version: 3 };
-    const steps = [configAt("a", 11, second), configAt("a", 31, reverted)];
+    const reverted = { ...changedConfig(version2, put({ r: 2 })), version: 3 };
+    const steps = [configAt("a", 11, version2), configAt("a", 31, reverted)];
     const inDoubt = { ...revert, outcome: "unknown" } as const;
     expect(verdict({ seen: steps, requests: [inDoubt] })).toBe("true");
     expect(verdict({ seen: steps, requests: [{ ...inDoubt, outcome: "not-applied" }] })).toBe(
       "false",
     );
+    // A request made at time 32 cannot explain a revert seen at 31.
     expect(verdict({ seen: steps, requests: [{ ...inDoubt, call: 32 }] })).toBe("false");
   });
 });

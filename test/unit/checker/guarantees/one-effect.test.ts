@@ -37,7 +37,7 @@ describe("the retry of an acknowledged write", () => {
     );
   });
 
-  test("may see a second version if another attempt began before the acknowledgement", () => {
+  test("may return a new timestamp if another attempt was already in flight before the acknowledgement", () => {
     const early = put("a", 0);
     expect(verdictOf(early, FIRST_ATTEMPT, put("a", 2), get("a", 4, 5, { timestamp: 101 }))).toBe(
       "true",
@@ -60,16 +60,13 @@ describe("deduplication of retries", () => {
       retry: { call: 2, r: 1, w: 2 },
       isRequired: false,
     },
-    { what: "of an async write", first: "async", isRequired: false },
+    { what: "of a write acknowledged without an fsync", first: "async", isRequired: false },
     { what: "of a write that one replica acknowledged", w: 1, isRequired: false },
-  ] as const)(
-    "whether a retry $what must be deduplicated: $isRequired",
-    ({ retry, first, w = 2, isRequired }) => {
-      const acknowledged: Operation = { ...FIRST_ATTEMPT, durability: first ?? "sync", w };
-      const again = put("a", 2, 3, { timestamp: 101, ...retry });
-      expect(verdictOf(acknowledged, again)).toBe(isRequired ? "false" : "true");
-    },
-  );
+  ] as const)("for a retry $what: required=$isRequired", ({ retry, first, w = 2, isRequired }) => {
+    const acknowledged: Operation = { ...FIRST_ATTEMPT, durability: first ?? "sync", w };
+    const again = put("a", 2, 3, { timestamp: 101, ...retry });
+    expect(verdictOf(acknowledged, again)).toBe(isRequired ? "false" : "true");
+  });
 
   /** Other writes between the first attempt and the retry. */
   const otherWrites = (count: number, details: Partial<Operation> = {}): readonly Operation[] =>
@@ -92,7 +89,7 @@ describe("deduplication of retries", () => {
     ).toBe("true");
   });
 
-  test("the 16-write deduplication window counts writes of unknown outcome, but not writes that cannot have come between the attempts", () => {
+  test("only writes that may have taken effect between two attempts count towards the 16-write window", () => {
     // Not counted: older writes, writes after the retry, rejected writes, and writes to other keys.
     expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { timestamp: 99 }), RETRY)).toBe("false");
     expect(verdictOf(FIRST_ATTEMPT, ...otherWrites(16, { call: 6, end: 7 }), RETRY)).toBe("false");
@@ -106,7 +103,7 @@ describe("deduplication of retries", () => {
 
   // An HLC timestamp has 2,048 ticks per millisecond.
   test("a retry must be deduplicated until the key has a timestamp more than 10 minutes newer", () => {
-    const minutes = (count: number): number => 100 + count * 60_000 * 2_048;
+    const minutes = (count: number): number => 100 + count * 60_000 * 2_048; // 100: the first attempt
     const newest = (timestamp: number): Operation => put("newest", 2, 3, { timestamp });
     expect(verdictOf(FIRST_ATTEMPT, newest(minutes(10)), RETRY)).toBe("false");
     expect(verdictOf(FIRST_ATTEMPT, newest(minutes(10) + 1), RETRY)).toBe("true");
