@@ -56,6 +56,7 @@ test.each(Object.keys(OPERATIONS))(
       clusterConfig: () => cluster.clusterConfig,
       subscribers: new WaitingSubscribers(),
       telemetry: new RecordingTelemetry(),
+      // The two waits record their deadlines. The first uses up part of the timeout; the second fails.
       caughtUp: (_: string, at: Instant) => {
         deadlines.push(at);
         return sleep(clock, TIMEOUT_MS / 5);

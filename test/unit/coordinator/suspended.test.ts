@@ -1,3 +1,6 @@
+// A node serves requests only under a configuration lease: a majority's recent confirmation that its
+// cluster configuration is current. A suspend invalidates the lease, and heartbeats renew it.
+
 import { expect, test } from "vitest";
 import { decodeRequest } from "../../../src/core/messages/request.ts";
 import { VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
@@ -25,17 +28,18 @@ test.each([
     cluster.deliveryPolicy = (message) => {
       const isHeartbeat = decodeRequest(message.request).request.kind === "heartbeat";
       if (isHeartbeat) return isLeaseRenewed ? deliveryPolicy(message) : [];
+      // Add 20 ms, so that the operation is still in flight at the suspend.
       return deliveryPolicy(message).map((at) => (typeof at === "number" ? at + 20 : at));
     };
     const options = { timeoutMs: TIMEOUT_MS };
     const call = kind === "put" ? n1.put("k", "new", options) : n1.get("k", options);
-    const end = call.then(
+    const result = call.then(
       () => "ok",
       (error: unknown) => error,
     );
     await cluster.time.advance(5);
     // To the node, a suspend looks like a wall clock jump without a monotonic clock jump.
     n1.wallOffsetMs += HOUR_MS;
-    expect({ end: await cluster.run(end) }).toMatchObject({ end: expected });
+    expect({ result: await cluster.run(result) }).toMatchObject({ result: expected });
   },
 );

@@ -1,4 +1,5 @@
 // A write id is an idempotency key. Each record remembers its last 16 write ids, for up to 10 minutes.
+// A retry that finds its write id replicates the stored record, using "repair" requests.
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
@@ -42,6 +43,7 @@ describe("a retry of a write that reached its quorum (N=3 R=W=2)", () => {
     expect(retried.version).toEqual(first.version);
     await cluster.time.advance(100);
     expect(cluster.nodes.map((node) => node.record("k")?.bytes)).toEqual(stored);
+    // This metric counts deduplicated retries.
     expect(cluster.node(2).telemetry.count("knownWrites")).toBe(1);
   });
 
@@ -115,7 +117,6 @@ describe("a retry of a write that reached its quorum (N=3 R=W=2)", () => {
 describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W=2)", () => {
   test("replicates the version that one replica stored, instead of creating another", async () => {
     const cluster = await VirtualCluster.open();
-    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyReplicatedOn(...cluster.nodes);
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     dropWritesTo(cluster, [n2, n3]);
@@ -123,13 +124,14 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
     expect(error).toMatchObject({ code: "write-unknown", outcome: "unknown" });
     cluster.deliveryPolicy = () => [LATENCY_MS];
     const retried = await cluster.run(n1.put(key, "v", { writeId, attempt: 2 }));
+    // `stamp` is the timestamp that the failed attempt was given.
     expect(retried.version.timestamp).toBe(error.data.stamp);
     await cluster.time.advance(100);
     const timestamps = cluster.nodes.map((node) => recordedTimestamp(node, key));
     expect(timestamps).toEqual([1, 2, 3].map(() => error.data.stamp));
   });
 
-  test("gets a new timestamp if its timestamp query does not find the first attempt", async () => {
+  test("gets a new timestamp if the only replica that stored the first attempt is unreachable", async () => {
     const cluster = await VirtualCluster.open();
     const key = cluster.keyReplicatedOn(...cluster.nodes);
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];

@@ -23,7 +23,6 @@ const [SELF = parseNodeId("n1")] = IDS;
 
 const NOT_SENT = { kind: "refused", reason: "not-sent" } as const;
 
-/** The peers come first in the replica order, and requests to them fail immediately. */
 test("the replica that creates a version stores it locally first, so it has a copy when all peers fail", async () => {
   const clock = new VirtualTime({ drain }).clock();
   const key = storageKeyOf("k");
@@ -56,6 +55,7 @@ test("the replica that creates a version stores it locally first, so it has a co
       w: 3,
       deadline: new Deadline(clock, 1_000),
     },
+    // The local replica is listed last, after two peers whose requests fail immediately.
     IDS.toReversed(),
     {
       record: encodeRecord(key, version, recentOf(timestamp, identity)),

@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const SPAN_MS = 500;
+const WRITE_TIMEOUT_MS = 100;
 
 /** The number of writes to one key that succeed within {@link SPAN_MS}, after a warm-up. */
 async function throughputWith(clients: number, timeoutMs: number): Promise<number> {
@@ -30,8 +31,11 @@ async function throughputWith(clients: number, timeoutMs: number): Promise<numbe
 
 describe("a hot key in a strong bucket", () => {
   test("keeps more than half of its throughput when clients increase from 10 to 150", async () => {
-    const [few, many] = [await throughputWith(10, 100), await throughputWith(150, 100)];
-    expect(few).toBeGreaterThan(50);
-    expect(many).toBeGreaterThan(few / 2);
+    const [writesBy10, writesBy150] = [
+      await throughputWith(10, WRITE_TIMEOUT_MS),
+      await throughputWith(150, WRITE_TIMEOUT_MS),
+    ];
+    expect(writesBy10).toBeGreaterThan(50);
+    expect(writesBy150).toBeGreaterThan(writesBy10 / 2);
   });
 });

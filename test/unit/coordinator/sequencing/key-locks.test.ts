@@ -52,6 +52,7 @@ test("a waiter for a stuck key lock gives up after half of its timeout, or after
   expect(time.now()).toBe(300);
   expect(await time.settled(longWaiter)).toBeUndefined();
   expect(time.now()).toBe(2_000);
+  // The lock has now been stuck for 2 s, so a new caller gives up immediately.
   expect(await locks.take(KEY, LONG_WAIT)).toBeUndefined();
   release?.();
   expect(await locks.take(KEY, LONG_WAIT)).toBeDefined();
@@ -60,6 +61,7 @@ test("a waiter for a stuck key lock gives up after half of its timeout, or after
 test("a waiter for a key lock uses its full timeout as long as the queue makes progress", async () => {
   const { time, locks } = open();
   const waitLimits = { halfAt: 500, until: 1_000 };
+  // Each holds the lock for 240 ms: the fifth gets it at 960 ms, and the sixth would at 1,200 ms.
   const served = Array.from({ length: 6 }, async () => {
     const release = await locks.take(KEY, waitLimits);
     if (release === undefined) return "timed out";

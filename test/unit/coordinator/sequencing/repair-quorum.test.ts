@@ -37,6 +37,7 @@ function repairRequest(w: number): SequencerRequest {
 
 /** Opens three replicas of a strong key. `repair` sends n1 a request from n3 with the given W. */
 async function threeReplicas() {
+  // Capture n3's clock and transport at startup, so that the test can send requests in its name.
   const opened: Omit<PeerRequestModules, "clusterConfig">[] = [];
   const capturingProgram: Program = {
     open: (options, equipment) => {

@@ -4,6 +4,8 @@
 import { describe, expect, test } from "vitest";
 import { ActorTrust } from "../../../../src/coordinator/siblings/actor-trust.ts";
 
+// `lose()` reports possible data loss. `restored()` resolves once the id is trusted, and replaces it
+// through the constructor's callback if necessary.
 describe("a node's id in version vectors (ActorTrust)", () => {
   test("is replaced only after possible data loss, and only once for concurrent callers", async () => {
     let renewals = 0;

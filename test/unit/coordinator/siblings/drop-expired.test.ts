@@ -36,10 +36,12 @@ test("removing expired siblings stops at the deadline if a replica never respond
   const replicas = { of: () => unresponsive } as unknown as Replicas;
   const deadline = new Deadline(time.clock(), 100);
   const plan = { key, preferenceList: [parseNodeId("n1")], deadline };
+  // The sibling expired at 2 ms, below the GC watermark, so the record is rewritten without it.
   const dropped = dropExpired(plan, record, {
     clusterWatermark: () => timestampOfMs(1_000),
     replicas,
   });
+  // Throws if `dropped` is still pending well after its deadline of 100 ms.
   await time.settled(dropped, { withinMs: 200 });
   expect(writes).toBe(1);
 });

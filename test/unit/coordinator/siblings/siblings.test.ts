@@ -1,6 +1,7 @@
 // A siblings bucket keeps concurrent writes, as in Riak. A write replaces the versions in its causal
 // context; a blind write has no context. One replica, the sequencer, gives each version its dot (actor
-// id and timestamp).
+// id and timestamp). `node.siblings(key)` is a node's stored record, whose `entries` are the version
+// vector. By default (blindWrites=overwrite), a blind write replaces all completed writes.
 
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES as NONE, utf8Text } from "../../../../src/core/encoding/bytes.ts";
@@ -32,12 +33,13 @@ function contextOf({ context }: { readonly context: string | undefined }): strin
 }
 
 describe("a siblings bucket (N=3 R=W=2)", () => {
-  test("concurrent blind writes create two siblings, and a write with their context replaces both", async () => {
+  test("concurrent writes create two siblings, and a write with their causal context replaces both", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(Promise.all([n1.put("k", "a"), n2.put("k", "b")]));
     const read = await cluster.run(n3.get("k"));
     expect(valuesOf(read)).toEqual(["a", "b"]);
+    // `version` is set only if there is no conflict.
     expect(read.version).toBeUndefined();
     await cluster.run(n1.put("k", "a+b", { context: contextOf(read) }));
     for (const node of cluster.nodes) {
@@ -46,7 +48,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     }
   });
 
-  test("sequential blind writes through different nodes create no siblings", async () => {
+  test("sequential writes without a context through different nodes create no siblings", async () => {
     const cluster = await open();
     for (let i = 0; i < 12; i++) await cluster.run(cluster.node((i % 3) + 1).put("k", `v${i}`));
     expect(valuesOf(await cluster.run(cluster.node(2).get("k")))).toEqual(["v11"]);
@@ -99,6 +101,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
   test("a write also replicates the same node's previous write of the key, whose messages were lost", async () => {
     const cluster = await open({ bucket: { blindWrites: "sibling" } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
+    // Drop the first two replication requests, which carry "a" to n2 and n3.
     let lost = 0;
     // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = ({ leg }) =>
@@ -168,6 +171,7 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     await cluster.run(n1.put("k", "theirs"));
     const mine = await cluster.run(n1.put("k", "mine"));
     await cluster.run(n1.put("k", "again", { context: contextOf(mine) }));
+    // "mine" survives too: a version vector cannot cover it without covering n1's earlier "theirs".
     expect(valuesOf(await cluster.run(n1.get("k")))).toEqual(["again", "mine", "theirs"]);
   });
 
@@ -199,12 +203,10 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
 
   test("a non-replica coordinator forwards writes to a replica and does not appear in the version vector", async () => {
     const cluster = await open({ nodes: 5 });
-    // `keyOf` picks a key whose replicas are these nodes, in this order.
     const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     for (let i = 0; i < 5; i++) await cluster.run(cluster.node(4).put(key, `v${i}`));
     const read = await cluster.run(cluster.node(5).get(key));
     expect(valuesOf(read)).toEqual(["v4"]);
-    // `siblings(key)` is the node's stored record, and its `entries` are the version vector.
     const actors = cluster
       .node(1)
       .siblings(key)
@@ -334,6 +336,7 @@ test("a write forwarded to a replica is never hedged, because a second replica c
 });
 
 describe("a replica with a hung disk", () => {
+  // n1 has the hung disk, and is the first of the key's replicas n1, n2 and n3.
   const paths = [
     [1, "the same node"],
     [4, "a non-replica"],
@@ -385,6 +388,8 @@ test("writes to a hot key queue at one replica when disks are slow, instead of f
     n1.put("hot-key", `v${i}`, { timeoutMs: 2_000 }),
   );
   await cluster.run(Promise.all(writes));
+  // The queue outlasted half of the timeout, when a stuck replica would be skipped, yet only one actor
+  // wrote.
   expect(cluster.time.now() - startedAt).toBeGreaterThan(1_000);
   expect(n1.siblings("hot-key")?.entries).toHaveLength(1);
   expect(valuesOf(await cluster.run(cluster.node(2).get("hot-key")))).toEqual(["v5"]);
@@ -429,6 +434,7 @@ describe("a retry with the same write id", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.deliveryPolicy = ({ leg }) =>
       leg === "request" && cluster.requests.at(-1)?.kind === "write" ? [] : [LATENCY_MS];
+    // Only n1 stores the first attempt. On n2 and n3, "theirs" then reaches the limit of one sibling.
     await cluster.errorOf(n1.put("k", "mine", { writeId, timeoutMs: 200 }));
     cluster.deliveryPolicy = () => [LATENCY_MS];
     cluster.cut([n1], [n2, n3]);
@@ -467,6 +473,7 @@ describe("a node's id in version vectors (actor id)", () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("k", "first", { durability: "async" }));
+    // "first" was not fsynced, so n1 loses it with the power.
     const previousActor = n1.actor;
     n1.losePower(() => 0);
     await cluster.run(n1.start());
@@ -485,6 +492,7 @@ describe("a node's id in version vectors (actor id)", () => {
     await cluster.time.advance(10);
     cluster.deliveryPolicy = ({ leg }) => {
       const isWrite = leg === "request" && cluster.requests.at(-1)?.kind === "write";
+      // n1 must read its record in order to store the write. Fail that read once replication starts.
       if (isWrite) n1.disk.fail("getMany", { key: storageKeyOf("k") });
       return [LATENCY_MS];
     };
@@ -531,6 +539,7 @@ describe("a node's id in version vectors (actor id)", () => {
     }
     await cluster.run(Promise.all(writes));
     expect(n1.telemetry.count("refused", "commitQueueMax")).toBeGreaterThan(100);
+    // At most one actor per node, so no id has changed.
     expect(cluster.node(2).siblings("hot-key")?.entries.length).toBeLessThanOrEqual(3);
   });
 

@@ -20,6 +20,7 @@ import {
 const WRITE_X = { writeId: writeIdOf("x") };
 const RETRY = { attempt: "retry" } as const;
 const HOUR_MS = 3_600_000;
+// Garbage collection drops write ids after 5 s.
 const FAST_GC = {
   options: { forgetAfterMs: 5_000, antiEntropyKeysPerSecond: 100_000, antiEntropyEveryMs: 500 },
 };
@@ -41,7 +42,7 @@ async function open(opts: VirtualClusterOptions = {}) {
 }
 
 describe("a retried increment (N=3, deduplication window of 4 write ids)", () => {
-  test("returns its first result after a PUT, a touch, a DELETE and a failover", async () => {
+  test("returns its original result after a PUT, a TTL update, a DELETE and a failover", async () => {
     const { cluster, key, n1, n2, addOtherIncrements, value } = await open();
     const first = await cluster.run(n1.increment(key, {}, WRITE_X));
     await addOtherIncrements(3);
@@ -83,6 +84,7 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
     await addOtherIncrements(4);
     expect(await send(RETRY)).toBe("increment-unknown");
     expect(await send({ ...RETRY, after })).toBe("increment-unknown");
+    // "unmarked": the client chose the write id, but did not say whether this is a retry.
     expect(await send({ attempt: "unmarked" })).toBe("header-invalid");
     expect(await value()).toBe("6");
   });
@@ -92,14 +94,17 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
     await addOtherIncrements(10);
     const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
     await addOtherIncrements(4);
+    // The first attempt never arrived, so this adds 1 to the 15 other increments.
     expect(await send({ ...RETRY, after })).toBe(16);
   });
 
-  test("is not counted again when its first attempt arrives late; up to 4 such retries are remembered", async () => {
+  test("is counted once if it overtakes its first attempt, and is rejected if 4 others have done so", async () => {
     const { send, addOtherIncrements, value } = await open();
+    // These retries arrive before their first attempts, so their write ids must outlive the window.
     for (const id of ["x", "b", "c", "d"]) await send(RETRY, { writeId: writeIdOf(id) });
     expect(await send(RETRY, { writeId: writeIdOf("e") })).toBe("increment-unknown");
     await addOtherIncrements(10);
+    // The first attempt of "x" finally arrives, and gets the result of its retry.
     expect([await send({}), await value()]).toEqual([1, "14"]);
   });
 
@@ -136,8 +141,8 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
   });
 });
 
-describe("the write ids that a counter keeps for deduplication (forgetAfterMs = 5 s)", () => {
-  test("expire, after which an unrecognised retry is applied and the next write removes them", async () => {
+describe("the write ids that a counter keeps for deduplication (retention of 5 s)", () => {
+  test("expire: an unrecognised retry is then applied, and a write removes the expired ids", async () => {
     const { cluster, key, n1, send, addOtherIncrements } = await open(FAST_GC);
     await addOtherIncrements(10);
     expect(await send(RETRY)).toBe("increment-unknown");
@@ -170,6 +175,8 @@ describe("a Paxos proposal with several increments that another node finishes co
     [6, ["increment-unknown", "increment-unknown"], "9"],
   ])("is not applied again after %i more increments", async (count, outcomes, total) => {
     const { cluster, key, n1, n2, n3, addOtherIncrements, value } = await open();
+    // n2 cannot forward to n1, so it will propose its own increments. On n1, two increments queue
+    // behind `lockHolder` and share one proposal, which takes the counter from 1 to 3.
     cluster.network.cut(n2.id, n1.id);
     await cluster.time.advance(100);
     const lockHolder = n1.increment(key);
@@ -194,6 +201,7 @@ describe("a Paxos proposal with several increments that another node finishes co
     deliver();
     await cluster.time.advance(5);
     cluster.cut([n1], [n3]);
+    // n1 is preempted and retries. It can report only the results that are still in the window of 4.
     expect(await cluster.run(batch)).toEqual(outcomes);
     expect(await value()).toBe(total);
   });
@@ -216,6 +224,7 @@ describe("a Paxos proposal with several increments that another node finishes co
     cluster.network.cut(n1.id, n3.id);
     expect(await cluster.run(batch)).toEqual(["write-unknown", "write-unknown", "write-unknown"]);
     n1.kill();
+    // The proposal took effect anyway: 2 earlier increments, plus the 2 that had no `max`.
     expect(await value()).toBe("4");
   });
 });

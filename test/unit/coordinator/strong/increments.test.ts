@@ -30,6 +30,7 @@ describe("an increment (N=3)", () => {
   });
 
   test.each([
+    // The last column is the current count, as the error reports it.
     ["5", { max: 5 }, "counter-limit", 5],
     ["0", { delta: -1, min: 0 }, "counter-limit", 0],
     [`${MAX}`, {}, "counter-overflow", MAX],
@@ -56,7 +57,7 @@ describe("an increment (N=3)", () => {
     await cluster.time.advance(10);
     cluster.requests.length = 0;
     expect((await cluster.errorOf(consumeToken())).data).toMatchObject({ value: 2, expiresAt });
-    // A rejected increment writes nothing.
+    // A rejected increment writes nothing: it is forwarded to the proposer, which only reads a digest.
     expect(cluster.requests.map(({ kind }) => kind)).toEqual(["forward", "digest"]);
     await cluster.time.advance(4_100);
     const next = await cluster.run(consumeToken());
@@ -76,6 +77,7 @@ describe("an increment (N=3)", () => {
     const { cluster, key, n1 } = await openCounters();
     const { version } = await cluster.run(n1.increment(key));
     const ifMatch = { condition: { ifMatch: [etagOf(version)] } };
+    // The first increment is unconditional, and makes the ETag of the other two stale.
     const outcomes = [0, 1, 2].map((i) =>
       n1.increment(key, {}, i === 0 ? { timeoutMs: 500 } : ifMatch),
     );
@@ -96,6 +98,7 @@ describe("an increment (N=3)", () => {
   test("is still deduplicated after a 1 MiB put overwrites a heavily used counter", async () => {
     const { cluster, key, n1, n2 } = await openCounters();
     const writeId = writeIdOf("last");
+    // 1,100 increments fill the record's window of 1,024 write ids.
     for (let i = 0; i < 11; i++) {
       await cluster.run(incrementOutcomes(Array.from({ length: 100 }, () => n1.increment(key))));
     }
@@ -139,12 +142,13 @@ describe("increments that wait for the key's lock (N=3)", () => {
   });
 
   test.each([
-    ["the first", [30, 2_000, 2_000]],
+    ["the first of them", [30, 2_000, 2_000]],
     ["a later one", [2_000, 30, 2_000]],
   ])("still succeed when %s times out without being applied", async (_, timeouts) => {
     const { cluster, key, n1 } = await openCounters();
     // A delivery policy returns [delay in ms] for each message, or [] to drop it.
     cluster.deliveryPolicy = () => [20];
+    // With 20 ms per message, this put holds the key's lock for longer than the 30 ms timeout.
     const lockHolder = n1.put(key, "0");
     await cluster.time.advance(1);
     const outcomes = incrementOutcomes(

@@ -43,7 +43,7 @@ class Scenario {
     return this.cluster.run(this.cluster.node(1).put(this.key, "holder", request));
   }
 
-  setClocks(offsetMs: number): void {
+  setClockOffsets(offsetMs: number): void {
     for (const node of this.cluster.nodes) node.wallOffsetMs = offsetMs;
   }
 
@@ -74,6 +74,7 @@ class Scenario {
   }
 }
 
+// Three ways to see that the key has expired. A "waiter" is a client that tries to take the lock.
 const SEES_EXPIRY = {
   waiter: (node: VirtualNode, key: string) => node.put(key, "next", LOCK).then(() => true),
   reader: async (node: VirtualNode, key: string) => valueOf(await node.get(key)) === undefined,
@@ -88,10 +89,11 @@ function expectBetween(ms: number, minMs: number, maxMs = minMs + 3 * POLL_MS): 
 describe("a lock with a TTL of 5 s", () => {
   describe.each([-HOUR_MS, -2_000, 2_000, HOUR_MS])("if all clocks step by %i ms", (stepMs) => {
     async function lockThenStepClocks(): Promise<Scenario> {
+      // The clocks start off by -stepMs, so correcting them is a step of stepMs.
       const scenario = await Scenario.open(-stepMs);
       await scenario.start();
       await scenario.cluster.time.advance(1_000);
-      scenario.setClocks(0);
+      scenario.setClockOffsets(0);
       return scenario;
     }
 
@@ -102,7 +104,7 @@ describe("a lock with a TTL of 5 s", () => {
       },
     );
 
-    test("passes to a queued write on time", async () => {
+    test("is handed over on time to a client that is queued for it", async () => {
       const scenario = await lockThenStepClocks();
       const { cluster, key } = scenario;
       await cluster.time.advance(1_000);
@@ -140,7 +142,7 @@ describe("a lock with a TTL of 5 s", () => {
     await scenario.start();
     cluster.node(1).kill();
     cluster.unsilence([cluster.node(2)]);
-    scenario.setClocks(HOUR_MS);
+    scenario.setClockOffsets(HOUR_MS);
     expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
@@ -156,7 +158,7 @@ describe("a lock with a TTL of 5 s", () => {
     const scenario = await Scenario.open(HOUR_MS);
     await scenario.start();
     await scenario.cluster.time.advance(2 * LEASE_MS);
-    scenario.setClocks(0);
+    scenario.setClockOffsets(0);
     await scenario.cluster.time.advance(1_000);
     expectBetween(await scenario.msUntilExpiry("reader"), 2 * LEASE_MS + 1_000);
   });
@@ -164,12 +166,12 @@ describe("a lock with a TTL of 5 s", () => {
   test("disappears from listings on time without being read", async () => {
     const scenario = await Scenario.open(HOUR_MS);
     await scenario.start();
-    scenario.setClocks(0);
+    scenario.setClockOffsets(0);
     expectBetween(await scenario.msUntilExpiry("listing"), LEASE_MS);
   });
 
   test.each(["with", "without"])(
-    "expires 5 s after it is renewed by a touch %s If-Match",
+    "expires 5 s after it is renewed by a TTL update %s If-Match",
     async (how) => {
       const scenario = await Scenario.open();
       const { cluster, key } = scenario;
@@ -179,7 +181,7 @@ describe("a lock with a TTL of 5 s", () => {
       await cluster.run(
         cluster.node(3).delete(key, { ...ONE_TIME_TOKEN, condition, update: { kind: "touch" } }),
       );
-      scenario.setClocks(HOUR_MS);
+      scenario.setClockOffsets(HOUR_MS);
       expectBetween(await scenario.msUntilExpiry("waiter"), 3_000 + LEASE_MS);
     },
   );
@@ -198,7 +200,7 @@ describe("a write with a TTL is treated as a lock, which a clock jump cannot exp
   ])("if it %s", async (_, request) => {
     const scenario = await Scenario.open();
     await scenario.start({ ...ONE_TIME_TOKEN, ...request });
-    scenario.setClocks(HOUR_MS);
+    scenario.setClockOffsets(HOUR_MS);
     expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 
@@ -206,7 +208,7 @@ describe("a write with a TTL is treated as a lock, which a clock jump cannot exp
     const scenario = await Scenario.open();
     const { version } = await scenario.start();
     await scenario.start({ ...ONE_TIME_TOKEN, condition: { ifMatch: [etagOf(version)] } });
-    scenario.setClocks(HOUR_MS);
+    scenario.setClockOffsets(HOUR_MS);
     expectBetween(await scenario.msUntilExpiry("waiter"), LEASE_MS);
   });
 });
@@ -245,7 +247,7 @@ describe("after a restart of all nodes", () => {
     async (_, request, isGone) => {
       const scenario = await Scenario.open();
       await scenario.start(request);
-      scenario.setClocks(HOUR_MS);
+      scenario.setClockOffsets(HOUR_MS);
       expect(await isGoneAfterRestart(scenario)).toEqual([isGone, isGone]);
     },
   );
@@ -271,6 +273,7 @@ test("a replica that resyncs a lock after losing its disk does not expire it ear
 describe.each([
   ["an unconditional TTL of 5 s", { ttlSeconds: 5 }],
   ["a one-time token of 5 s", ONE_TIME_TOKEN],
+  // A TTL above 60 s is an ordinary one, even for a lock.
   ["a lock of 61 s", { ...LOCK, ttlSeconds: 61 }],
 ])("%s", (_, request) => {
   const ttlMs = request.ttlSeconds * 1_000;
@@ -278,7 +281,7 @@ describe.each([
   test("expires on time if clocks are set back", async () => {
     const scenario = await Scenario.open(HOUR_MS);
     await scenario.start(request);
-    scenario.setClocks(0);
+    scenario.setClockOffsets(0);
     await scenario.cluster.time.advance(ttlMs - 1_000);
     expectBetween(await scenario.msUntilExpiry("reader", 2 * ttlMs), ttlMs);
   });
@@ -292,6 +295,7 @@ describe.each([
   });
 });
 
+// Otherwise the expiry timer of an abandoned proposal could end the lease of the committed one.
 test("one write gets different lease ids when it is proposed with different Paxos ballots", () => {
   const actor = parseActorId("a".repeat(24));
   const version = { timestamp: 9 as HlcTimestamp, writeId: parseWriteId("w") };

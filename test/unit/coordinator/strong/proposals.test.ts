@@ -316,6 +316,7 @@ describe("a Paxos proposer", () => {
   test("repeats the prepare phase after a configuration change", async () => {
     const fixture = new ProposerFixture();
     const phasesOfPut = async (id: string): Promise<number> => {
+      // Each Paxos phase consumes one hook, so the missing hooks count the phases.
       const rounds = [() => {}, () => {}, () => {}];
       fixture.beforePhase.splice(0, Infinity, ...rounds);
       await fixture.put(id);
@@ -335,7 +336,7 @@ describe("a Paxos proposer", () => {
     expect(fixture.time.now()).toBeLessThan(100);
   });
 
-  test("does not need its disk to assign a timestamp after the prepare phase", async () => {
+  test("commits even if a disk error prevents it from assigning timestamps after the prepare phase", async () => {
     const fixture = new ProposerFixture();
     fixture.timestamps.push(nowPlus(2), new StorageError("io", "injected"));
     expect((await fixture.put("first")).kind).toBe("written");

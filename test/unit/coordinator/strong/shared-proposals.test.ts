@@ -65,7 +65,7 @@ describe("operations queued for one key of a strong bucket (N=3)", () => {
       KEYS.map((id) => put("k", id, id)),
     );
     expect(results.map(summaryOf)).toEqual(KEYS);
-    // Each proposal sends an accept request to both peers.
+    // A proposal holds up to 8 puts, and sends an accept request to both peers.
     expect(requestCounts(cluster, "accept")).toEqual([4 * 2]);
     const tokens = results.map((it) => (it.kind === "write" ? (it.result.fencingToken ?? 0) : 0));
     expect(tokens).toEqual([...new Set(tokens)].toSorted((a, b) => a - b));
@@ -92,6 +92,7 @@ describe("operations queued for one key of a strong bucket (N=3)", () => {
       cluster,
       KEYS.slice(0, 16).map((id) => put("k", id, id)),
     );
+    // The second "a" and "k0" are retries. The last put reuses write id "b" for a different value.
     const items = [...["a", "b", "a", "k0"].map((id) => put("k", id, id)), put("k", "other", "b")];
     expect(await outcomes(cluster, items)).toEqual([
       "a",
@@ -132,6 +133,7 @@ describe("operations queued for one key of a strong bucket (N=3)", () => {
 describe("a batch of writes to a strong bucket (N=3)", () => {
   test("32 keys share messages: one to each Paxos proposer, which sends one per replica and phase", async () => {
     const cluster = await open();
+    // The "-many" kinds carry several keys; the rest carry one. "promise" is the prepare request.
     const kinds = ["forward-many", "vote-many", "forward", "promise", "accept"];
     expect(await outcomes(cluster, PUTS)).toEqual(KEYS);
     // n1 forwards to 2 other proposers. Votes: 3 proposers × 2 peers × 2 phases.
@@ -145,12 +147,13 @@ describe("a batch of writes to a strong bucket (N=3)", () => {
     expect(await outcomes(cluster, KEYS.map(get))).toEqual(KEYS);
   });
 
-  test("a peer without the strong-groups feature gets one request per key", async () => {
+  test("an older peer that does not support batched Paxos messages gets one request per key", async () => {
     const cluster = await open();
     const [others, older] = [cluster.nodes.slice(0, 2), cluster.node(3)];
     older.handshakeOverrides = {
       features: Object.keys(FEATURES).filter((name) => name !== "strong-groups"),
     };
+    // Reconnect, so that a new handshake announces the reduced features.
     cluster.cut(others, [older]);
     cluster.heal(others, [older]);
     await cluster.untilConnected();
@@ -189,7 +192,7 @@ describe("a batch of writes to a strong bucket (N=3)", () => {
       cluster,
       keys.map((key) => put(key, new Uint8Array(600_000))),
     );
-    // The pre-promised ballots age out.
+    // After 60 s without a write, a key needs a prepare phase again, whose responses carry its value.
     await cluster.time.advance(61_000);
     expect(
       await outcomes(

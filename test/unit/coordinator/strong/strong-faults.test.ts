@@ -31,7 +31,7 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
     async (source) => {
       const cluster = await open({ options: { requestTimeoutMs: 200, requestTimeoutMaxMs: 500 } });
       const [slow, other, wiped] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-      // `keyOf` picks a key with its replicas in this order, so the first is the proposer.
+      // The key's replicas are in this order, so the first is the proposer.
       const key = cluster.keyReplicatedOn(slow, other, wiped);
       cluster.cut([other], [slow]);
       await cluster.run(other.put(key, "old"));
@@ -52,6 +52,7 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
         const kind = kindOf(message);
         if (kind === "accept")
           slow.disk.pause = (work) => (work === "sync" ? stall : Promise.resolve());
+        // `other` either promises and its response is lost, or never receives the prepare request.
         const isDropped =
           source === "has promised" ? message.from === other.id : message.to === other.id;
         return kind === "accept" || isDropped ? [] : [LATENCY_MS];
@@ -64,6 +65,8 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       await wiped.start();
       await cluster.untilConnected();
       await cluster.untilInSync();
+      // Read from the majority without `slow`, then from the one without `other`. The stalled "two"
+      // reaches the disk in between, and must not change the result.
       cluster.cut([slow], [other, wiped]);
       const seen = valueOf(await cluster.run(other.get(key)));
 
@@ -127,6 +130,7 @@ describe("a strong read concurrent with writes (N=3)", () => {
     const key = cluster.keyReplicatedOn(n1, n2, n3);
     await cluster.run(n1.put(key, "a"));
     await cluster.time.advance(10);
+    // Delay the accept requests, so that the read starts with "c" on n1, "b" on n2 and "a" on n3.
     let delaysMs = new Map([[n3.id, 50]]);
     cluster.deliveryPolicy = (message) => [
       (kindOf(message) === "accept" ? delaysMs.get(message.to) : undefined) ?? LATENCY_MS,
@@ -151,6 +155,7 @@ describe("a strong read concurrent with writes (N=3)", () => {
     n3.kill();
     await cluster.time.advance(2_000);
     for (const { clock, disk } of [n1, n2]) {
+      // n2 stores the write 10 ms after n1. The reads in between see the replicas disagree.
       const syncMs = () => 20 + (disk === n2.disk ? 10 : 0);
       disk.pause = (work) => (work === "sync" ? sleep(clock, syncMs()) : Promise.resolve());
     }
@@ -178,6 +183,7 @@ test("a key keeps a single proposer under 40 concurrent writers if disks are fas
   };
   cluster.requests.length = 0;
   await cluster.run(Promise.all(Array.from({ length: 40 }, (_, i) => client(i))));
+  // A node that takes over as proposer must first send prepare ("promise") requests.
   const promises = cluster.requests.filter(({ kind }) => kind === "promise");
   expect(new Set(promises.map(({ from }) => from)).size).toBe(1);
 });
@@ -219,7 +225,7 @@ function jumpClockDuringPrepare(cluster: VirtualCluster, ms: number): void {
   };
 }
 
-describe("a clock jump during the prepare phase", () => {
+describe("a jump of the proposer's clock during the Paxos prepare phase", () => {
   test("does not let another client acquire a held lock", async () => {
     const { cluster, key } = await openWithRestartedProposer();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];

@@ -81,7 +81,7 @@ describe("a strong (linearizable) bucket (N=3)", () => {
 
   test("skips the Paxos prepare phase after a key's first write, whichever node receives the next", async () => {
     const cluster = await open();
-    // `keyOf` picks a key with its replicas in this order, so the first is the proposer.
+    // The key's replicas are in this order, so the first is the proposer.
     const key = cluster.keyReplicatedOn(cluster.node(1), cluster.node(2), cluster.node(3));
     await cluster.run(cluster.node(1).put(key, "a"));
     expect(takeRequestKinds(cluster)).toEqual(["promise", "promise", "accept", "accept"]);
@@ -210,7 +210,7 @@ describe("a strong (linearizable) bucket (N=3)", () => {
     });
   });
 
-  test("reports a retry with a stale ETag as not-applied, but as unknown once its write id could have been evicted", async () => {
+  test("reports a retry with a stale ETag as not-applied, but as unknown after 16 more writes to the key", async () => {
     const cluster = await open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const first = await cluster.run(n1.put("k", "a"));

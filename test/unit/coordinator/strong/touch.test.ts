@@ -75,15 +75,15 @@ describe("a touch (TTL update)", () => {
       // A delivery policy returns [delay in ms] for each message, or [] to drop it.
       cluster.deliveryPolicy = ({ leg, payload }) =>
         leg === "request" && decodeRequest(payload).request.kind === delayed ? [300] : [LATENCY_MS];
-      const slow = touch(other, "k", { ttlSeconds: 60 }).catch(() => undefined);
+      const delayedTouch = touch(other, "k", { ttlSeconds: 60 }).catch(() => undefined);
       await cluster.time.advance(10);
       cluster.deliveryPolicy = () => [LATENCY_MS];
-      // Another replica has to propose if the change is to overtake the proposer's own requests.
+      // The change would queue behind the touch at the proposer, so make `other` propose it instead.
       if (delayed === "accept") cluster.cut([other], [proposer]);
       await cluster.time.advance(10);
       await cluster.run(change(delayed === "accept" ? other : proposer));
       cluster.heal([other], [proposer]);
-      await cluster.run(slow);
+      await cluster.run(delayedTouch);
       await cluster.time.advance(1_000);
       for (const node of cluster.nodes)
         expect(valueOf(await cluster.run(node.get("k")))).toBe(expected);
@@ -115,7 +115,7 @@ describe("a touch (TTL update)", () => {
   );
 });
 
-test("a delete in a strong bucket reports whether it removed a value, but a deduplicated retry does not", async () => {
+test("a delete in a strong bucket reports whether it removed a value, but its retry omits that field", async () => {
   const cluster = await open();
   const writeId = writeIdOf("once");
   const removed = async (number: number, request: Partial<WriteRequest> = {}) =>

@@ -26,7 +26,7 @@ const WAITING = { ...IF_ABSENT, wait: { hasLeft: () => false }, timeoutMs: 30_00
 /** A hand-over that involves no timer takes a few message delays. */
 const HANDOVER_MS = 20;
 
-/** A cluster in which n1 proposes for a lock that is held. */
+/** Opens a cluster in which `key` is a held lock and n1 is its proposer. `granted` lists later holders. */
 async function openWithHeldLock(options: VirtualClusterOptions = {}, ttlSeconds?: number) {
   const cluster = await VirtualCluster.open({ bucket: { mode: "strong" }, ...options });
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
@@ -58,8 +58,8 @@ async function openWithHeldLock(options: VirtualClusterOptions = {}, ttlSeconds?
 describe("writes that wait to acquire a key as a lock", () => {
   test("are served in arrival order with increasing fencing tokens, whichever node coordinates them", async () => {
     const { cluster, n1, n2, n3, first, granted, enqueue, releaseLock } = await openWithHeldLock();
-    const c1 = await cluster.coordinator();
-    const nodes = [c1, n3, n1, n2, c1, n1];
+    const coordinatorOnly = await cluster.coordinator();
+    const nodes = [coordinatorOnly, n3, n1, n2, coordinatorOnly, n1];
     const { waiters } = await enqueue(nodes);
     for (const [i, node] of nodes.entries()) {
       expect(granted).toHaveLength(i);
@@ -91,6 +91,7 @@ describe("writes that wait to acquire a key as a lock", () => {
       expect(cluster.requests).toEqual([]);
       await releaseLock(n1, 1_000);
       expect(granted).toEqual(["w0"]);
+      // Each write sends a Paxos accept to both peers. n2 first forwards the waiter's write to n1.
       const release = ["accept", "accept"];
       const kinds = cluster.requests.map(({ kind }) => kind);
       expect(kinds).toEqual([...release, "forward", "accept", "accept"]);
@@ -119,7 +120,7 @@ describe("writes that wait to acquire a key as a lock", () => {
     expect(Math.abs(waitedMs - 0.9 * 3_010)).toBeLessThan(HANDOVER_MS);
   });
 
-  test("waitedMs does not include a forward step of the wall clocks", async () => {
+  test("the reported waiting time (waitedMs) excludes a forward step of the wall clocks", async () => {
     // `openCounters` opens a cluster with a strong bucket, in which n1 is the proposer for `key`.
     const { cluster, n1, n2, key } = await openCounters();
     await cluster.run(n1.put(key, "first"));
@@ -144,6 +145,8 @@ describe("writes that wait to acquire a key as a lock", () => {
   test("a waiter that times out keeps its queue position if it retries promptly with the same write id", async () => {
     const { cluster, n1, n2, n3, granted, acquire, enqueue, releaseLock } =
       await openWithHeldLock();
+    // A position is kept for PLACE_KEPT_MS after a timeout. Both retry when "prompt" times out, which
+    // is 500 ms too late for "late".
     const late = failureOf(acquire(n2, "late", { timeoutMs: 1_000 }));
     await cluster.time.advance(5);
     const prompt = failureOf(acquire(n2, "prompt", { timeoutMs: 1_500 + PLACE_KEPT_MS }));
@@ -187,12 +190,13 @@ describe("writes that wait to acquire a key as a lock", () => {
     expect(await revoked).toMatchObject({ code: "unauthenticated", outcome: "not-applied" });
   });
 
-  test("a waiter whose coordinator has crashed blocks the next one until its turn times out", async () => {
+  test("a waiter whose coordinator has crashed delays the next waiter by 250 ms", async () => {
     const { cluster, n1, n2, n3, granted, enqueue, releaseLock } = await openWithHeldLock();
     await enqueue([n2, n3]);
     n2.kill();
     await releaseLock(n1);
     expect(granted).toEqual([]);
+    // The free lock is reserved for w0 for TURN_MS (250 ms).
     await cluster.time.advance(TURN_MS);
     expect(granted).toEqual(["w1"]);
   });
@@ -221,6 +225,7 @@ describe("writes that wait to acquire a key as a lock", () => {
       waiters: [waiter = Promise.resolve()],
     } = await enqueue([n2, n3]);
     const startedAt = cluster.time.now();
+    // A draining node ends its watches and waits, and then waits until it is idle.
     n2.endWatches();
     expect(await cluster.errorOf(waiter)).toMatchObject({
       code: "starting-or-draining",
@@ -267,6 +272,8 @@ describe("writes that wait to acquire a key as a lock", () => {
   });
 
   test("a wait does not break the connection of an idle node, whose heartbeats are rare", async () => {
+    // Heartbeats slow down after 1 s of inactivity. If the connection broke, the waiter would be
+    // resent.
     const options = { restAfterMs: 1_000, peerSilenceMs: 300 };
     const { cluster, n3, enqueue } = await openWithHeldLock({ options });
     await enqueue([n3]);
@@ -277,7 +284,7 @@ describe("writes that wait to acquire a key as a lock", () => {
 });
 
 describe("a retry of a write that has already acquired a lock", () => {
-  test("returns the original version immediately, without waitedMs, if it is still current", async () => {
+  test("returns the original version immediately, without waitedMs, if the lock is still held", async () => {
     const { cluster, n1, n2, n3, acquire, enqueue, releaseLock } = await openWithHeldLock();
     const {
       waiters: [applied],
@@ -289,7 +296,7 @@ describe("a retry of a write that has already acquired a lock", () => {
     expect(retried).toMatchObject({ version: (await applied)?.version, waitedMs: undefined });
   });
 
-  test("is refused once its version has expired", async () => {
+  test("is rejected once that lock has expired", async () => {
     const { cluster, n1, n2, key, acquire } = await openWithHeldLock();
     await cluster.run(n1.delete(key));
     await cluster.run(acquire(n2, "lost", { ttlSeconds: 1 }));

@@ -97,6 +97,7 @@ describe("a watch on a key (N=3 R=W=2)", () => {
       expect(watched.map(textOf)).toEqual(["a", "a"]);
       expect(cluster.time.now() - startedAt).toBeGreaterThan(19_500);
       expect(cluster.time.now() - startedAt).toBeLessThan(20_000);
+      // Two watches poll about 20 times each.
       expect(cluster.requests.length - requests).toBeLessThan(100);
     },
   );
