@@ -16,6 +16,7 @@ describe("the error code definitions", () => {
     const { status, outcome, retry } = ERRORS[code];
     const { title, doc } = ERROR_DOCS[code];
     expect(code).toMatch(/^[a-z]+(-[a-z]+)*$/);
+    // A title is capitalised and has no full stop. A description consists of full sentences.
     expect(title).toMatch(/^[A-Z].*[^.]$/);
     expect(doc).toMatch(/^(?:[A-Z`]|nginx).*\.$/);
     expect([undefined, ...STATUSES]).toContain(status);

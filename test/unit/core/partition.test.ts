@@ -19,6 +19,8 @@ test("65,536 sequential keys spread evenly over the partitions, within 6 standar
     const partition = partitionOfRecordKey(recordKey(bucket, parseKey(utf8(`user/${i}`))));
     counts[partition] = (counts[partition] ?? 0) + 1;
   }
-  const deviation = Math.sqrt(256);
-  for (const count of counts) expect(Math.abs(count - 256)).toBeLessThan(6 * deviation);
+  const mean = 65_536 / PARTITION_COUNT;
+  // The counts are approximately Poisson-distributed.
+  const deviation = Math.sqrt(mean);
+  for (const count of counts) expect(Math.abs(count - mean)).toBeLessThan(6 * deviation);
 });

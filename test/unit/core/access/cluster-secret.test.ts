@@ -20,6 +20,8 @@ test("during a secret rotation, a node signs with the previous secret while any 
   expect(secret.signer).toBe(0);
 });
 
+// `textsOr` lists the accepted secrets. A node that rotates from having no secret has undefined as its
+// previous one.
 test("ClusterSecret.textsOr replaces a missing secret with the given fallback", () => {
   expect(new ClusterSecret("new", undefined).textsOr("berlin")).toEqual(["new", "berlin"]);
   expect(new ClusterSecret(undefined).textsOr("")).toEqual([""]);

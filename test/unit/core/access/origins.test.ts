@@ -75,10 +75,14 @@ test.each([
   ["http://KV1:7080", "kv1:7080", "same"],
   ["http://kv1:3000", "kv1:7080", "other"],
   ["http://kv1", "kv1:7080", "other"],
+  // A proxy may have stripped the port from the Host header.
   ["http://kv1:8080", "kv1", "unknown"],
   ["http://127.0.0.1.example", "127.0.0.1", "other"],
   ["null", "kv1", "other"],
   ["http://kv1", "", "other"],
-] as const)("origin %s relative to host %s is classified as %s", (origin, host, relation) => {
-  expect(relationOf(origin, host)).toBe(relation);
-});
+] as const)(
+  "the same-origin check of Origin '%s' against Host '%s' returns '%s'",
+  (origin, host, relation) => {
+    expect(relationOf(origin, host)).toBe(relation);
+  },
+);

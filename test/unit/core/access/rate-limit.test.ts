@@ -1,5 +1,5 @@
 // A token bucket. `take(cost, nowMs)` returns undefined if the request is admitted, and otherwise the
-// time to wait in ms.
+// time to wait in ms, which is at least 1,000. A request needs one token, and may overdraw the rest.
 
 import { expect, test } from "vitest";
 import { RateLimit } from "../../../../src/core/access/rate-limit.ts";
@@ -13,6 +13,7 @@ test("a limit of 2 requests/s admits a burst of only 2, even after a minute of i
 
 test("a limit of 10 requests/s admits a batch of 59, then rejects requests for 5 s", () => {
   const limit = new RateLimit(10);
+  // The batch leaves -49 tokens, and refilling to 1 takes 5 s.
   expect([limit.take(59, 0), limit.take(1, 0), limit.take(1, 5_000)]).toEqual([
     undefined,
     5_000,

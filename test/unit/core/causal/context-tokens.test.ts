@@ -58,6 +58,7 @@ describe("the token of a causal context", () => {
   test("is refused for another key, another bucket and another cluster", () => {
     const token = tokens.tokenOf(KEY, new Map([[actorOf(1), 5 as HlcTimestamp]]));
     const otherKey = recordKey(BUCKET, parseKey(utf8("k2")));
+    // "set" + "sk" concatenates to the same text as "sets" + "k".
     const otherBucket = recordKey(parseBucketName("set"), parseKey(utf8("sk")));
     for (const other of [otherKey, otherBucket]) {
       expect(() => tokens.parse(other, token)).toThrow("another key");

@@ -24,12 +24,15 @@ const IDENTITY = "0123456789abcdef";
 const DIRECTORY = "1".repeat(16);
 const TOO_OLD = expect.objectContaining({ code: "cursor-too-old" });
 const POSITION: LogPosition = { directory: DIRECTORY, number: 7 };
+// `since` is the configuration version that enabled the feed. All changes up to the timestamp `fence`
+// have been delivered.
 const SIMPLE_CURSOR: ChangeCursor = {
   since: 1,
   fence: 1 as HlcTimestamp,
   members: new Map([[N1, POSITION]]),
 };
 
+// What a cursor is checked against: the feed, the members, and a configuration finalised at `release`.
 function scopeOf(release: string, clusterConfig: CursorScope["clusterConfig"] = {}): CursorScope {
   const finality = { release, identity: IDENTITY };
   return { followed: FEED, members: MEMBERS, clusterConfig: { finality, ...clusterConfig } };
@@ -78,6 +81,7 @@ describe.each(["0.5.0", "0.6.0"])("a change feed cursor in the format of release
   test("is rejected if one character is changed", () => {
     forAll([cursor, fc.nat()], (original, random) => {
       const text = cursorText(scope, original);
+      // Skip the last character, which may contain unused bits.
       const at = random % (text.length - 1);
       const changed = text.slice(0, at) + (text[at] === "A" ? "B" : "A") + text.slice(at + 1);
       expect(() => parseCursor(scope, changed)).toThrow("was not issued for the change feed");
@@ -103,6 +107,7 @@ describe.each(["0.5.0", "0.6.0"])("a change feed cursor in the format of release
 });
 
 describe("checking that a cursor belongs to this cluster", () => {
+  // `voters` has the data directory ids of the current members, and `gone` those of removed ones.
   const otherDirectories = new Map([[N1, "2".repeat(16)]]);
 
   test("a 0.6.0 cursor is checked by cluster identity, even if the data directories have changed", () => {

@@ -28,9 +28,11 @@ test("seeking to a timestamp in the change log's index skips no entry with a hig
         randomFence as HlcTimestamp,
         ...marks.all.map(([, timestamp]) => timestamp),
       ]) {
+        // A reader skips the entries up to this number.
         const through = marks.before(fence) ?? 0;
         expect(Math.max(0, ...timestamps.slice(0, through))).toBeLessThanOrEqual(fence);
       }
+      // Conversely, the index never underestimates the highest timestamp up to a random entry.
       const number = 1 + (randomFence % entries);
       const highest = Math.max(...timestamps.slice(0, number));
       expect(marks.highestUpTo(number)).toBeGreaterThanOrEqual(highest);

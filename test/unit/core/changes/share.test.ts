@@ -1,5 +1,6 @@
 // A change feed page combines the change logs of several members. A member's share is the prefix of
-// its log that fits in the page; `through` is the entry number after which the next page resumes.
+// its log that fits in the page; `through` is the entry number after which the next page resumes,
+// and `ended` means that the log has no further entries.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";

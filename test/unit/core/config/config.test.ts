@@ -78,6 +78,7 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
 
 const NUMERIC = OPTION_NAMES.filter((name) => typeof OPTIONS[name].default === "number");
 
+// A numeric option that SAMPLES omits gets the smallest valid power of two other than its default.
 function sampleOf(name: OptionName): Sample {
   const input = SAMPLES[name];
   if (input !== undefined) return input;
@@ -115,6 +116,7 @@ describe("the definitions of a node's options", () => {
     "%s has documentation, a placeholder and a default within its limits",
     (name) => {
       const { default: value, parse, placeholder } = OPTIONS[name];
+      // At least 10 characters, without a final full stop.
       expect(OPTION_DOCS[name]).toMatch(/^\S.{8,}[^.\s]$/);
       expect(placeholder).toMatch(/^\S+$/);
       const plain = typeof value === "string" || typeof value === "number";
@@ -135,6 +137,8 @@ describe("option sources", () => {
     "precedence is flag, variable, file, default when an option is set in %j",
     (input) => {
       const texts: Partial<Record<Origin, OptionValues>> = { file: REQUIRED };
+      // The source with the highest precedence sets 1, the next 2, and so on. Any numeric option would
+      // do.
       for (const [rank, origin] of input.entries()) {
         texts[origin] = { ...texts[origin], spareDelayMs: String(rank + 1) };
       }
@@ -351,7 +355,8 @@ describe("constraints between options", () => {
     expect(String(error)).not.toMatch(/"?old"?$/);
   });
 
-  test("options that require a secret are rejected while the node still accepts peers without one (--secret-former none)", () => {
+  test("--users or an exposed peer port is rejected while peers without a secret are still accepted", () => {
+    // "none": the cluster is rotating from having no secret.
     const rotating = { ...REQUIRED, secret: "s", secretFormer: "none" };
     expect(config({ flags: rotating }).secretFormer).toBe("none");
     for (const flags of [{ peerListen: "10.0.0.1:7180" }, { users: "u.json" }]) {

@@ -1,3 +1,5 @@
+// `inBrowser` bundles a module for the browser and runs it without Node's APIs, such as Buffer.
+
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import * as bytesOfNode from "../../../../src/core/encoding/bytes.ts";

@@ -93,12 +93,12 @@ describe("FrameSplitter", () => {
   test("yields the same frames when several chunks are pushed before any is read", () => {
     forAll(
       [stream, fc.array(fc.boolean(), { maxLength: 30 })],
-      ({ bodies, chunks }, pauses) => {
+      ({ bodies, chunks }, readsAfterChunk) => {
         const splitter = new FrameSplitter({ payloadBytesMax: PAYLOAD_BYTES_MAX });
         const frames: number[][] = [];
         for (const [i, chunk] of chunks.entries()) {
           splitter.push(chunk);
-          if (pauses[i] !== true) continue;
+          if (readsAfterChunk[i] !== true) continue;
           const one = splitter.next();
           if (one !== undefined) frames.push(bodyOf(one));
         }

@@ -129,7 +129,8 @@ function naiveReads({
     if (set.length === 0) return [];
     const newest = newestOf(set.map(({ record }) => record));
     const differ = new Set(set.map(({ record }) => digestOf(record))).size > 1;
-    const holders = Math.max(w, n - set.length + 1, set.length);
+    // A blocking read repair must reach this many replicas, or the read fails as read-unconfirmed.
+    const repairQuorum = Math.max(w, n - set.length + 1, set.length);
     const now = Math.max(coordinatorClock, ...set.map((it) => it.clock));
     const isExpired = newest?.expiresAt !== undefined && timestampOfMs(newest.expiresAt) <= now;
     const seen =
@@ -140,15 +141,17 @@ function naiveReads({
           : isExpired
             ? "expired"
             : "found";
-    const unconfirmed = differ && readRepair === "blocking" && repairable < holders;
+    const unconfirmed = differ && readRepair === "blocking" && repairable < repairQuorum;
     const outcome = unconfirmed ? "read-unconfirmed" : seen;
     const version = newest === undefined ? "" : dotText(newest);
     return [`${set.map(({ node }) => node).join()}: ${outcome} ${version} ${differ}`];
   });
+  // One line for each R that exceeds the number of successful responses.
   const impossible = Array.from({ length: n - ok.length }, () => ": read-unavailable  false");
   return [...lines, ...impossible].toSorted();
 }
 
+// Formats a prediction as `naiveReads` does: "replicas: outcome version needsRepair".
 function linesOf({ reads }: Explanation): readonly string[] | undefined {
   return reads
     ?.flatMap(({ results }) =>
@@ -313,6 +316,8 @@ describe("the explain diagnostic's report on each replica", () => {
               writeId: "w4",
               content: { bytes: 7, contentType: "text/plain", contentEncoding: undefined },
               expiresAt: 7,
+              // The coordinator's clock (7 ms) has reached the expiry time, but the replica's (6 ms)
+              // has not.
               expiredBy: ["coordinator"],
             },
           ],

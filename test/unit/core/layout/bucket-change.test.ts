@@ -1,3 +1,6 @@
+// `changedConfig` applies a change to the cluster configuration, and returns the same object for a
+// no-op. Finalising an upgrade ends the option to roll back, and enables the new release's features.
+
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
@@ -96,6 +99,7 @@ test("a bucket's change feed needs a finalised upgrade, and restarts each time i
   );
   const identity = "0".repeat(16);
   const final = changedConfig(CREATED, { kind: "finalise", release: "0.4.0", identity });
+  // `changesSince` is the configuration version at which the feed started.
   const on = setChanges(final, "on");
   expect(on.buckets.get(NAME)).toMatchObject({ changes: "on", changesSince: on.version });
   const off = setChanges(on, "off");
@@ -157,6 +161,7 @@ test("while a rebalance lowers N, a bucket's value limit can be changed but R an
     INITIAL_CONFIG.layout.members.map(({ id }) => [id, id.slice(1).repeat(16)]),
   );
   const sizes = new Map([[DEFAULT_BUCKET, { n: 2 }]]);
+  // A rebalance in which n3 leaves and the default bucket's N drops from 3 to 2.
   const plan = { ...NO_PLAN, leave: [parseNodeId("n3")], sizes };
   const shrinking = changedConfig({ ...INITIAL_CONFIG, voters }, plan);
   const put = { kind: "put", name: DEFAULT_BUCKET, expect: "present" } as const;

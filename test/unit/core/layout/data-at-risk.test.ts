@@ -17,6 +17,7 @@ function removingDeadMember(n: number): ClusterConfig {
   const voters = new Map(IDS.map((id) => [id, id.slice(1).repeat(16)]));
   const before = { ...clusterConfigOf(IDS, { n, r: n, w: n }), voters };
   const config = planned(before, { ...NO_PLAN, dead: [N4], acceptsLoss: true });
+  // Advance from the first stage, "planned", to "moving". A replacement plan starts at "planned" again.
   return advanced(config, { kind: "advance", epoch: config.layout.epoch.number });
 }
 

@@ -57,12 +57,14 @@ test("a member's share of partitions is proportional to its weight, as far as N 
       const share = shares[i] ?? 0;
       // A zone with a whole number of replicas per partition may be at its minimum or maximum.
       const isAtBound = Math.abs(replicas - Math.round(replicas)) < 1e-6;
-      return { zone, isAtBound, isFull: share > 256 - 1e-6, perUnit: share / weight };
+      return { zone, isAtBound, isFull: share > 256 - 1e-6, sharePerWeight: share / weight };
     });
+    // A member may have less per unit of weight than another only if it already has all 256 partitions,
+    // or if they are in different zones and one of those zones is at its limit.
     const unfair = holders.flatMap((underloaded) =>
       holders.filter(
         (overloaded) =>
-          overloaded.perUnit > underloaded.perUnit + 1e-6 &&
+          overloaded.sharePerWeight > underloaded.sharePerWeight + 1e-6 &&
           !underloaded.isFull &&
           (overloaded.zone === underloaded.zone ||
             !(overloaded.isAtBound || underloaded.isAtBound)),

@@ -22,9 +22,10 @@ const FINALISE: FinaliseChange = {
 };
 
 describe("a cluster configuration", () => {
-  test("is serialised in the 0.1.0 format until finalisation", () => {
+  test("is serialised in the 0.1.0 format until an upgrade is finalised", () => {
     const properties = { mode: "lww", n: 3, r: 2, w: 2 };
     const text = JSON.stringify(clusterConfigJson(INITIAL_CONFIG));
+    // Only `version`, `buckets` and `removed`: there is no `finality` field.
     expect(text).toMatch(/^\{"version":1,"buckets":\{"default":\{.*\}\},"removed":\[\]\}$/);
     expect(JSON.parse(text)).toMatchObject({ buckets: { default: properties } });
   });

@@ -76,6 +76,7 @@ test.each([
       const spread = new Set(list.map((id) => after.layout.member(id).zone)).size;
       expect(spread).toBe(zones.length === 0 ? 1 : 3);
     }
+    // The adjusted placement survives a round trip through JSON.
     for (const config of [planned, after]) {
       const read = parseClusterConfig(
         JSON.parse(JSON.stringify(clusterConfigJson(config))),

@@ -82,7 +82,7 @@ describe("a preference list", () => {
   });
 });
 
-describe("a layout's epoch", () => {
+describe("a layout's epoch (version number and hash of the placement)", () => {
   // Computed by an independent implementation. Peers reject a node that computes a different hash.
   test.each([
     ["n1, n2, n3", THREE_MEMBERS, 0x16d9f090],

@@ -1,3 +1,6 @@
+// A join or decommission (`layout.transfer`) is first "planned", then "moving" while partitions are
+// copied, and then done (undefined). `advance` starts the next stage. The epoch numbers the layouts.
+
 import { describe, expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";

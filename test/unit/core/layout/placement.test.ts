@@ -29,10 +29,11 @@ function referenceLists(members: readonly Placeable[]): PreferenceLists {
       const rank = (it: Placeable): string => {
         const zoneUses = order.filter(({ zone }) => zone === it.zone).length;
         const load = result.flat().filter(({ id }) => id === it.id).length;
-        const over = Math.max(0, load + 1 - Math.ceil((256 * position) / members.length));
+        // How far one more partition would put this member above an even share.
+        const overload = Math.max(0, load + 1 - Math.ceil((256 * position) / members.length));
         const score = 2 ** 32 - hash32(utf8(`${partition}/${it.id}`));
         // Prefer the least used zone, then the least overloaded member, then the highest hash.
-        const columns = [zoneUses, over, score].map((n) => String(n).padStart(10, "0"));
+        const columns = [zoneUses, overload, score].map((n) => String(n).padStart(10, "0"));
         return `${columns.join()},${it.id}`;
       };
       const free = members.filter((it) => !order.includes(it));

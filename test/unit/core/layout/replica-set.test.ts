@@ -23,6 +23,8 @@ const QUORUM_SIZES: readonly ((sizes: ReplicaSizes) => number)[] = [
   ({ n }) => n,
 ];
 
+// The cluster goes from `from` to about `to` members, and N from `n` to `next`. Up to `dead` of the
+// leaving members are dead. The values are clamped to a valid bucket with R + W > N.
 const anyRebalance = fc
   .record({
     from: fc.integer({ min: 1, max: 6 }),
@@ -63,6 +65,7 @@ test("every quorum of a moving partition contains a quorum of both the old and t
         const set = layout.replicaSet(partition, moving);
         const oldReplicas = oldLayout.preferenceList(partition, bucket.n);
         const survivors = oldReplicas.filter((node) => !dead.includes(node));
+        // If too few old replicas survive to form a quorum, every survivor must take part.
         const hasQuorum = survivors.length >= Math.max(bucket.r, bucket.w, queryQuorumMin(bucket));
         for (const sizeOf of QUORUM_SIZES) {
           const size = sizeOf(set) + set.extra;
@@ -82,6 +85,8 @@ test("every quorum of a moving partition contains a quorum of both the old and t
           size + set.extra - set.list.filter((node) => !survivors.includes(node)).length;
         expect(survivorsAmong(set.r)).toBeGreaterThanOrEqual(bucket.r);
         expect(survivorsAmong(set.w)).toBeGreaterThanOrEqual(bucket.w);
+        // A write's timestamp query must reach at least one survivor that has the last acknowledged
+        // write.
         const holders = bucket.w - (oldReplicas.length - survivors.length);
         expect(survivorsAmong(queryQuorumSize(set)) + holders).toBeGreaterThan(survivors.length);
       }

@@ -1,3 +1,6 @@
+// A rebalance (`transfer`) is first "planned", and then "moving" while partitions are copied. `gaining`
+// lists the members that become replicas of a partition.
+
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
 import { Layout, type Member, type TransferStage } from "../../../../src/core/layout/layout.ts";
@@ -54,7 +57,7 @@ describe.each([
     expect(planned.members).toHaveLength(Math.max(from, to));
   });
 
-  test("each stage has a different epoch hash", () => {
+  test("has a different layout hash at each stage: before, planned, moving and done", () => {
     const planned = layoutOf(members(from), members(to), "planned");
     const hashes = [before, planned, moving, after].map(({ epoch }) => epoch.hash);
     expect(new Set(hashes).size).toBe(4);

@@ -20,8 +20,7 @@ const [N1, N2, N3, N4] = IDS as [NodeId, NodeId, NodeId, NodeId];
 /** The order in which leaving members lose their votes while some members are down. */
 function retirementOrder(
   members: number,
-  leave: readonly NodeId[],
-  down: readonly NodeId[],
+  { leave, down }: { leave: readonly NodeId[]; down: readonly NodeId[] },
 ): readonly NodeId[] {
   const ids = IDS.slice(0, members);
   const voters = new Map(ids.map((id) => [id, id.slice(1).repeat(16)]));
@@ -37,12 +36,12 @@ function retirementOrder(
 }
 
 test("if two members are leaving, the one that is down is removed from the voters first", () => {
-  expect(retirementOrder(3, [N1, N2], [N2])).toEqual([N2, N1]);
+  expect(retirementOrder(3, { leave: [N1, N2], down: [N2] })).toEqual([N2, N1]);
 });
 
 test("a leaving member stays a voter if the other voters could not form a live majority", () => {
-  expect(retirementOrder(5, [N1, N2, N3], [])).toEqual([N1, N2, N3]);
-  expect(retirementOrder(5, [N1, N2, N3], [N4])).toEqual([N1, N2]);
+  expect(retirementOrder(5, { leave: [N1, N2, N3], down: [] })).toEqual([N1, N2, N3]);
+  expect(retirementOrder(5, { leave: [N1, N2, N3], down: [N4] })).toEqual([N1, N2]);
 });
 
 test("a member cannot be declared dead while a majority needs its vote", () => {
@@ -68,6 +67,7 @@ test("removing a live voter is rejected if a majority would then depend on a dea
   const config = changedConfig(before, plan);
   // The dead member may briefly appear up, and the live one down.
   expect(nextToRetire(config, (id) => id !== N2)).toBe(N3);
+  // Replacing n1's data directory also removes a live voter: the old directory.
   const lostDisk = { id: N1, directory: "f".repeat(16), address: undefined };
   for (const change of [
     { kind: "retire", id: N2 },

@@ -59,6 +59,7 @@ describe("a budget of 100 bytes shared by several tenants", () => {
 
   test("admits 25 more bytes from other tenants after one tenant has taken all 100", () => {
     const { admitted, request } = shared();
+    // Tenants within their fair share may overdraw the budget by a quarter: a to e fit, but f does not.
     for (const bytes of [50, 50, 1]) request("noisy", bytes);
     for (const tenant of "abcdef") request(tenant, 5);
     expect(admitted.join(" ")).toBe("noisy noisy a b c d e");

@@ -1,4 +1,5 @@
-// A node becomes read-only when its free disk space falls below a watermark.
+// A node becomes read-only when its free disk space falls below a watermark. `measured` reports a
+// disk measurement, and `spent` the bytes written since then.
 
 import { describe, expect, test } from "vitest";
 import { FreeSpace } from "../../../../src/core/limits/free-space.ts";

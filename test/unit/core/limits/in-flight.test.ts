@@ -27,7 +27,9 @@ describe("InFlight", () => {
           } else {
             const number = numbers[takeIndex] ?? takeIndex;
             actual.push(inFlight.take(number), inFlight.size);
-            expected.push(oracle.get(number), oracle.size - Number(oracle.delete(number)));
+            const entry = oracle.get(number);
+            oracle.delete(number);
+            expected.push(entry, oracle.size);
           }
         }
         expect(new Set(numbers).size).toBe(numbers.length);

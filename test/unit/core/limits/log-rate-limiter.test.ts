@@ -40,6 +40,7 @@ describe("a log rate limit of 10 lines per second with a burst of 5", () => {
           expect(reported + pending + lines.length).toBe(pauses.length);
           for (const [i, from] of lines.entries()) {
             for (const [j, to] of lines.slice(i).entries()) {
+              // j + 1 lines were logged between the times `from` and `to`.
               expect(j + 1).toBeLessThanOrEqual(BURST + ((to - from) * PER_SECOND) / 1_000 + 1e-6);
             }
           }

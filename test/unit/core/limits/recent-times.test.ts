@@ -6,7 +6,7 @@ import { forAll } from "../support/for-all.ts";
 
 const times = fc.array(fc.integer({ min: 0, max: 10_000 }), { minLength: 1, maxLength: 80 });
 
-describe("RecentTimes", () => {
+describe("RecentTimes (a sliding window of durations)", () => {
   test("computes the mean, deviation and quantiles of the most recent samples", () => {
     forAll(
       [times, fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1, max: 100 })],

@@ -1,3 +1,7 @@
+// A listing scans each partition's storage keys between two exclusive bounds, which `boundsIn` computes
+// from the bucket, the prefix and the cursor (`after`). `isWithin` is the same check for a client's
+// key.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -72,7 +76,7 @@ describe("the bounds of a range of keys in a partition", () => {
     });
   });
 
-  test("include a key and all later ones if the cursor is keyBelow(key)", () => {
+  test("include a key and all later ones if the cursor is that key's predecessor (keyBelow)", () => {
     forAll<[Key, Key]>(
       [keys, keys],
       (candidate, first) => {

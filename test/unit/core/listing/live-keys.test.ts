@@ -24,12 +24,16 @@ interface Collected {
 }
 
 /**
- * Collects at most `runMax` keys from each partition, up to the page's current end. The end is
+ * Collects at most `perPartitionMax` keys from each partition, up to the page's current end. The end is
  * refreshed only every second partition, to model two concurrent reads.
  */
 function collect(
   partitions: readonly (readonly number[])[],
-  { keysMax, runMax, bytesMax = Infinity }: { keysMax: number; runMax: number; bytesMax?: number },
+  {
+    keysMax,
+    perPartitionMax,
+    bytesMax = Infinity,
+  }: { keysMax: number; perPartitionMax: number; bytesMax?: number },
 ): Collected {
   const keys = new LiveKeys<number>({ keysMax });
   let read = 0;
@@ -38,9 +42,10 @@ function collect(
     if (i % 2 === 0) ({ through } = keys);
     const end = through;
     const inRange = all.filter((number) => end === undefined || number <= numberOf(end));
-    const run = inRange.slice(0, runMax);
+    const run = inRange.slice(0, perPartitionMax);
     read += run.length;
     const last = run.length < inRange.length ? run.at(-1) : undefined;
+    // `value` is the entry's size: 1 byte each, so `bytesMax` also limits the number of keys.
     const live = run.map((number) => ({ key: keyOf(number), value: 1 }));
     // `reach` is the last key read if the partition has more. `fit` shortens a page that is growing too
     // large, given the fraction of partitions read.
@@ -69,16 +74,21 @@ describe("collecting live keys from many partitions", () => {
         fc.integer({ min: 1, max: 30 }),
         fc.integer({ min: 1, max: 40 }),
       ],
-      (generated, keysMax, runMax, bytesMax) => {
+      (generated, keysMax, perPartitionMax, bytesMax) => {
         // A key lives in one partition.
         const seen = new Set<number>();
         const partitions = generated.map((all) =>
           all.filter((number) => !seen.has(number) && seen.add(number)),
         );
-        const { numbers, through = Infinity } = collect(partitions, { keysMax, runMax, bytesMax });
+        const { numbers, through = Infinity } = collect(partitions, {
+          keysMax,
+          perPartitionMax,
+          bytesMax,
+        });
         const inRange = partitions.flat().filter((number) => number <= through);
         expect(numbers).toEqual(inRange.toSorted((a, b) => a - b));
         expect(numbers.length).toBeLessThanOrEqual(Math.min(keysMax, bytesMax));
+        // Only the last page may be empty.
         expect(numbers.length > 0 || through === Infinity).toBe(true);
       },
     );
@@ -90,7 +100,7 @@ describe("collecting live keys from many partitions", () => {
     for (let number = 0; number < 20_000; number++) {
       partitions[rng.below(256)]?.push(number);
     }
-    const { numbers, read } = collect(partitions, { keysMax: 1_000, runMax: 256 });
+    const { numbers, read } = collect(partitions, { keysMax: 1_000, perPartitionMax: 256 });
     expect(numbers).toHaveLength(1_000);
     expect(read).toBeLessThan(1_500);
   });

@@ -114,33 +114,40 @@ describe("merging the live keys that replicas report", () => {
   test.each(MODES)(
     "matches a merge of all records, after looking up the keys that some replicas omit (%s)",
     (_mode, recordOf) => {
-      forAll([versions, pageEnds, pageEnds, reading, reading], (all, first, second, a, b) => {
-        const [aliveAt, now] = a < b ? [a, b] : [b, a];
-        const replicas = all.map((each) => entriesOf(recordOf, each));
-        const live = replicas.map((each) => each.filter(({ value }) => isLive(value, aliveAt)));
-        const reported = mergeLive(pagesOf(live, first));
-        const doubtful = new Set(reported.doubtful.map(hex));
-        const lookedUp = replicas.map((each) => each.filter(({ key }) => doubtful.has(hex(key))));
-        const { entries, through } = resolveDoubtful(
-          reported,
-          mergePages(pagesOf(lookedUp, second)),
-        );
+      forAll(
+        [versions, pageEnds, pageEnds, reading, reading],
+        (all, listingEnds, lookupEnds, a, b) => {
+          // Replicas filter out expired keys at `aliveAt`, and the coordinator does so again at `now`.
+          const [aliveAt, now] = a < b ? [a, b] : [b, a];
+          const replicas = all.map((each) => entriesOf(recordOf, each));
+          const live = replicas.map((each) => each.filter(({ value }) => isLive(value, aliveAt)));
+          const reported = mergeLive(pagesOf(live, listingEnds));
+          const doubtful = new Set(reported.doubtful.map(hex));
+          const lookedUp = replicas.map((each) => each.filter(({ key }) => doubtful.has(hex(key))));
+          const { entries, through } = resolveDoubtful(
+            reported,
+            mergePages(pagesOf(lookedUp, lookupEnds)),
+          );
 
-        const listed = entries.filter(({ key, values }) => {
-          const record = merged(key, values);
-          return record !== undefined && isLive(record, now);
-        });
-        const expected = upTo(
-          mergePages(pagesOf(replicas, [])).entries.flatMap(({ key, values }) => {
-            const value = merged(key, values);
-            return value !== undefined && isLive(value, now) ? [{ key, value }] : [];
-          }),
-          through,
-        );
-        expect(listed.map(({ key }) => hex(key))).toEqual(expected.map(({ key }) => hex(key)));
-        const earliestEnd = Math.min(...[first, second].flatMap((it) => it.slice(0, all.length)));
-        expect(through && hex(through)).toBe(KEYS[earliestEnd] && hex(KEYS[earliestEnd]));
-      });
+          const listed = entries.filter(({ key, values }) => {
+            const record = merged(key, values);
+            return record !== undefined && isLive(record, now);
+          });
+          const expected = upTo(
+            mergePages(pagesOf(replicas, [])).entries.flatMap(({ key, values }) => {
+              const value = merged(key, values);
+              return value !== undefined && isLive(value, now) ? [{ key, value }] : [];
+            }),
+            through,
+          );
+          expect(listed.map(({ key }) => hex(key))).toEqual(expected.map(({ key }) => hex(key)));
+          // The merged page covers keys only up to the end of the shortest page of either request.
+          const earliestEnd = Math.min(
+            ...[listingEnds, lookupEnds].flatMap((it) => it.slice(0, all.length)),
+          );
+          expect(through && hex(through)).toBe(KEYS[earliestEnd] && hex(KEYS[earliestEnd]));
+        },
+      );
     },
   );
 

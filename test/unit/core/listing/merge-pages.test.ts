@@ -52,6 +52,7 @@ describe("mergePages", () => {
       const open = sequences.filter(({ ended }) => !ended).map(({ page }) => page.at(-1) ?? "");
       expect(through && hex(through)).toBe(open.toSorted()[0]);
       const last = entries.at(-1)?.key;
+      // If the merge stops early, `through` is the key of its last entry.
       expect(through && hex(through)).toBe(through && last && hex(last));
     });
   });

@@ -6,6 +6,7 @@ import { members } from "../support/arbitraries.ts";
 test.each([
   { nodes: 1, n: 1, groups: 1 },
   { nodes: 3, n: 3, groups: 1 },
+  // There are 10 ways to choose 3 of 5 members.
   { nodes: 5, n: 3, groups: 10 },
   { nodes: 7, n: 1, groups: 7 },
 ])(

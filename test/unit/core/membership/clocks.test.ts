@@ -53,6 +53,7 @@ describe("PeerClock", () => {
 
   test("four delayed responses out of five do not affect the estimate", () => {
     const clock = new PeerClock();
+    // The peer is 61 s ahead, and reads its clock 1 ms after each request is sent.
     for (const responseMs of [90, 200, 0, 240, 3_000]) {
       clock.add({ sentAt: 0, respondedAt: 2 + responseMs, wallMs: WALL_MS + 61_001 });
     }
@@ -89,6 +90,7 @@ describe("clock skew detection (clocksAgainst)", () => {
     );
   };
   const precise = (offsetMs: number): ClockOffset => ({ offsetMs, errorMs: 1 });
+  // Takes the cluster size, then each peer's offset (undefined if it has not been measured).
   const disagreeingCount = (
     members: number,
     ...all: readonly (ClockOffset | undefined)[]

@@ -1,5 +1,6 @@
 // The failure detector rates a peer as "prompt" (healthy), "late" (responding, but slowly) or "silent"
-// (no response within a timeout that adapts to its latency).
+// (no response within a timeout that adapts to its latency). A silent peer is also called suspected.
+// A request is either "answered", or "ended" if its caller gives up. `evaluate` is the periodic check.
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -60,6 +61,7 @@ class ReferenceDetector {
     return this.#silences.every(({ until }) => until > at || sentAt >= until);
   }
 
+  // The latencies of the last 64 responses.
   #times(before: number): number[] {
     return this.#requests
       .filter(
@@ -92,18 +94,19 @@ class ReferenceDetector {
     return later.length === 0 ? undefined : Math.min(...later.map(({ sentAt }) => sentAt));
   }
 
+  // The times at which a request was found overdue while the peer was not silent.
   #lateAt(): number[] {
     const lateTimes: number[] = [];
-    const isQuiet = (at: number): boolean =>
+    const wasSilentAt = (at: number): boolean =>
       this.#silences.some(({ from, until }) => from <= at && at <= until);
     for (const { sentAt, end } of this.#requests) {
       if (end !== undefined && this.#counts(sentAt, end.at)) {
         const limit = end.how === "answered" ? MAX_MS : this.#timeout(end.at);
-        if (end.at - sentAt > limit && !isQuiet(end.at)) lateTimes.push(end.at);
+        if (end.at - sentAt > limit && !wasSilentAt(end.at)) lateTimes.push(end.at);
       }
       for (const at of this.#evaluatedAt) {
         const isOpen = sentAt < at && (end === undefined || end.at > at);
-        if (!isOpen || isQuiet(at) || !this.#counts(sentAt, at)) continue;
+        if (!isOpen || wasSilentAt(at) || !this.#counts(sentAt, at)) continue;
         if (at - sentAt > MAX_MS) lateTimes.push(at);
       }
     }
@@ -250,6 +253,7 @@ describe("FailureDetector", () => {
       detector.evaluate(at);
       return detector.status(at);
     };
+    // The peer completes another write, which restarts the timeout of the pending one.
     detector.stored(now + 500);
     expect(statusAt(now + 500 + MAX_MS)).toBe("prompt");
     expect(statusAt(now + 501 + MAX_MS)).toBe("late");
@@ -257,6 +261,8 @@ describe("FailureDetector", () => {
 
   test("a peer is not rated slow for requests queued on one key, as long as its disk is fast", () => {
     const { detector, now } = warmedUp(1);
+    // "key" marks a request that may queue for a key's lock. Its timeout restarts whenever
+    // `storedQuickly` reports a fast disk, which last happens at 1,000 ms.
     const [first, second] = [detector.sent(now, "key"), detector.sent(now, "key")];
     const heartbeat = (at: number): void => detector.recordResponse(detector.sent(at), at + 1);
     for (let at = now; at <= now + 1_000; at += 200) {

@@ -11,6 +11,8 @@ const PEER = parseNodeId("n2");
 const OWN_IDENTITY = "aaaaaaaaaaaaaaaa";
 const FOREIGN_IDENTITY = "bbbbbbbbbbbbbbbb";
 
+// Why n1 rejects n2, if it does. `release` and `identity` are n2's; `final` is the release that n1 has
+// finalised.
 function rejectionReason(
   release: string | undefined,
   { final, identity }: { final?: string; identity?: string },
@@ -81,7 +83,8 @@ describe("two nodes, of which only one has finalised an upgrade,", () => {
   const [oldDirectory, currentDirectory, unknownDirectory] = ["1", "2", "3"].map((digit) =>
     digit.repeat(16),
   );
-  // A node's own data directory id, and the ids that it remembers for the other node.
+  // Only one node has a cluster identity, so they compare data directory ids instead: each has its own,
+  // and those that it remembers for the other. Only a mismatch in both directions is rejected.
   const acquainted = {
     directoryId: currentDirectory,
     remembered: [oldDirectory, currentDirectory],

@@ -1,3 +1,6 @@
+// Wire formats of responses between nodes. In a paged response, `ended` marks the final page, and
+// `through` is the last key that the replica examined.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -122,9 +125,9 @@ describe("the pages of a replica's key listing", () => {
   };
   const entry = (text: string) => {
     const key = parseKey(utf8(text));
-    return { key, value: newLwwRecord(recordKey(bucket, key), one) };
+    return { key, value: newLwwRecord(recordKey(bucket, key), someVersion) };
   };
-  const [one] = fc.sample(version, 1) as [Version];
+  const [someVersion] = fc.sample(version, 1) as [Version];
   const sent = (fields: Partial<ListResponse>): Uint8Array => {
     const value = { clock: 5 as HlcTimestamp, entries: [], ended: true, ...fields };
     return encoded((writer) => encodeListResponse(writer, { kind: "ok", value }));
@@ -149,6 +152,7 @@ describe("the pages of a replica's key listing", () => {
 
   test("are rejected if a bit of an entry is flipped", () => {
     const payload = sent({ entries: [entry("k1")], ended: true });
+    // Skip the 10-byte page header.
     for (const bit of bitsOf(payload).slice(10 * 8)) {
       expect(() => decodeListResponse(withBitFlipped(payload, bit), listRequest)).toThrow(
         DecodeError,
@@ -189,7 +193,11 @@ describe("the pages of a replica's key listing", () => {
     test.each([
       ["before one of their entries", [entry("k6")], live],
       ["not past the cursor", [], { ...live, range: { ...live.range, after: through } }],
-      ["past their entries in a list of all records", [entry("k1")], listRequest],
+      [
+        "past their last entry although the request was for all records",
+        [entry("k1")],
+        listRequest,
+      ],
     ])("are rejected if their end key is %s", (_what, entries, request) => {
       const page = sent({ entries, ended: false, through });
       expect(() => decodeListResponse(page, request)).toThrow(DecodeError);

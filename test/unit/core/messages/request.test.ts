@@ -1,3 +1,6 @@
+// A request between nodes consists of its kind, an envelope (layout epoch and remaining timeout) and a
+// body. `message`, `envelope`, `write` and `queryRequest` are generators of random values.
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -108,6 +111,7 @@ describe("peer requests", () => {
   });
 
   test("arbitrary bytes either throw DecodeError or re-encode to themselves", () => {
+    // Bytes that resemble a request: a kind, a header, a key length and the start of a record key.
     const almostValid = fc
       .tuple(
         fc.nat(0x20),
@@ -139,6 +143,8 @@ describe("peer requests", () => {
         const decoded = bitsOf(payload).map((bit) =>
           tryDecode(() => decodeRequest(withBitFlipped(payload, bit))),
         );
+        // A flip outside the envelope fails to decode. A flip inside it leaves the rest of the request
+        // intact.
         const ofEnvelope = decoded.splice(ENVELOPE.start * 8, ENVELOPE.byteLength * 8);
         expect(decoded.filter((it) => it !== undefined)).toEqual([]);
         const requests = ofEnvelope.map((it) => it && plain({ ...it, envelope: header }));
@@ -169,7 +175,7 @@ describe("peer requests", () => {
   });
 });
 
-describe("payloadBytesMax", () => {
+describe("the size limit of a peer message (payloadBytesMax)", () => {
   const VALUE_BYTES = 1_048_576;
   const key: RecordKey = recordKey(parseBucketName("b".repeat(63)), parseKey(new Uint8Array(1024)));
   const longest: Version = {

@@ -22,6 +22,8 @@ import { u32, keyed, encoded, tryDecode, truncationsOf, readOf, FAILURES } from 
 describe("replica responses", () => {
   // `keyed` generates a key with a record. `readOf` wraps a record in a successful read response.
   const records = fc.option(keyed, { nil: undefined, freq: 5 });
+  // A timestamp query precedes an lww write. It returns the key's `newest` timestamp, and `known` if
+  // the replica already has the write id.
   const known = fc.record({ timestamp, contentHash: u32 });
   const queryResult = fc.record({ newest: timestamp, known: fc.option(known, { nil: undefined }) });
 
@@ -167,6 +169,7 @@ describe("replica responses", () => {
   });
 
   test("arbitrary bytes throw only DecodeError, and an unknown failure reason is rejected", () => {
+    // A small first byte is likely to be a valid response kind.
     const short = bytes({ maxLength: 20 }).map((sample) =>
       Uint8Array.from([(sample[0] ?? 0) % 6, ...sample]),
     );

@@ -62,6 +62,8 @@ test("a member blocks a rebalance while it is unreachable, outdated, resyncing, 
   expect(blockerOf(moving, inPlanned)).toBe("outdated");
   expect(blockerOf(moving, { ...done, resynchronising: true })).toBe("resynchronising");
   expect(blockerOf(moving, { ...done, transferring: true })).toBe("copying");
+  // Nothing is copied in the planned stage, so `transferring` then means that old partitions are being
+  // dropped.
   expect(blockerOf(planned, { ...inPlanned, transferring: true })).toBe("dropping");
   expect(blockerOf(moving, done)).toBeUndefined();
 });

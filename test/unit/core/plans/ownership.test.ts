@@ -40,6 +40,7 @@ test("a rebalance preview predicts how many partitions each member will own", ()
     leave: [n4],
     sizes: new Map([[logs, { n: 2 }]]),
   });
+  // Complete the rebalance: from planned to moving, then to done.
   const after = advanced(advanced(plan, { kind: "advance", epoch: 2 }), {
     kind: "advance",
     epoch: 3,
@@ -58,6 +59,7 @@ test("a rebalance preview predicts how many partitions each member will own", ()
     }
     expect(members.reduce((sum, { next }) => sum + next, 0)).toBe(nextN * PARTITION_COUNT);
   }
+  // n5, in the group with N=3, must copy everything that it will own.
   const [, , , , joining] = during?.[1]?.members ?? [];
   expect(joining).toMatchObject({ id: "n5", now: 0, toCopy: joining?.next });
 });
@@ -70,6 +72,7 @@ test("when N is lowered, the rebalance preview has each member copy every partit
 
 test("requestedBy recovers the requested membership changes from a rebalance in progress", () => {
   expect(requestedBy(FOUR_MEMBERS)).toBeUndefined();
+  // Removes n1's zone.
   const adjust = [{ id: n1, zone: null }];
   const [joining] = parsePeers("n5@a=h:5");
   const plan = planOf({

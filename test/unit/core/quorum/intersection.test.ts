@@ -52,11 +52,11 @@ describe("quorum intersection for all R and W at N = 1..7", () => {
     expect(missed).toEqual([]);
   });
 
-  test("a timestamp query intersects every read quorum", () => {
+  test("a write's timestamp query intersects every read quorum", () => {
     expect(ALL_SIZES.filter((it) => !alwaysIntersect(it.n, queryQuorumSize(it), it.r))).toEqual([]);
   });
 
-  test("a write-back intersects every read quorum, so reads are monotonic", () => {
+  test("a read's write-back (read repair) intersects every read quorum, so reads are monotonic", () => {
     expect(ALL_SIZES.filter((it) => !alwaysIntersect(it.n, writeBackQuorumSize(it), it.r))).toEqual(
       [],
     );

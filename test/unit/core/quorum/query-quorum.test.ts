@@ -118,7 +118,7 @@ describe("the quorum of a write's timestamp query", () => {
     });
   });
 
-  test("shrinks from 3 to its minimum of 1 only after hurry() reports slow replicas", () => {
+  test("shrinks from 3 to its minimum of 1 only once the other replicas are reported as slow", () => {
     const replicas = nodeIds(3);
     const quorum = new QueryQuorum({ replicas, needed: 3, least: 1 });
     for (const node of replicas.slice(0, 1)) quorum.add(node, newestIs(7));

@@ -107,7 +107,7 @@ describe("ReadQuorum", () => {
     );
   });
 
-  test("chooses to fetch on an unknown digest, to respond if replicas agree, and otherwise to repair", () => {
+  test("fetches a record known only by its digest, responds if replicas agree, and otherwise repairs", () => {
     const seen = { respond: 0, fetch: 0, "write-back": 0 };
     forAll(
       [anyRound],
@@ -131,12 +131,14 @@ describe("ReadQuorum", () => {
         const same = new Set(records.map(text)).size === 1;
         expect(action.kind).toBe(same ? "respond" : "write-back");
         expect(text(action.record)).toBe(text(merge));
+        // A repair ("write-back") names the replicas that already hold the merged record.
         const holding = [...replies].filter(([, { record }]) => text(record) === text(merge));
         const holders = action.kind === "write-back" ? [...action.holders] : [...replies.keys()];
         expect(holders.toSorted()).toEqual(holding.map(([node]) => node).toSorted());
       },
       3_000,
     );
+    // The random rounds exercised all three actions.
     expect(Math.min(seen.respond, seen.fetch, seen["write-back"])).toBeGreaterThan(100);
   });
 
@@ -188,7 +190,7 @@ describe("ReadQuorum", () => {
     });
   });
 
-  test("finalAction throws until the quorum is met", () => {
+  test("throws if it is asked for the read's next step before the quorum is met", () => {
     forAll([anyRound], (round) => {
       const quorum = new ReadQuorum(KEY, round);
       for (const soFar of prefixes(round.answers)) {
