@@ -3,6 +3,7 @@
 // Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `remove` is a delete, whose version names
 // its tombstone. `refused` is a rejected put.
 // Random histories: `atomicHistory` comes from a correct register.
+// `add` and `read` act on a set or counter with the key "s". As in Jepsen, the type "info" is an unknown outcome.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { historyLines } from "../../../src/checker/lines/history-lines.ts";
@@ -95,7 +96,7 @@ describe("an exported history, read with JSON.parse alone", () => {
   });
 });
 
-describe("the value, type, node and error of each kind of operation", () => {
+describe("the JSON Lines export of a history", () => {
   const FAILURE = { node: "n2", error: "write-unknown" };
   const cases: readonly (readonly [AnyOperation, Line])[] = [
     [put("3.17", 1, 2), { op: "put", value: "3.17", return: 2, type: "ok" }],
@@ -109,7 +110,7 @@ describe("the value, type, node and error of each kind of operation", () => {
     [read(0, 1, 2), { op: "read", value: 0 }],
   ];
 
-  test.each(cases)("exports %j with the fields %j", (operation, expected) => {
+  test.each(cases)("writes the operation %j as a line that includes %j", (operation, expected) => {
     const isRegister = ["put", "delete", "get"].includes(operation.kind);
     const recorded = {
       operations: isRegister ? [operation] : [],

@@ -2,6 +2,7 @@
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 // Defaults: key "k", client 0, N=3 R=W=2. get(undefined, …) found nothing. `refused` is a rejected put.
 // Random histories: `atomicHistory` comes from a correct register.
+// `add` and `read` act on a set or counter. In a line, `stamp` is the timestamp, and the type "info" an unknown outcome.
 import { describe, expect, test } from "vitest";
 import {
   historyLines,
@@ -13,7 +14,7 @@ import { forAll } from "../core/support/for-all.ts";
 import { add, get, put, read, refused } from "./support/operations.ts";
 import { atomicHistory } from "./support/register-histories.ts";
 
-const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 };
+const CAUSALITY = { blindWrites: "overwrite", siblingsMax: 32 };
 const SIBLING = { version: "a", dot: "9e-2k", stamp: 77 };
 
 function malformed(lines: readonly string[]): readonly Pick<MalformedLine, "line" | "problem">[] {
@@ -54,6 +55,7 @@ test("a small history serialises to the expected lines, and parses from one file
   ];
   expect([...historyLines(recorded)]).toEqual(lines);
   expect(parseHistory(lines)).toEqual({ kind: "history", history: recorded });
+  // The seven operations in one file, and the replica dump in another.
   expect(parseHistory(lines.slice(0, 7), lines.slice(7))).toEqual({
     kind: "history",
     history: recorded,
@@ -122,7 +124,7 @@ test("the history parser ignores blank lines", () => {
   });
 });
 
-describe("malformed lines are reported with their line number", () => {
+describe("the history parser, given malformed lines,", () => {
   const line = (changes: Record<string, unknown>): string =>
     JSON.stringify({ ...operationFields(put("a", 0, 1)), ...changes });
   const asGet = { op: "get", value: null };
@@ -169,15 +171,15 @@ describe("malformed lines are reported with their line number", () => {
     [line({ w: 0 }), "w must be a whole number from 1 to 3"],
     [line({ stmp: 7 }), 'unknown field "stmp"'],
     [line({ causality: "AQ4f" }), "causality must be an object"],
-    [line({ causality: { ...SIBLINGS, snt: "AQ4f" } }), 'unknown field "snt"'],
-    [line({ causality: { ...SIBLINGS, siblings: "a" } }), "siblings must be a list of objects"],
+    [line({ causality: { ...CAUSALITY, snt: "AQ4f" } }), 'unknown field "snt"'],
+    [line({ causality: { ...CAUSALITY, siblings: "a" } }), "siblings must be a list of objects"],
     [
-      line({ causality: { ...SIBLINGS, siblings: [{ version: "a", dot: "x" }] } }),
+      line({ causality: { ...CAUSALITY, siblings: [{ version: "a", dot: "x" }] } }),
       'missing field "stamp"',
     ],
-    [line({ causality: { ...SIBLINGS, siblings: [SIBLING] } }), "a put must not list siblings"],
-    [line({ ...asGet, causality: { ...SIBLINGS, sent: "AQ4f" } }), "a get sends no context"],
-    [line({ op: "get", causality: SIBLINGS }), "a get of siblings has no value of its own"],
+    [line({ causality: { ...CAUSALITY, siblings: [SIBLING] } }), "a put must not list siblings"],
+    [line({ ...asGet, causality: { ...CAUSALITY, sent: "AQ4f" } }), "a get sends no context"],
+    [line({ op: "get", causality: CAUSALITY }), "a get of siblings has no value of its own"],
     [line({ condition: { versio: "a" } }), 'unknown field "versio"'],
     [line({ ...asGet, condition: {} }), "a get has no condition"],
     [line({ found: {} }), "found needs a condition"],

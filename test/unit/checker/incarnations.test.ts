@@ -21,7 +21,7 @@ function split(recorded: History): History {
   return splitIncarnations(recorded, logicalWrites(recorded));
 }
 
-/** Version, call, outcome of each operation. */
+/** The [version, call time, outcome] of each operation after the split. The gets come first. */
 function splitSummary(...operations: readonly Operation[]): readonly unknown[] {
   return split(history(operations)).operations.map(({ version, call, outcome }) => [
     version,
@@ -64,6 +64,7 @@ describe("splitIncarnations splits a retried write into one version per timestam
         outcome,
       ]),
     ).toEqual([
+      // The two gets, the acknowledged put, and the put that is inferred for timestamp 8.
       ["a@5", 50, "ok"],
       ["a@8", 80, "ok"],
       ["a@5", 50, "ok"],
@@ -87,7 +88,6 @@ describe("splitIncarnations splits a retried write into one version per timestam
         get("a", 4, 5, { timestamp: 5 }),
       ),
     ).toEqual([
-      // [version, call time, outcome]; the gets come first.
       ["a@8", 4, "ok"],
       ["a@5", 4, "ok"],
       ["a@8", 2, "ok"],
@@ -226,8 +226,9 @@ function isExplained(operations: readonly Operation[]): boolean {
 describe("checkers on retried writes, compared with brute force", () => {
   const checkers = [
     { name: "monotonic reads", checker: monotonicReads, oracle: isMonotonic },
-    { name: "regular", checker: regular, oracle: isWeaklyRegular },
-    { name: "unwritten", checker: unwritten, oracle: () => true },
+    { name: "stale-read", checker: regular, oracle: isWeaklyRegular },
+    // `isExplained` already requires a write for every version that was read.
+    { name: "unwritten-value", checker: unwritten, oracle: () => true },
   ] as const;
 
   test.each(checkers)(
@@ -251,7 +252,7 @@ describe("checkers on retried writes, compared with brute force", () => {
   );
 
   test.each(checkers)(
-    "the $name checker agrees if every attempt has a known, distinct timestamp",
+    "the $name checker gives the brute-force verdict if every attempt has a known, distinct timestamp",
     ({ checker, oracle }) => {
       let compared = 0;
       forAll(

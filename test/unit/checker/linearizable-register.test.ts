@@ -29,7 +29,10 @@ const LARGE = { operationsMax: 60, keys: 2 };
 const verdictOf = (operations: readonly Operation[]): Verdict =>
   linearizableRegister(history(operations)).verdict;
 
-/** The search's input without `closeUnknown`: writes of unknown outcome stay open for ever. */
+/**
+ * The search's input in which writes of unknown outcome stay open for ever. `closeUnknown` is the optimised alternative:
+ * it drops such a write if it was never read, and otherwise ends it with the first read.
+ */
 const withOpenWrites = (operations: readonly Operation[]): readonly Operation[] =>
   operations.filter(
     ({ kind, outcome }) => outcome === "ok" || (kind !== "get" && outcome === "unknown"),
@@ -70,6 +73,7 @@ describe("the linearizability checker agrees with brute force on up to 7 operati
   });
 
   test("when two writes have the same version", () => {
+    // Halves the number in each name, so that v2 and v3 both become v1.
     const withSharedVersion = ({ version, ...rest }: Operation): Operation => ({
       ...rest,
       version: version === undefined ? undefined : `v${Number(version.slice(1)) >> 1}`,
@@ -114,11 +118,11 @@ describe("linearizability of conditional writes", () => {
   const failedCondition = (
     version: string,
     call: number,
-    asked: string | undefined,
+    required: string | undefined,
     found?: string,
   ) => ({
     ...refused(version, call, call + 1),
-    ...ifVersion(asked),
+    ...ifVersion(required),
     found: { version: found, timestamp: undefined },
   });
 
@@ -143,6 +147,7 @@ describe("linearizability of conditional writes", () => {
     const unknown = [put("b", 2), put("c", 3, undefined, ifVersion("b")), remove("d", 4)];
     const recorded = history([put("a", 0, 1), ...unknown, put("e", 5, 6, ifVersion(undefined))]);
     expect(linearizableRegister(recorded).verdict).toBe("true");
+    // The same check for histories whose writes are identified only by their values.
     expect(linearizableValues(recorded).verdict).toBe("true");
   });
 
@@ -160,15 +165,17 @@ describe("linearizability of conditional writes", () => {
   });
 
   test("an existing key cannot expire through the TTL of an unacknowledged create-if-absent", () => {
-    const lost = put("l", 0, undefined, { expires: true, ...ifVersion(undefined) });
-    expect(verdictOf([put("a", 0, 0), lost, put("b", 1, 1, ifVersion(undefined))])).toBe("false");
+    const unacknowledged = put("l", 0, undefined, { expires: true, ...ifVersion(undefined) });
+    expect(verdictOf([put("a", 0, 0), unacknowledged, put("b", 1, 1, ifVersion(undefined))])).toBe(
+      "false",
+    );
   });
 
   test("an existing key can expire through the TTL of an unacknowledged unconditional put", () => {
-    const lost = (expires: boolean) => put("l", 2, undefined, { expires });
+    const unacknowledged = (expires: boolean) => put("l", 2, undefined, { expires });
     const created = put("b", 4, 5, ifVersion(undefined));
-    expect(verdictOf([put("a", 0, 1), lost(false), created])).toBe("false");
-    expect(verdictOf([put("a", 0, 1), lost(true), created])).toBe("true");
+    expect(verdictOf([put("a", 0, 1), unacknowledged(false), created])).toBe("false");
+    expect(verdictOf([put("a", 0, 1), unacknowledged(true), created])).toBe("true");
   });
 
   test("a write whose condition fails must report the current version, which must differ from the required one", () => {
@@ -182,9 +189,9 @@ describe("linearizability of conditional writes", () => {
   test("a version that was read as expired cannot satisfy a later condition", () => {
     const expiredRead = get("a", 2, 3, { expired: true });
     const written = [put("a", 0, 1, { expiresAt: 2 }), expiredRead];
-    const asked = put("b", 4, 5, ifVersion("a"));
-    expect(verdictOf([...written, asked])).toBe("false");
-    expect(verdictOf([...written, { ...asked, ...ifVersion(undefined) }])).toBe("true");
+    const conditionalPut = put("b", 4, 5, ifVersion("a"));
+    expect(verdictOf([...written, conditionalPut])).toBe("false");
+    expect(verdictOf([...written, { ...conditionalPut, ...ifVersion(undefined) }])).toBe("true");
   });
 
   test("two attempts with one timestamp count as one write", () => {
@@ -196,7 +203,7 @@ describe("linearizability of conditional writes", () => {
   });
 });
 
-describe("a retry after another write to the key", () => {
+describe("in a linearizable history, a put that is retried after another write to the key", () => {
   const retried = (timestamp: number | undefined): readonly Operation[] => [
     put("a", 0, 1, { timestamp }),
     put("b", 2, 3),
@@ -218,7 +225,7 @@ describe("a retry after another write to the key", () => {
   });
 });
 
-describe("a delete of unknown outcome whose retry takes effect a second time", () => {
+describe("in the linearizability checker, a retried delete that takes effect twice", () => {
   // An HLC timestamp has 2,048 ticks per millisecond.
   const TEN_MINUTES = 10 * 60_000 * 2_048;
   /** A client creates the key after the first attempt. The retry is acknowledged `others` writes later. */
@@ -256,7 +263,7 @@ describe("the linearizability search", () => {
     expect(linearizableRegister(history(operations), { stepsMax: 9 }).verdict).toBe("true");
   });
 
-  test("reduces a conflict to the stale read and its two writes", () => {
+  test("shrinks a history with a stale read to that read and the two writes that prove it stale", () => {
     const stale = get("a", 4, 5);
     const { operations } = minimalConflict(
       [put("a", 0, 1), put("b", 2, 3), stale, get("b", 6, 7)],
@@ -265,7 +272,7 @@ describe("the linearizability search", () => {
     expect(operations).toEqual([put("a", 0, 1), put("b", 2, 3), stale]);
   });
 
-  test("does not revisit a state with the same operations and last version", () => {
+  test("memoises visited states instead of trying all orders of 12 concurrent writes", () => {
     // 12 concurrent writes have 12! orders, but 2^12 sets with at most 12 last versions.
     const writes = Array.from({ length: 12 }, (_, i) => put(`v${i}`, 0, 1));
     const { verdict, steps } = linearize([...writes, get(undefined, 2, 3)]);

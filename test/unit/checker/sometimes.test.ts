@@ -6,6 +6,7 @@ test("the coverage counter sums events across runs, and lists the required event
   const run = new Sometimes();
   run.note("a stale replica was seen");
   run.note("a stale replica was seen");
+  // The second argument is the number of occurrences.
   run.note("a read was repaired", 0);
   const campaign = new Sometimes();
   campaign.note("a quorum was refused");

@@ -1,6 +1,8 @@
 // `kv check`, which checks a recorded history for consistency violations.
 // Exit codes: 2 usage error, 9 check failed.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
+// `replicasHolding` builds replica dumps from each replica's final [version, timestamp]. `add` and `read` act on a set
+// or counter. "regular" is the stale-read checker. The verdict "true" is a pass, and "false" a violation.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -107,6 +109,7 @@ describe("the exit code of kv check", () => {
     expect([lww.exitCode, unknown.exitCode]).toEqual([0, 0]);
     expect(lww.stderr).not.toContain("linearizability");
     expect(unknown.stderr).toContain('no line has "mode": "strong"');
+    // A history that mixes modes is a usage error.
     const both = history(
       [...nonLinearizable("strong").operations, ...nonLinearizable("lww").operations],
       [],
@@ -161,6 +164,7 @@ test("kv check escapes newlines and terminal control characters in node names", 
   const replicas = [node, "n2"].map((it) => ({ node: it, records: records(it) }));
   const { stdout } = await runCheck(history([put("a", 0, 1)], replicas));
   expect(stdout).toContain(String.raw`n1\u000apassed\u001b[2J\u009b "a"`);
+  // No forged "passed" line, and no control character other than a newline.
   expect(stdout).not.toMatch(/^passed|[^\P{Control}\n]/mu);
   const twice = [...replicaLines({ node, records: records("a") })];
   const { stderr } = await kv(["check", writeLines("twice.jsonl", [...twice, ...twice.slice(1)])]);
@@ -169,7 +173,7 @@ test("kv check escapes newlines and terminal control characters in node names", 
   );
 });
 
-describe("kv check chooses its checkers: it", () => {
+describe("when choosing checkers, kv check", () => {
   const checkersRunOn = async (input: History): Promise<readonly string[]> => {
     const { stdout } = await runCheck(input, "-o", "jsonl");
     const lines = stdout.trimEnd().split("\n");
@@ -251,6 +255,7 @@ describe("kv check flags", () => {
     const { exitCode, stdout } = await runCheck(STALE_READ, "--checkers", "unwritten,one-effect");
     const firstWords = stdout.split("\n").map((line) => line.split(" ")[0]);
     expect(firstWords).toEqual([
+      // The table of operation counts, one line per checker, and the verdict.
       "OPERATION",
       "get",
       "put",
@@ -324,7 +329,7 @@ describe("kv check with the formats of other tools", () => {
     ]);
   });
 
-  test("finds the violation again in a history exported with --edn, and writes HTML and JUnit reports", async () => {
+  test("finds a stale read in a history that --edn exported to Jepsen's format, and writes HTML and JUnit reports", async () => {
     const [edn, html, xml] = [join(folder, "k.edn"), join(folder, "k.html"), join(folder, "k.xml")];
     const operations = [...STALE_READ.operations, put("x", 0, 1, { key: "other" })];
     await runCheck(history(operations), "--only-key", "k", "--edn", edn);
@@ -396,6 +401,7 @@ describe("kv check with several files", () => {
 });
 
 describe("kv check on a Jepsen history", () => {
+  // The last read is stale, so the check exits with 9 in every format.
   const events = [
     { process: 0, type: "invoke", f: "write", value: "a ]" },
     { process: 0, type: "ok", f: "write", value: "a ]" },
@@ -421,13 +427,16 @@ describe("kv check on a Jepsen history", () => {
     ["a JSON array", JSON.stringify(events)],
     ["JSON Lines", events.map((it) => JSON.stringify(it)).join("\r\n")],
     ["indented objects", events.map((it) => JSON.stringify(it, null, 2)).join("\n")],
-    ["history.txt", log("")],
-    ["carriage returns", log("").replaceAll("\n", "\r")],
-    ["spaces and errors", log("").replaceAll("\t", "  ").replaceAll("\n", ' lost (a "b\n')],
+    ["Jepsen's history.txt", log("")],
+    ["lines that end in carriage returns", log("").replaceAll("\n", "\r")],
+    [
+      "space-separated columns followed by an error text",
+      log("").replaceAll("\t", "  ").replaceAll("\n", ' lost (a "b\n'),
+    ],
     ["an old log with its analysis", `${log("INFO  jepsen.util - ")}Prefix:\n0 :ok :read 9`],
     ["a console log", log("INFO [2030-01-01 10:00:00,000] jepsen worker 0 - jepsen.print ")],
     ["jepsen.log", log("2030-01-01 10:00:00,000{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ")],
-    ["a byte order mark", `\uFEFF${JSON.stringify(events)}`],
+    ["JSON with a byte order mark", `\uFEFF${JSON.stringify(events)}`],
     ["gzipped UTF-16", gzipSync(Buffer.from(`\uFEFF${edn}`, "utf16le"))],
   ] as const)("prints the same result as for EDN when given %s", async ([, stdin]) => {
     const [actual, expected] = [

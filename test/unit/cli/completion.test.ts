@@ -32,7 +32,9 @@ test("kv completion exits with 2 for an unknown shell and lists the supported on
   expect(stderr).toContain("bash, zsh, fish");
 });
 
-test("if an option is boolean in one command, it takes a value only in commands without subcommands", () => {
+// To find the subcommand, the scripts skip the values of `valuedOptions`: those that take a value in every command.
+// The value of any other option could be mistaken for a subcommand.
+test("no command with subcommands takes a value for an option that is boolean elsewhere, which would confuse completion", () => {
   const valued = new Set(valuedOptions(spec));
   const withAmbiguousOption = allCommands(spec).filter(({ options }) =>
     options.some(({ names, value }) => value !== undefined && !names.every((it) => valued.has(it))),
@@ -71,6 +73,7 @@ const CASES = [
 describe("bash", () => {
   /** The completions that bash offers for each command line. */
   function completions(lines: readonly (readonly string[])[]): readonly (readonly string[])[] {
+    // Calls the completion function, _kv, as bash would. A line with "=" ends the completions of each call.
     const calls = lines.map((words) => {
       const list = words.map((word) => `'${word}'`).join(" ");
       return `COMP_WORDS=(${list}); COMP_CWORD=${words.length - 1}; COMPREPLY=(); _kv
@@ -84,7 +87,7 @@ printf '%s\\n' "\${COMPREPLY[@]}" "="`;
     return blocks.map((block) => block.split("\n").filter((word) => word !== ""));
   }
 
-  test("offers the expected completions", () => {
+  test("completes commands, flags, flag values and file names", () => {
     const lines = CASES.map(([line]) => line.split(" "));
     const expected = CASES.map(([, words]) => [...words]);
     expect(completions(lines).map((words) => words.toSorted())).toEqual(expected);
@@ -119,7 +122,7 @@ printf '%s\\n' "\${COMPREPLY[@]}" "="`;
 });
 
 describe.skipIf(!needs("fish"))("fish", () => {
-  test("offers the expected completions", () => {
+  test("completes commands, flags, flag values and file names", () => {
     writeFileSync(join(folder, "kv.fish"), fishScript(spec));
     const queries = CASES.map(([line]) => `complete -C '${line}'; echo =`);
     const script = [`cd '${folder}'`, "source kv.fish", ...queries].join("\n");
@@ -136,6 +139,7 @@ describe.skipIf(!needs("fish"))("fish", () => {
   });
 });
 
+// zpty types each line, a Tab and Enter into an interactive zsh. A stub of kv prints its arguments as got<a|b|c>.
 describe.skipIf(!needs("zsh"))("zsh", () => {
   test("completes the word at a press of Tab", () => {
     const unambiguous = [

@@ -1,4 +1,6 @@
 // `kv dev`, which runs a local cluster.
+// `identity(nodeCount)` creates or reads the directory's cluster.json. `nodeCount(undefined)` stands for no --nodes flag.
+// `leftoverOf(node)` is the pid of that node's process from an earlier run, if it is still alive.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFile, stat, writeFile } from "node:fs/promises";

@@ -1,4 +1,5 @@
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
+// In base64, "bGluZQpmZWVk" is the key "line\nfeed", and "eA==" and "eQ==" are the values "x" and "y".
 import { describe, expect, test } from "vitest";
 import { FakeNode, found, type Reply } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";
@@ -42,6 +43,7 @@ describe("kv get --prefix", () => {
       'a\ttext\nbGluZQpmZWVk\t"two\\nlines"\nb\tAP8=\nc\t(2 siblings)\n',
     );
     expect(result.exitCode).toBe(0);
+    // Three notes, each with a count: encoded keys, encoded or quoted values, and keys with siblings.
     expect(result.stderr).toMatch(
       /base64url.*: 1\n.*not one line of text: 2\n.*siblings.*: 1; -o json/,
     );

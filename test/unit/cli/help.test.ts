@@ -1,3 +1,4 @@
+// The help texts of all commands. `command.shown` holds a command's examples, which are parsed but never executed.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { tmpdir } from "node:os";
@@ -15,6 +16,7 @@ const examples = commands.flatMap((command) =>
   command.shown.map((line): [string, string] => [pathOf(command), line]),
 );
 const folder = mkdtempSync(join(tmpdir(), "kv-help-"));
+// Some examples redirect into this folder, or use the profile "staging".
 mkdirSync(join(folder, ".config/fish/completions"), { recursive: true });
 mkdirSync(join(folder, "kv"));
 writeFileSync(join(folder, "kv/profiles.json"), '{"version":1,"profiles":{"staging":{}}}');
@@ -34,6 +36,7 @@ function pathOf(command: Command): string {
 function invocations(line: string): readonly (readonly string[])[] {
   const log = join(folder, "log");
   writeFileSync(log, "");
+  // A stub of kv logs its argument count and its arguments, each terminated by NUL.
   const script = `kv() { printf '%s\\0' "$#" "$@" >>"$LOG"; }\n${line}\n`;
   spawnSync("bash", ["-c", script], {
     cwd: folder,
@@ -65,6 +68,7 @@ describe("every command", () => {
     expect(stdout.toString()).toMatch(/\n\nExamples?:\n {2}\S/);
     const command = commands.find((one) => pathOf(one) === path);
     expect(command?.description()).not.toBe("");
+    // Only the root command has no summary.
     expect(command?.summary() === "").toBe(path === "kv");
   });
 });
@@ -95,6 +99,7 @@ describe("help examples", () => {
   });
 
   test("never pipe the output of kv ls, because the next command could not detect a partial listing", () => {
+    // Matches "|", but not "||".
     expect(examples.filter(([, line]) => /kv ls\b.*(?<!\|)\|(?!\|)/.test(line))).toEqual([]);
   });
 

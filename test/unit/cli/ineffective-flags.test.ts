@@ -15,7 +15,7 @@ test.for([
   expect((await kv(argv, { env })).stderr).toContain(message);
 });
 
-test("kv prints no warning for environment variables or for flags that apply", async () => {
+test("kv does not warn about unused environment variables, or about flags that have an effect", async () => {
   const env = { KV_ENDPOINTS: "https://n1", KV_CA: "ca.pem", XDG_CONFIG_HOME: "/nowhere" };
   expect((await kv(["version", "-o", "json", "-q"], { env })).stderr).toBe("");
 });
@@ -43,6 +43,7 @@ test("kv import rejects an empty -b, such as from an unset shell variable", asyn
 });
 
 test.for([
+  // The command line, the expected options, and the expected positional arguments.
   ["--all=true", { all: true, wait: true }, []],
   ["-a --all=False x", { wait: true }, ["x"]],
   ["--wait=false", { wait: false }, []],

@@ -1,5 +1,6 @@
 // `kv key`, against a fake node that serves `?explain`: what each replica stores for a key. A dot identifies a version.
 // Exit codes: 2 usage error, 3 not found, 5 unavailable, 9 check failed.
+// The output labels versions A, B, …, newest first. `kv key repair` requests an explanation before and after its read.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
@@ -232,7 +233,7 @@ describe("kv key inspect", () => {
       "expires 2026-11-25T04:00:05.000Z but has expired by the clock of n1",
     ],
   ])(
-    "shows whether a value has expired, and by whose clock (expiredBy of each replica: %j, output: '%s')",
+    "for two replicas whose copies have expired by the clocks %j, prints '%s'",
     async (expiredByReplica, text) => {
       const replicas = expiredByReplica.map((expiredBy, i) =>
         replicaWith(
@@ -285,6 +286,7 @@ describe("kv key locate", () => {
     ]);
     const json = await kv(["key", "locate", "k", "-o", "json", "-e", node.url]);
     expect(JSON.parse(json.stdout.toString())).toMatchObject({ keyHash: KEY_HASH });
+    // Without the second run's request: the first run requested only the placement, not the replicas' records.
     node.requests.pop();
     expect(node.requests.map(({ query }) => query.get("explain"))).toEqual(["placement"]);
   });
@@ -361,6 +363,7 @@ describe("kv key repair", () => {
 
   test("repairs a strong bucket with a conditional write whose condition always fails", async () => {
     const strong = { mode: "strong" };
+    // n2 has the current value in an older record. The first explanation is for inspect, the other two for repair.
     const older = { bytes: 2_100, digest: "d-elder", recentWrites: 1, versions: [VERSION] };
     const n2 = replicaWith("n2", { inSync: false, record: older });
     const missed = IN_SYNC.map((it) => (it.node === "n2" ? n2 : it));

@@ -2,6 +2,7 @@
 // Exit codes: 2 usage error, 3 not found, 4 conflict, 5 unavailable, 6 outcome unknown, 8 unreachable.
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response.
+// `found(value)` is a successful read, and `storesValues()` an in-memory store. Their default ETag is "e1".
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
@@ -144,7 +145,7 @@ describe("kv get", () => {
       value: null,
       encoding: null,
       deleted: false,
-      context: "seen",
+      context: "seen", // the fake's context for a key without versions
     });
     expect((await kv(["put", "k", "v"], { env })).exitCode).toBe(4);
     const put = await kv(["put", "k", "v", "--causal-context", "seen"], { env });
@@ -307,7 +308,7 @@ describe("kv put and kv del", () => {
     expect(result.stderr).not.toContain("--write-id");
   });
 
-  test("a rejected retry exits with 6, because the first attempt may have been applied", async () => {
+  test("a rejected write with --write-id exits with 6 (outcome unknown), because an earlier run may have applied it", async () => {
     await using node = await FakeNode.open(() => problem("write-unavailable", { retry: "no" }));
     const result = await kv(["put", "k", "v", "-e", node.url, "--write-id", "w-7"]);
     expect(node.requests[0]?.headers["kv-attempt"]).toBe("2");

@@ -1,6 +1,7 @@
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response.
 // Exit codes: 2 usage error, 3 not found, 5 unavailable.
+// In base64url, "bGluZQpmZWVk" is the key "line\nfeed", and "AP8" is the bytes 00 ff.
 import { describe, expect, test } from "vitest";
 import { FakeNode, found, problem, type Reply } from "../../support/fakes/fake-node.ts";
 import { kv } from "../../support/processes/shell.ts";

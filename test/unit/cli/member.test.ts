@@ -1,5 +1,7 @@
 // `kv member` against a fake node.
 // Exit codes: 2 usage error, 3 not found, 4 conflict, 6 outcome unknown, 8 unreachable.
+// In a status, `transfer` is the rebalance, `arriving` counts the partitions left to copy, `documentVersion` is the
+// version of the cluster configuration, and `epochHash` is a fingerprint of the partition map.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus } from "../../../src/client/client.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
@@ -35,7 +37,7 @@ function layoutOf(ids: readonly string[]): Layout {
   return new Layout({ number: 1, members: parsePeers(ids.map((id) => `${id}=h:1`).join()) });
 }
 
-/** The response to a membership change. */
+/** The response to a membership change, with n4 in this state. */
 function changeResponse(ids: readonly string[], state: string): object {
   const members = ids.map((id) => {
     const isChanging = id === "n4";
@@ -93,8 +95,6 @@ describe("kv member add", () => {
 
   test("--wait prints each step, then the members once the rebalance has finished", async () => {
     const transfer = { stage: "moving", from: THREE, to: FOUR };
-    // `transfer` is the rebalance, `arriving` counts the partitions left to copy, and
-    // `documentVersion` is the version of the cluster configuration.
     const moving = { documentVersion: 3, epoch: 3, transfer, arriving: 57 };
     await using node = await FakeNode.open(
       respondWith(
@@ -124,6 +124,7 @@ describe("kv member add", () => {
       changeResponse(FOUR, "joining"),
       clusterOf(FOUR, { documentVersion: 2, members }),
     );
+    // The node withholds its response to the add request until kv has polled the status.
     let confirm = (): void => {};
     const queried = new Promise<void>((resolve) => (confirm = resolve));
     await using node = await FakeNode.open(async (request) => {
@@ -211,7 +212,7 @@ describe("kv member add and rm with --dry-run", () => {
     expect(result.stderr).toBe("kv: nothing was changed\n");
   });
 
-  test("rejects a change that the cluster would reject", async () => {
+  test("exits with 4 if the removal would leave fewer members than a bucket has replicas", async () => {
     await using node = await FakeNode.open(respondWith({}, clusterOf(THREE)));
     const result = await kv(["member", "rm", "n1", "--dry-run", "-e", node.url]);
     expect([result.exitCode, result.stderr]).toEqual([

@@ -10,7 +10,10 @@ function proxyConfig(line: string): ReturnType<typeof kv> {
   return kv(["proxy-config", ...line.split(" ")]);
 }
 
-/** For each node: its own address, that of its backup, and that of its retry. */
+/**
+ * The [own, backup, retry] addresses of each node, from its two lines in the nginx configuration:
+ * `upstream first_kv1 { server OWN …; server BACKUP … backup; }` and `upstream second_kv1 { server RETRY …; }`.
+ */
 function attemptsOf(text: string): readonly (readonly string[])[] {
   const groups = new Map<string, string[]>();
   for (const [line, name = ""] of text.matchAll(/upstream \w+_(kv\d+) .*/g)) {
@@ -21,7 +24,7 @@ function attemptsOf(text: string): readonly (readonly string[])[] {
 
 describe("nginx's upstream groups", () => {
   test.each([3, 4, 7, 64])(
-    "spread first attempts, backups and retries evenly over %i nodes, and never send a request to one node twice",
+    "spread first attempts, fallbacks and retries evenly over %i nodes, and never send a request to one node twice",
     (length) => {
       const nodes = Array.from({ length }, (_, port) => ({ address: { host: "h", port } }));
       const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
@@ -32,9 +35,9 @@ describe("nginx's upstream groups", () => {
   );
 
   test.each(["aaabbcc", "aab", "aaabbb"])(
-    "retry in another zone if the nodes' zones are %s",
+    "retry in another zone if the zones are %s (one letter per node)",
     (zones) => {
-      // One letter per node. It is also the host name, so an address begins with its zone.
+      // The zone is also the host name, so an address begins with its zone.
       const nodes = zones.split("").map((zone, port) => ({ address: { host: zone, port }, zone }));
       const attempts = attemptsOf(nginxUpstreams(nodes).join("\n"));
       expect(attempts.filter(([own, , retry]) => own?.[0] !== retry?.[0])).toHaveLength(
@@ -56,11 +59,13 @@ test("kv proxy-config applies its flags, and prints a header with a command that
     " ssl_certificate_key /site.pem;",
     "proxy_ssl_trusted_certificate /ca.pem;",
     "proxy_ssl_certificate_key /p.key;",
+    // The proxy waits longer than the nodes: 4,000 + 500 ms, and 60 + 1 s.
     "proxy_read_timeout 4500ms;",
     "proxy_read_timeout 61s;",
   ]) {
     expect(text).toContain(part);
   }
+  // --cert is kv's own client certificate, which does not belong in the proxy's configuration.
   expect(text).not.toMatch(/operator\.pem|http:/);
   const again = await proxyConfig(/kv proxy-config (.*)/.exec(text)?.[1] ?? "");
   expect(again.stdout.toString()).toBe(text);
@@ -131,6 +136,7 @@ describe("kv proxy-config --discover", () => {
     const failed = await proxyConfig(`nginx --discover -e ${node.url}`);
     expect(failed.stderr).toContain("the client address of n2 is unknown: connection refused");
     expect([failed.exitCode, failed.stdout.toString()]).toEqual([5, ""]);
+    // A rebalance after which only n1 remains.
     await using shrinking = await nodeOf(listens, { to: ["n1"] });
     const { stdout } = await proxyConfig(`nginx --discover -e ${shrinking.url}`);
     expect(attemptsOf(stdout.toString())).toEqual([["a:1", "a:1", "a:1"]]);

@@ -46,7 +46,7 @@ test.for(OPTION_NAMES.filter((name) => !INTERNAL.includes(name)))(
 );
 
 test.for(INTERNAL)(
-  "the kv serve option %s is hidden from the help, but works as a flag, a variable and a file key",
+  "the kv serve option %s is hidden from the help, but works as a flag, an environment variable and in --config",
   (name) => {
     const command = new Command();
     addOptionTable(command);
@@ -124,18 +124,21 @@ describe("kv serve --config", () => {
     [{ ...REQUIRED, colour: "red" }, "there is no option 'colour'"],
     [{ ...REQUIRED, operationsMax: 0 }, "'operationsMax' in the file: '0' is not an integer"],
     [{ id: "n1" }, "--peers (or KV_PEERS) is required"],
-  ] as const)("kv serve refuses %j: exit code 2", async ([content, message]) => {
-    const folder = temporaryFolder();
-    const path = join(folder, "config.json");
-    await writeFile(path, JSON.stringify(content));
-    for (const result of [
-      await kv(["serve", "--config", path]),
-      await kv(["serve"], { env: { KV_CONFIG: path } }),
-    ]) {
-      expect(result.exitCode).toBe(2);
-      expect(result.stderr).toContain(message);
-    }
-  });
+  ] as const)(
+    "exits with 2 and names the problem if the file contains %j",
+    async ([content, message]) => {
+      const folder = temporaryFolder();
+      const path = join(folder, "config.json");
+      await writeFile(path, JSON.stringify(content));
+      for (const result of [
+        await kv(["serve", "--config", path]),
+        await kv(["serve"], { env: { KV_CONFIG: path } }),
+      ]) {
+        expect(result.exitCode).toBe(2);
+        expect(result.stderr).toContain(message);
+      }
+    },
+  );
 
   test("exits with 2 and names the file if it is missing", async () => {
     const result = await kv(["serve", "--config", "/no/such.json"]);

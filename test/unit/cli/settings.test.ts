@@ -41,9 +41,10 @@ async function settings(argv: readonly string[], variables = env) {
 }
 
 describe("effective settings", () => {
-  test("the precedence is flag, variable, profile, default", () => {
+  test("a flag overrides an environment variable, which overrides the profile, which overrides the default", () => {
     const levels = ["flag", "variable", "profile", "default"] as const;
     for (const [at, expected] of levels.entries()) {
+      // Each round sets the bucket at the expected level and at all weaker ones.
       const has = (level: (typeof levels)[number]) => levels.indexOf(level) >= at;
       const [bucket] = effectiveSettings({
         flags: new Map(has("flag") ? [["bucket", "by-flag"]] : []),
@@ -60,7 +61,7 @@ describe("effective settings", () => {
     }
   });
 
-  test("the settings of a profile selected with --profile override variables", async () => {
+  test("the settings of a profile override environment variables if --profile selects it, but not if KV_PROFILE does", async () => {
     await kv(["profile", "save", "p", "-e", "http://staging:1"], { env });
     const variables = { ...env, KV_ENDPOINTS: "http://production:1", KV_BUCKET: "b" };
     expect(await settings(["--profile", "p"], variables)).toMatchObject({
@@ -172,6 +173,7 @@ describe("kv profile", () => {
     await kv(["profile", "save", "a", "-e", "n1:1,n2:1", "--timeout", "7"], { env });
     await kv(["profile", "use", "a"], { env });
     const table = await kv(["profile", "ls"], { env });
+    // Columns after the name: endpoints, ca, cert, key, token file, bucket, timeout, output.
     expect(table.stdout.toString()).toMatch(/^ +b +- +- +- +- +- +carts +- +-$/m);
     expect(table.stdout.toString()).toMatch(/^\* +a +n1:1,n2:1 +- +- +- +- +- +7 +-$/m);
     expect((await kv(["profile", "rm", "a"], { env })).exitCode).toBe(0);
@@ -198,6 +200,7 @@ describe("kv profile", () => {
   });
 
   test("save falls back from XDG_CONFIG_HOME to HOME, and fails clearly without either", async () => {
+    // A relative XDG_CONFIG_HOME is ignored.
     await kv(["profile", "save", "a", "-b", "x"], { env: { HOME: home, XDG_CONFIG_HOME: "rel" } });
     expect(await readdir(join(home, ".config", "kv"))).toEqual(["profiles.json"]);
     const nowhere = await kv(["profile", "save", "a", "-b", "x"]);

@@ -1,3 +1,4 @@
+// Checks the exits and logs of the nodes after a fault test. The verdict "true" is a pass, and "false" a violation.
 import { describe, expect, test } from "vitest";
 import { processHealth } from "../../../../src/checker/guarantees/process-health.ts";
 

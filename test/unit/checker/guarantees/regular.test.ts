@@ -63,7 +63,7 @@ test("the stale-read checker reports a get whose timestamp is below that of an e
   });
 });
 
-describe("a get must see an earlier write only if R + W > N", () => {
+describe("the stale-read checker requires a get to see an earlier write only if R + W > N", () => {
   const sizes = [1, 2, 3].flatMap((r) => [1, 2, 3].map((w) => ({ r, w })));
 
   test.each(sizes)("N=3, get with R=$r after a put with W=$w", ({ r, w }) => {
@@ -79,25 +79,26 @@ describe("a get must see an earlier write only if R + W > N", () => {
 });
 
 describe("the stale-read checker without timestamps", () => {
-  // A query of L = N + 1 − min(R, W) replicas overlaps every write to at least min(R, W) replicas.
-  const stale = (older: Partial<Operation>, newer: Partial<Operation>): Verdict =>
+  // A write first queries replicas for the newest timestamp. An earlier write that this query misses may win.
+  /** The verdict on two sequential puts with these settings, followed by a get that returns the older one. */
+  const verdictOnStaleGet = (older: Partial<Operation>, newer: Partial<Operation>): Verdict =>
     verdictOf(put("a", 0, 1, older), put("b", 2, 3, newer), get("a", 4, 5));
 
   test("accepts that a write with R=W=2 loses to an earlier write with W=1", () => {
-    expect(stale({ w: 1 }, {})).toBe("true");
+    expect(verdictOnStaleGet({ w: 1 }, {})).toBe("true");
   });
 
   test("a get with R=2 may miss a newer write with W=1, but not one with W=3", () => {
-    expect(stale({ w: 1 }, { r: 3, w: 1 })).toBe("true");
-    expect(stale({ w: 3 }, { r: 1, w: 3 })).toBe("false");
+    expect(verdictOnStaleGet({ w: 1 }, { r: 3, w: 1 })).toBe("true");
+    expect(verdictOnStaleGet({ w: 3 }, { r: 1, w: 3 })).toBe("false");
   });
 
   test("accepts that a write with R + W ≤ N loses to an earlier write, even one with W=3", () => {
-    expect(stale({ w: 3 }, { r: 1, w: 2 })).toBe("true");
+    expect(verdictOnStaleGet({ w: 3 }, { r: 1, w: 2 })).toBe("true");
   });
 });
 
-describe("the stale-read checker with async durability", () => {
+describe("the stale-read checker with async writes (acknowledged before the fsync)", () => {
   test("a get may miss an async write, which a power loss can erase", () => {
     expect(verdictOf(put("a", 0, 1, { durability: "async" }), get(undefined, 2, 3))).toBe("true");
   });
@@ -152,6 +153,7 @@ test("the checker for unwritten values ignores the records that store sets and c
       records: new Map([["s", { version: "x", timestamp: 1, tombstone: false, digest: "x" }]]),
     },
   ];
+  // No put explains n2's record of "s". It is legal only once `add`, whose key is "s", shows that it is a set.
   const registers = history([put("a", 0, 1)], replicas);
   expect(unwritten(registers).verdict).toBe("false");
   expect(unwritten({ ...registers, collections: [add("x", 0, 1)] }).verdict).toBe("true");

@@ -1,5 +1,6 @@
 // Checkers for buckets that keep concurrent writes as siblings. `context` is the causal context that a response
-// returned, and `sent` is the one that a write sent. A blind write sends none.
+// returned, and `sent` is the one that a write sent. A blind write sends none: by default it overwrites the
+// existing versions, and with `blindWrites: "sibling"` it is kept beside them.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 // Notation: put(version, callTime, endTime) and get(siblings, callTime, endTime), with N=3 R=W=2. A put without an end
 // time has an unknown outcome. A dot is the unique id of a version.
@@ -109,6 +110,7 @@ describe("random histories from a correct store with siblings", () => {
   test("fail the false-siblings checker if any superseded version is added to the last get", () => {
     forAll([siblingsHistory], (model) => {
       const shown = versionsOfLastGet(model);
+      // `seenBy` maps each version to the versions that its write superseded.
       for (const old of model.seenBy.keys()) {
         if (shown.includes(old) || !shown.some((it) => model.seenBy.get(it)?.has(old))) continue;
         // Drop the last get's context, so that the superseded version does not become part of it.
@@ -153,7 +155,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
     expect(verdict(ops)).toBe("false");
   });
 
-  test("once an unacknowledged blind write has been read or superseded, it cannot supersede later writes", () => {
+  test("an unacknowledged write without a context cannot supersede writes made after it was read or superseded", () => {
     const setup = [put("v1", 0), put("v2", 10, 20), get(["v2"], 30, 35, { context: "c2" })];
     const later = put("v3", 40, 45, { sent: "c2" });
     expect(verdict([...setup, later, get(["v3"], 50, 55)])).toBe("true");
@@ -173,7 +175,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
     expect(verdict([one, two, ...shown])).toBe("true");
   });
 
-  test("in overwrite mode, a blind write may supersede any write called before it ended", () => {
+  test("with blindWrites=overwrite, a write without a context may supersede earlier and concurrent writes", () => {
     const ops = [put("v1", 0, 30), put("v2", 10, 20), get(["v2"], 40, 45)];
     expect(verdict(ops)).toBe("true");
     expect(verdict([put("v1", 0, 5), put("v2", 10, 20), get(["v1"], 40, 45)])).toBe("false");
@@ -195,17 +197,17 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
     );
   });
 
-  test("a get may miss a W=1 or async write", () => {
+  test("a get may miss a write that was acknowledged with W=1 or without an fsync", () => {
     expect(verdict([put("v1", 0, 5, { w: 1 }), get([], 10, 15)], ["v1"])).toBe("true");
     expect(verdict([put("v1", 0, 5, { durability: "async" }), get([], 10, 15)])).toBe("true");
   });
 
   test("a get may find nothing only after a delete or an expiry", () => {
     const written = put("v1", 0, 5, { context: "c1", expiresAt: 50 });
-    const remove = put("v2", 10, 15, { sent: "c1", context: "c2" });
+    const successor = put("v2", 10, 15, { sent: "c1", context: "c2" });
     const nothing = get([], 20, 25, { context: "c2" });
-    expect(verdict([written, remove, nothing], ["v2"])).toBe("false");
-    expect(verdict([written, { ...remove, kind: "delete" }, nothing], ["v2"])).toBe("true");
+    expect(verdict([written, successor, nothing], ["v2"])).toBe("false");
+    expect(verdict([written, { ...successor, kind: "delete" }, nothing], ["v2"])).toBe("true");
     expect(verdict([written, get([], 40, 45)], ["v1"])).toBe("false");
     expect(verdict([written, get([], 40, 55)], ["v1"])).toBe("true");
   });
@@ -246,7 +248,7 @@ describe("the lost-siblings checker (a version vanishes although nothing superse
   });
 });
 
-test("the sibling checkers accept a second version of an acknowledged write whose retry was rejected", () => {
+test("the sibling checkers accept that an acknowledged write is read with another timestamp, even if its retry was rejected", () => {
   const refused = put("v1", 10, 15, { outcome: "not-applied" });
   const secondVersion = { ...sibling("v1"), timestamp: 9, dot: "another" };
   const operations = [put("v1", 0, 5), refused, get([], 20, 25, { siblings: [secondVersion] })];
@@ -282,7 +284,7 @@ describe("the false-siblings checker (a superseded version is still returned)", 
     expect(verdict(...ops, get(["v1", "v3"], 50, 55))).toBe("false");
   });
 
-  test("in overwrite mode, a blind write must supersede a version that an earlier quorum read returned", () => {
+  test("with blindWrites=overwrite, a write without a context must supersede what an earlier quorum read returned", () => {
     const shown = [put("v1", 0), get(["v1"], 1, 5)];
     const both = get(["v1", "v2"], 20, 25);
     expect(verdict(...shown, put("v2", 10, 15), both)).toBe("false");
@@ -294,8 +296,8 @@ describe("the false-siblings checker (a superseded version is still returned)", 
     expect(verdict(...shown, put("v2", 10, 15, keepAsSibling), both)).toBe("true");
   });
 
-  test("accepts that an acknowledged write survives a blind write if no get had returned it", () => {
-    // Two replicas may each have assigned v1 a dot.
+  test("accepts that an acknowledged but never read version survives a later write without a context", () => {
+    // Two replicas may each have assigned v1 a dot, and v2 may have seen only one of them.
     expect(verdict(put("v1", 0, 5), put("v2", 10, 15), get(["v1", "v2"], 20, 25))).toBe("true");
   });
 

@@ -77,7 +77,7 @@ describe("timestamps of sequential writes", () => {
     { earlier: 3, r: 1, w: 1, isRequired: false },
     { earlier: 3, r: 2, w: 1, isRequired: false },
   ])(
-    "whether they must increase when a W=$earlier write precedes an R=$r W=$w write (N=3): $isRequired",
+    "must increase from a W=$earlier write to a later R=$r W=$w write (N=3): $isRequired",
     ({ earlier, r, w, isRequired }) => {
       const verdict = verdictOf(
         put("a", 0, 1, { timestamp: 9, w: earlier }),
@@ -87,7 +87,7 @@ describe("timestamps of sequential writes", () => {
     },
   );
 
-  test("may decrease if the earlier write is async, but not if only the later one is", () => {
+  test("may decrease if the earlier write skips the fsync, but not if only the later one does", () => {
     const older = { timestamp: 9, durability: "async" } as const;
     const newer = { timestamp: 5, durability: "async" } as const;
     expect(verdictOf(put("a", 0, 1, older), put("b", 2, 3, { timestamp: 5 }))).toBe("true");

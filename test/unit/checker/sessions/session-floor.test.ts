@@ -1,6 +1,7 @@
 // The session token checker: a client never goes back behind a timestamp that it has read or written.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 // get(undefined, …) found nothing.
+// inSession(timestamp, client) marks an R=W=1 request that sent a session token, and wrote or read that timestamp.
 import { describe, expect, test } from "vitest";
 import type { Operation } from "../../../../src/checker/history.ts";
 import { sessionFloor } from "../../../../src/checker/sessions/session-floor.ts";

@@ -38,6 +38,7 @@ import {
 } from "../support/sessions.ts";
 
 const SMALL_HISTORY = { operationsMax: 7, keys: 1 };
+// `inSessions` assigns the operations to as few sequential processes as possible.
 const smallHistories = fc
   .oneof(anyHistory(SMALL_HISTORY), withOneReadChanged(SMALL_HISTORY))
   .map((recorded) => inSessions({ ...recorded, replicas: [] }));
@@ -110,17 +111,21 @@ describe("session checkers without timestamps, on up to 7 operations", () => {
 describe("session checkers with random timestamps", () => {
   const shuffled = shuffledTimestamps({ operationsMax: 9, keys: 1 }).map(inSessions);
   const hasTimestamp = ({ timestamp }: Operation): boolean => timestamp !== undefined;
-  const hasTimestampInversion = (recorded: History, known: (it: Operation) => boolean): boolean => {
+  // Whether a write has a lower timestamp than an earlier operation of its process on which it depends.
+  const hasTimestampInversion = (
+    recorded: History,
+    isDependency: (it: Operation) => boolean,
+  ): boolean => {
     const timestamped = recorded.operations.filter((it) => it.outcome === "ok" && hasTimestamp(it));
     const writes = timestamped.filter(({ kind }) => kind !== "get");
-    const isEarly = (it: Operation): boolean =>
+    const precedesItsWrite = (it: Operation): boolean =>
       recorded.operations.some(
         (write) => write.kind !== "get" && write.version === it.version && isBefore(it, write),
       );
     return pairs(timestamped).some(
       ([a, b]) =>
-        known(a) &&
-        !isEarly(a) &&
+        isDependency(a) &&
+        !precedesItsWrite(a) &&
         writes.includes(b) &&
         a.client === b.client &&
         isBefore(a, b) &&
@@ -133,10 +138,10 @@ describe("session checkers with random timestamps", () => {
     ["writes-follow-reads", writesFollowReads, ({ kind }: Operation) => kind === "get"],
   ] as const)(
     "%s reports a write whose timestamp is below one that its process had already seen",
-    (_name, checker, known) => {
+    (_name, checker, isDependency) => {
       let violationCount = 0;
       forAll([shuffled], (recorded) => {
-        if (!hasTimestampInversion(recorded, known)) return;
+        if (!hasTimestampInversion(recorded, isDependency)) return;
         violationCount += 1;
         expect(checker(recorded).verdict).toBe("false");
       });
@@ -210,7 +215,7 @@ test("the session checkers examine a write only if it follows a write or read by
 });
 
 describe("anomalies outside the session guarantees are not reported", () => {
-  test("a stale read with N=3 R=W=1 passes, unless it is checked as if quorums were strict", () => {
+  test("a stale read with N=3 R=W=1 passes, unless it is checked as if R and W were majorities", () => {
     const weak = { r: 1, w: 1, client: 1 };
     const recorded = history([
       put("a", 0, 1, weak),
@@ -232,7 +237,7 @@ describe("anomalies outside the session guarantees are not reported", () => {
     expect(failingCheckers(history(recorded))).toEqual([]);
   });
 
-  test("a retry is ordered by its first attempt, regardless of later reads", () => {
+  test("a retried write may be older than a version that its process read between the two attempts", () => {
     const recorded = [
       put("a", 0, undefined, byClient(1)),
       put("b", 1, 2, byClient(2, 9)),
@@ -242,7 +247,7 @@ describe("anomalies outside the session guarantees are not reported", () => {
     expect(failingCheckers(history(recorded))).toEqual([]);
   });
 
-  test("an async write may disappear, because a power loss can erase it", () => {
+  test("a write without an fsync may disappear, because a power loss can erase it", () => {
     const asyncWrite = { ...byClient(1), durability: "async" } as const;
     const recorded = [
       put("a", 0, 1, asyncWrite),
@@ -274,6 +279,7 @@ test("checkDependentWrites handles 200,000 writes by one client without a stack 
   const key = new KeyHistory("k");
   const [acknowledged, later] = [put("a", 0, 1), put("b", 2, 3)];
   for (const operation of [acknowledged, later]) key.add(operation);
+  // The client's earlier writes, all of which its write of "b" must follow.
   const known = Array<Known>(200_000).fill({
     version: key.version("a"),
     by: acknowledged,

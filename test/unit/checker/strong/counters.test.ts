@@ -1,5 +1,6 @@
 // Checkers for counters in strong buckets. The first argument of each helper is the call time. `value` is the counter's
 // value in the response, `token` a write's fencing token, and `found` the token of the version that a get returned.
+// A write at time 10 has the token 10 and the write id "w10", so `writeId: "w10"` marks a retry of it.
 import { describe, expect, test } from "vitest";
 import type { CounterAttempt } from "../../../../src/checker/strong-attempt.ts";
 import { counterOrder } from "../../../../src/checker/strong/counter-order.ts";

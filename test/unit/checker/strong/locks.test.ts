@@ -26,7 +26,10 @@ const release = (at: number, ifMatch: number, overrides: Overrides = {}): LockAt
   attempt("release", at, { lease: "a", ifMatch, ...overrides });
 const get = (at: number, found: LockAttempt["found"]): LockAttempt => attempt("get", at, { found });
 
-/** Lease "a" has token 10 and expires at 110. */
+/**
+ * Lease "a" has token 10 and is acquired in [10, 11]. With the margins, it must last until 100 (10 + TTL − 10), and
+ * must be gone after 161 (11 + TTL + 50).
+ */
 const ACQUIRE_A = acquire(10, "a");
 const UNKNOWN = { outcome: "unknown", end: undefined } as const;
 
@@ -72,7 +75,7 @@ describe("lock violations", () => {
   test.for<[string, string, LockAttempt[]]>([
     [
       "fencing-tokens",
-      "a lower token after a release",
+      "a later holder with a lower token",
       [ACQUIRE_A, acquire(200, "b", { token: 5, ttlMs: undefined })],
     ],
     [
@@ -86,7 +89,11 @@ describe("lock violations", () => {
       "an expired version that reappears",
       [ACQUIRE_A, get(105, "absent"), get(110, 10)],
     ],
-    ["mutual-exclusion", "a second holder", [ACQUIRE_A, acquire(98, "b")]],
+    [
+      "mutual-exclusion",
+      "a second holder during the first holder's lease",
+      [ACQUIRE_A, acquire(98, "b")],
+    ],
     [
       "mutual-exclusion",
       "a second holder despite a renewal",

@@ -25,6 +25,7 @@ const rejectedRelease = (call: number, error: string): string =>
 const rejectedAcquire = (call: number): string =>
   line(call, { op: "acquire", value: "x", ttl: 1_000, type: "fail", error: "lock-held" });
 
+/** The parse errors, or "CHECKER VERDICT" for each checker that finds a violation (false) or is undecided (unknown). */
 function failuresOf(lines: readonly string[]): readonly string[] {
   const parsed = parseHistory(lines);
   if (parsed.kind === "malformed") return parsed.lines.map(({ problem }) => problem);
@@ -38,8 +39,7 @@ const EXCLUSION_VIOLATION = ["mutual-exclusion false"];
 const REJECTION_VIOLATION = ["lock-refusals false"];
 const ACQUIRE_A = acquire(0, "a", 1);
 
-test.each<[string, string[], string[]]>([
-  // Columns: name, history, expected failures (none if the history is legal).
+const CASES: readonly [name: string, history: string[], failures: string[]][] = [
   ["concurrent increments in either order", [increment(0, 2), increment(1, 1)], []],
   [
     "concurrent increments with the same result",
@@ -144,7 +144,7 @@ test.each<[string, string[], string[]]>([
     ["fencing-tokens false"],
   ],
   [
-    "a lock that was never acquired",
+    "no acknowledged acquire, which leaves it undecided",
     [line(0, { op: "acquire", value: "a", ttl: 9, ...UNKNOWN })],
     ["mutual-exclusion unknown"],
   ],
@@ -158,9 +158,20 @@ test.each<[string, string[], string[]]>([
     [line(0, { op: "add", value: 1, result: 1, ...UNKNOWN })],
     ["result needs type ok"],
   ],
-])("the counter and lock checkers give the expected verdict for %s", (_, lines, expected) => {
-  expect(failuresOf(lines)).toEqual(expected);
+];
+const PASSING = CASES.filter(([, , failures]) => failures.length === 0);
+const FAILING = CASES.filter(([, , failures]) => failures.length > 0);
+
+test.each(PASSING)("a counter or lock history passes the check with %s", (_, lines) => {
+  expect(failuresOf(lines)).toEqual([]);
 });
+
+test.each(FAILING)(
+  "a counter or lock history does not pass the check with %s",
+  (_, lines, expected) => {
+    expect(failuresOf(lines)).toEqual(expected);
+  },
+);
 
 test("two increments with the same result are reported as one violation that lists both", () => {
   const parsed = parseHistory([increment(0, 1), increment(10, 1)]);

@@ -1,5 +1,6 @@
 // `kv backup`. An incremental backup depends on the parent that --since names.
 // Exit codes: 2 usage error, 9 check failed.
+// `backUpTo(path, buckets)` writes a backup without the CLI, and returns the path. `atMs` is the time of the backup.
 import { execFileSync } from "node:child_process";
 import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -33,7 +34,7 @@ const STATUS = {
   buckets: [],
 };
 
-async function verify(path: string): Promise<readonly [number, string]> {
+async function verify(path: string): Promise<readonly [exitCode: number, output: string]> {
   const { exitCode, stdout, stderr } = await kv(["backup", "verify", path]);
   return [exitCode, stdout.toString() + stderr];
 }
@@ -57,14 +58,14 @@ describe("kv backup create", () => {
   });
 });
 
-describe("a parent backup with corrupt rows", () => {
+describe("a full backup with corrupt rows", () => {
   async function corruptRows(path: string): Promise<void> {
     const bytes = await readFile(path);
     // Zero 8 bytes of the compressed rows, which follow the file's header (BEGIN).
     await writeFile(path, bytes.fill(0, BEGIN.length + 12, BEGIN.length + 20));
   }
 
-  test("is rejected by --since, and kv backup ls flags the backups that depend on it", async () => {
+  test("cannot be the base of a new incremental backup, and kv backup ls flags the backups that depend on it", async () => {
     const first = await backUpTo(join(folder, "first"), [bucket], { clusterId: "own" });
     await backUpTo(join(folder, "second"), [bucket], { clusterId: "own", since: first, atMs: 9 });
     await corruptRows(first);
@@ -103,6 +104,7 @@ describe("kv backup verify", () => {
       2,
       expect.stringContaining("in the same directory as 'first'"),
     ]);
+    // This stream never ends, so kv must decide from the first bytes.
     const endless = new PassThrough();
     endless.write("something else");
     expect(await verifyStdin(endless)).toEqual([2, expect.stringContaining("is not a backup")]);
@@ -145,7 +147,7 @@ describe("kv backup verify", () => {
     await writeFile(damaged, (await readFile(newest)).subarray(0, -1));
     expect(await verify(folder)).toEqual([9, expect.stringContaining(`'${damaged}' is truncated`)]);
     await rm(damaged);
-    await backUpTo(damaged, [bucket], { clusterId: "other" });
+    await backUpTo(join(folder, "d"), [bucket], { clusterId: "other" });
     // "c" is the default cluster id of backUpTo.
     expect(await verify(folder)).toEqual([
       2,

@@ -1,4 +1,6 @@
 // The backup file format. A chain is a full backup and the incremental backups that build on it.
+// An incremental backup reads a bucket's change feed. `new FakeBucket(name, "off")` has none, so it is always copied in
+// full. A bucket's `onPage` runs between the pages that the backup reads.
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import fc from "fast-check";
@@ -63,7 +65,6 @@ describe("a full backup with incremental backups", () => {
     await fc.assert(
       fc.asyncProperty(runs, async (backups) => {
         runCount += 1;
-        // "off" disables the change feed, so that bucket is always copied in full.
         const [withFeed, other] = [new FakeBucket("feed"), new FakeBucket("other", "off")];
         const apply = ([key, value]: readonly [number, number], to: FakeBucket): void =>
           value === 0 ? to.delete(`k${key}`) : to.put(`k${key}`, `v${value}`);
@@ -71,7 +72,6 @@ describe("a full backup with incremental backups", () => {
         for (const [at, { before, meanwhile }] of backups.entries()) {
           for (const one of before) for (const to of [withFeed, other]) apply(one, to);
           const pendingWrites = [...meanwhile];
-          // Runs between the pages that the backup reads.
           withFeed.onPage = () => {
             for (const one of pendingWrites.splice(0, 2)) apply(one, withFeed);
           };
@@ -96,7 +96,7 @@ describe("a full backup with incremental backups", () => {
     expect([majority.lastListR, weak.lastListR]).toEqual([2, 3]);
   });
 
-  test("includes only the files it needs, and fails verification if one is missing or replaced", async () => {
+  test("depends on earlier files only for incrementally copied buckets, and fails verification if one is missing or replaced", async () => {
     const [withFeed, other] = [new FakeBucket("feed"), new FakeBucket("other", "off")];
     for (const bucket of [withFeed, other]) bucket.put("a", "1");
     const first = await backUp("first", [withFeed, other]);

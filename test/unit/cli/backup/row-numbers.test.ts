@@ -1,3 +1,4 @@
+// `RowNumbers` is a compact hash table for backups with more rows than a Map can hold.
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { RowNumbers } from "../../../../src/cli/backup/row-numbers.ts";

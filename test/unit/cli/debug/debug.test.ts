@@ -38,7 +38,7 @@ const frame = (functionName: string, url = "file:///kv/chunk.js") => ({
   functionName,
   url,
   scriptId: "1",
-  lineNumber: 6,
+  lineNumber: 6, // zero-based, so it is shown as line 7
   columnNumber: 0,
 });
 
@@ -54,6 +54,7 @@ test("kv top sums the request rates of distinct nodes, and lists the slowest rep
 test("in a 40-column terminal, kv top still shows p99 latencies and escapes control characters in keys", () => {
   const missing = [{ endpoint: "kv3:7080", problem: "a long explanation ".repeat(5) }];
   const lines = screenOf(overviewOf([activity("n1", 1_000)], missing), 40);
+  // 漢 is two columns wide.
   expect(lines.filter((line) => line.replaceAll("漢", "xx").length > 40)).toEqual([]);
   expect(lines.join("\n")).toMatch(/^NODE +READ\/S +WRITE\/S .*R P99 +W P99$/m);
   expect(lines.join("\n")).toMatch(/^n2 +ok .*> 100 ms$/m);
@@ -74,6 +75,7 @@ test("kv top redraws a terminal but not a pipe, and Ctrl-C ends it with exit cod
     };
     const argv = ["top", "--seconds", "0.01", "-e", `127.0.0.1:${api.address.port}`];
     const { exitCode, stdout } = await kv(argv, { terminal, signal: interruption.signal });
+    // Two screens precede the interrupted third measurement. ESC [H moves the cursor to the top for a redraw.
     expect([exitCode, String(stdout).match(/kv top/g)?.length]).toEqual([0, 2]);
     expect(stdout.includes("\u001B[H")).toBe(terminal);
   }
@@ -105,6 +107,7 @@ test("a CPU profile summary omits idle time, and sums a function's time over all
 });
 
 test("a heap profile summary attributes a built-in function's allocations to its caller", () => {
+  // A frame without a URL is a built-in function.
   const set = { callFrame: frame("set", ""), selfSize: 90, children: [] };
   const leak = { callFrame: frame("leak"), selfSize: 10, children: [set] };
   const head = { callFrame: frame("(root)", ""), selfSize: 0, children: [leak] };

@@ -21,7 +21,7 @@ test.each([
   ["before", ["nodes", "serving"]],
   ["after", ["serving", "nodes"]],
 ])(
-  "a node reports 'serving' to kv dev only after receiving the node list, which arrives %s startup",
+  "a node reports 'serving' to kv dev once it has both started and received the node list (list arrives %s startup)",
   (_when, order) => {
     const channel = new FakeChannel();
     const parent = new DevParent(channel as unknown as NodeJS.Process);
@@ -30,6 +30,7 @@ test.each([
       if (step === "serving") parent.serving();
       else channel.emit("message", { kind: "nodes", nodes: NODES });
     }
+    // A repeated list must not cause a second report.
     channel.emit("message", { kind: "nodes", nodes: NODES });
     expect(channel.sent).toEqual([{ kind: "serving" }]);
     expect(parent.all).toEqual(NODES);

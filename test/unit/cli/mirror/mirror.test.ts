@@ -41,7 +41,7 @@ function status(changes: Partial<MirrorStatus> = {}): Behaviour {
   return json({ ...TARGET, ...changes });
 }
 
-/** A page of the comparison of both clusters. */
+/** A page of 10 keys that were compared between the clusters. `next` is the cursor, or null on the last page. */
 function page(next: string | null, ...differences: Difference[]): Behaviour {
   return json({ compared: 10, next: next && Buffer.from(next).toString("base64url"), differences });
 }
@@ -50,6 +50,7 @@ function page(next: string | null, ...differences: Difference[]): Behaviour {
 function version(second: number): ComparedVersion {
   const ms = Math.abs(second) * 1_000;
   const content = second < 0 ? { deleted: true } : { deleted: false, valueBase64: btoa("v") };
+  // An HLC timestamp has 2,048 ticks per millisecond.
   return { timestamp: ms * 2048, writtenAtMs: ms, writeId: `w${ms}`, ...content };
 }
 
@@ -98,7 +99,7 @@ test.for([
   "promote b --force",
   "reseed b --save f",
   "reseed b --save - --yes",
-])("`kv mirror %s` exits with 2 and changes nothing", async (line) => {
+])("`kv mirror %s` is a usage error and changes nothing", async (line) => {
   expect(await mirror(line, [status()])).toMatchObject({ exitCode: 2, actions: [] });
 });
 
@@ -143,7 +144,7 @@ test("an import into a read-only mirror stops instead of trying every row", asyn
   ]);
 });
 
-describe("kv mirror promote", () => {
+describe("kv mirror promote (failover to the target cluster)", () => {
   const promoting = status({ state: "promoting" });
   const actions = [{ action: "promote" }, { action: "cancel-promotion" }];
 
@@ -152,7 +153,7 @@ describe("kv mirror promote", () => {
     [0, "finds the promotion complete", status(SOURCE)],
     [6, "fails", () => problem("forbidden")],
   ])(
-    "tries to cancel the promotion at --timeout, and exits with %d if that request %s",
+    "tries to cancel the promotion at --timeout, and exits with %d if the cancellation %s",
     async ([exitCode, , cancel]) => {
       expect(await mirror("promote b --timeout 1", [promoting, promoting, cancel])).toMatchObject({
         exitCode,
@@ -193,7 +194,8 @@ describe("kv mirror verify", () => {
   test("compares again after the mirror has caught up, and reports only the differences that remain", async () => {
     const now = vi.spyOn(performance, "now").mockReturnValue(0);
     onTestFinished(() => now.mockRestore());
-    const later: Behaviour = (request) => {
+    // kv waits until the mirror has caught up to 2 s after the first comparison. This poll moves the clock past that.
+    const statusAfter3s: Behaviour = (request) => {
       now.mockReturnValue(3_000);
       return status()(request);
     };
@@ -202,7 +204,7 @@ describe("kv mirror verify", () => {
       // comparison. Only key c differs in the same way both times.
       page("c", difference("a", [], [1]), difference("b", [1], [2]), stable),
       page(null),
-      later,
+      statusAfter3s,
       status(),
       page("b", difference("b", [2], [3])),
       page("d", stable, difference("d", [], [3])),
@@ -229,10 +231,12 @@ describe("kv mirror verify", () => {
   });
 });
 
-describe("kv mirror reseed", () => {
+describe("kv mirror reseed (replaces the local bucket with a copy of the other cluster's)", () => {
+  // A reseed reads the status, freezes the bucket (makes it read-only), saves the differing keys, and starts the copy.
   const frozen = status({ role: "source", state: "diverged" });
 
   test.for([
+    // Columns: the local role, the local write times, the peer's write times, and the key's kind in the --save file.
     // Times are in seconds, and negative for deletes. The mirror is complete up to second 100, but
     // a write from the last 5 s before that may have been missed. undefined: nothing to save.
     ["source", [110], [], "unreplicated"],
@@ -245,11 +249,12 @@ describe("kv mirror reseed", () => {
     ["source", [50], [], "local-only"],
     ["source", [], [120], undefined],
     ["target", [99], [], "local-only"],
+    // The peer lags by 60 s, so it has the local writes only up to second 40.
     ["two-way", [], [120], "peer-only"],
     ["two-way", [50], [], "unreplicated"],
     ["two-way", [20], [120], "superseded"],
   ] as const)(
-    "classifies a key that differs between the clusters (role %s, local write times %j, peer write times %j: %s)",
+    "on a %s cluster, classifies a key written locally at seconds %j and remotely at %j as %s",
     ([role, local, peer, kind]) => {
       expect(
         savedKindOf(difference("k", local, peer), { ...TARGET, role, peerLagSeconds: 60 }),
@@ -289,6 +294,7 @@ describe("kv mirror reseed", () => {
 
   test.for([
     ["diverged", 2],
+    // The copy has already started, so there is nothing left to save.
     ["copying", 0],
   ] as const)(
     "does not overwrite an existing --save file (mirror state '%s', exit code %d)",

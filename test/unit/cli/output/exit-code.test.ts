@@ -1,5 +1,5 @@
-// Exit codes: 2 usage error, 3 not found, 4 conflict, 5 unavailable, 6 outcome unknown, 7 forbidden, 8 unreachable, 9
-// check failed.
+// Exit codes: 1 internal error, 2 usage error, 3 not found, 4 conflict, 5 unavailable, 6 outcome unknown, 7 forbidden,
+// 8 unreachable, 9 check failed, 10 lease lost.
 import { expect, test } from "vitest";
 import {
   CliError,

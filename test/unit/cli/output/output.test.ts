@@ -16,6 +16,7 @@ import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 describe("colours", () => {
   test.for([
+    // `flag: false` stands for --no-color.
     [{ terminal: true }, true],
     [{ terminal: false }, false],
     [{ terminal: true, flag: false }, false],
@@ -42,6 +43,7 @@ describe("colours", () => {
     };
     const env = { XDG_CONFIG_HOME: "/nowhere" };
     expect(await countEscapes({ env })).toBe(0);
+    // Two styled spans, each with one escape sequence to start it and one to end it.
     expect(await countEscapes({ env, terminal: true })).toBe(4);
     expect(await countEscapes({ env: { ...env, FORCE_COLOR: "1" } })).toBe(4);
     expect(await countEscapes({ env, terminal: true }, "--no-color")).toBe(0);

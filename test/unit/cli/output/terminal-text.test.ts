@@ -36,8 +36,8 @@ describe("kv escapes control characters for a terminal, but not for a pipe:", ()
       () => problem("value-too-large", { detail: CONTROL_SEQUENCES }),
     ],
     ["a node's name and state", ["status"], statusWithControlSequences],
-    ["a mistyped word", ["get", "k", "-o", CONTROL_SEQUENCES], () => found("")],
-  ] as const)("in %s", async ([, argv, behave]) => {
+    ["an invalid flag value", ["get", "k", "-o", CONTROL_SEQUENCES], () => found("")],
+  ] as const)("when they occur in %s", async ([, argv, behave]) => {
     await using node = await FakeNode.open(behave);
     const options = { env: { KV_ENDPOINTS: node.url }, stdin: '{"key":"k"}' };
     const exact = await kv(argv, options);
@@ -47,8 +47,10 @@ describe("kv escapes control characters for a terminal, but not for a pipe:", ()
     expect(hasControlSequence(text)).toBe(false);
     expect(text).toContain(ESCAPED);
   });
+});
 
-  test("keeps Unicode text, tabs and newlines, but escapes a lone carriage return", () => {
+describe("escaping of kv's output:", () => {
+  test("keeps Unicode text, tabs, newlines and colours, but escapes a lone carriage return", () => {
     const text = "ü עברית 🙂\tx\r\ny\n\u001b[31mred\u001b[39m";
     expect(escapeKeepingColors(text)).toBe(text);
     expect(escapeKeepingColors("paid\rfree")).toBe(String.raw`paid\u000dfree`);

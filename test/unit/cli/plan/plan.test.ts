@@ -65,6 +65,7 @@ describe("kv plan make", () => {
     expect([exitCode, stderr, cluster.submitted]).toEqual([0, "kv: nothing was changed\n", []]);
     expect(JSON.parse(stdout.toString())).toMatchObject({ plan: { leave: ["n5"] } });
     const rows = lines(await kv([...argv, "-o", "jsonl"]));
+    // One row per member. `next` is its number of partitions after the rebalance, and `nextN` the N after it.
     expect(JSON.parse(rows[4] ?? "")).toMatchObject({ n: 3, nextN: 3, id: "n5", next: 0 });
   });
 
@@ -159,6 +160,7 @@ test("kv plan make warns about uneven zones if a zone's only member would store 
   await using cluster = await openApiWithVoters(FIVE_MEMBERS);
   const argv = ["plan", "make", "--weight", "n1=1", "--add", "n6@a=h6:6", "--dry-run"];
   const { stdout } = await kv([...argv, "-e", cluster.url]);
+  // With N=3 and three zones, each zone has a replica of every key. An even share of 6 members would be 3/6.
   expect(stdout.toString()).toMatch(/zones are uneven.*n5 in zone c 100% instead of 50%/);
 });
 

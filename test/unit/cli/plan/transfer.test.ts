@@ -25,6 +25,7 @@ test.each([
   ["4096", 4_096],
   ["default", null],
 ])("kv plan limit %s sends bytesPerSecond: %s", async (rate, bytesPerSecond) => {
+  // The node echoes the request, so the output shows what kv sent.
   await using node = await FakeNode.open(({ body }) => ({ status: 200, body }));
   const { stdout } = await kv(["plan", "limit", rate, "-o", "json", "-e", node.url]);
   expect(JSON.parse(stdout.toString())).toEqual({ bytesPerSecond });

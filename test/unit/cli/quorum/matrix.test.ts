@@ -1,4 +1,6 @@
 // `kv test matrix`, which isolates one node and compares the behaviour of each (R, W) pair with quorum theory.
+// The isolated node is the minority side, and the other two replicas are the majority side. A nemesis file holds the
+// shell commands that inject faults.
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -29,6 +31,7 @@ test("the predicted availability and anomalies of each (R, W) pair in a network 
   expect(pairsWhere((pair) => predict(pair).staleReads)).toBe("11 12 21");
   expect(pairsWhere((pair) => predict(pair).supersededWrites)).toBe("11 21");
   expect(pairsWhere((pair) => predict(pair).lostWrites)).toBe("");
+  // Here the majority can read only keys on which its replicas agree, because read repair needs all three.
   expect(pairsWhere(readsNeedAgreement)).toBe("23");
 });
 
@@ -82,6 +85,7 @@ async function observe({ heal, minorityError }: Store) {
 describe("the network partition scenario of kv test matrix", () => {
   test("uses only keys of which the isolated node is a replica", async () => {
     const { keys } = await observe({ heal: "merges" });
+    // Each key is named after the side that writes it during the partition.
     expect(keys).toEqual(["untouched-2", "majority-2", "minority-2", "both-2"]);
   });
 
@@ -115,9 +119,13 @@ describe("the network partition scenario of kv test matrix", () => {
 describe("kv test matrix exits with 2 and sends no request if given", () => {
   test.for<[string, object | undefined, string]>([
     ["--endpoints without --nemesis", undefined, "--endpoints needs --nemesis FILE"],
-    ["a nemesis without partitions", { nodes: ["a"], kill: ":", start: ":" }, "cannot partition"],
     [
-      "a nemesis with other nodes than the endpoints",
+      "a --nemesis (fault injection) file without a partition command",
+      { nodes: ["a"], kill: ":", start: ":" },
+      "cannot partition",
+    ],
+    [
+      "a --nemesis (fault injection) file with more nodes than there are endpoints",
       { nodes: ["a", "b", "c"], partition: ":", heal: ":" },
       "names 3 nodes, but --endpoints has 1",
     ],

@@ -21,9 +21,12 @@ type State = "up" | "down" | "hung" | "read-only" | "resyncing";
 type StoredVersion = 1 | 2 | "deleted" | "nothing";
 
 interface FakeCluster {
+  /** The states of n1, n2 and n3. A resyncing node accepts writes, but serves no reads. */
   readonly states?: readonly State[];
   readonly bucket?: { readonly mode?: string; readonly r?: number; readonly w?: number };
+  /** For each key, what n1, n2 and n3 store. */
   readonly keys?: Readonly<Record<string, readonly StoredVersion[]>>;
+  /** The node's prediction of a read's result at each R. */
   readonly reads?: readonly object[];
 }
 
@@ -44,6 +47,7 @@ function status(node: string, { bucket, states = [] }: FakeCluster): ClusterStat
   });
 }
 
+/** The response to `?explain`: what each replica stores for the key. */
 function explanation(key: string, { keys = {}, reads = [], states = [] }: FakeCluster): object {
   const stored = keys[key] ?? [2, 2, 2];
   const newest = stored.includes("deleted") ? "deleted" : 2;
@@ -111,7 +115,16 @@ async function runQuorum(cluster: FakeCluster, ...args: readonly string[]) {
 
 describe.for([{ args: [] }, { args: ["k"] }])("kv test quorum $args (N=3)", ({ args }) => {
   const STRONG = { mode: "strong" };
-  test.for<[string, FakeCluster["bucket"], string, boolean, boolean, number]>([
+  test.for<
+    [
+      states: string,
+      bucket: FakeCluster["bucket"],
+      flags: string,
+      canRead: boolean,
+      canWrite: boolean,
+      exitCode: number,
+    ]
+  >([
     ["up up up", {}, "", true, true, 0],
     ["up up down", {}, "", true, true, 9],
     ["up up down", {}, "--r all", false, true, 5],
@@ -127,7 +140,7 @@ describe.for([{ args: [] }, { args: ["k"] }])("kv test quorum $args (N=3)", ({ a
     // One replica would do, but the configuration lease needs a majority.
     ["up down down", { r: 1, w: 3 }, "", false, false, 5],
   ])(
-    "reports whether quorums can be met (nodes '%s', bucket %j, flags '%s': read %s, write %s, exit code %i)",
+    "with nodes '%s', bucket settings %j and flags '%s', reports readable=%s, writable=%s and exits with %i",
     async (row) => {
       const [states, bucket = {}, flags, read, write, exitCode] = row;
       const cluster = { states: states.split(" ") as State[], bucket };
@@ -149,6 +162,7 @@ describe.for([{ args: [] }, { args: ["k"] }])("kv test quorum $args (N=3)", ({ a
 
 test("kv test quorum counts a hung member as unreachable, even before its peers detect the failure", async () => {
   const { stdout, exitCode } = await runQuorum({ states: ["up", "up", "hung"] });
+  // n3 serves neither reads nor writes, and is a replica of all 256 partitions.
   expect(stdout).toMatch(/^n3 +unreachable +no +no +256$/m);
   expect(exitCode).toBe(9);
 });
@@ -191,6 +205,7 @@ describe("kv test quorum --prefix", () => {
     ]);
     expect(stdout).toContain("5 checked, 3 differing");
     expect(exitCode).toBe(9);
+    // A write, a listing with values, or an ordinary read of one key.
     const mayRepair = ({ method, path, query }: SeenRequest): boolean =>
       method !== "GET" ||
       query.has("values") ||

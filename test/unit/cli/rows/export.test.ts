@@ -51,6 +51,7 @@ describe("kv export", () => {
     await kv(["put", "a", "v"], { env });
     const exported = await kv(["export", "-", "--keys", "-"], { env, stdin: '{"key":"a"}' });
     await kv(["import", "-"], { env: otherBucketEnv, stdin: exported.stdout });
+    // The put and the import.
     expect(writes(node).map(({ path }) => path)).toEqual(Array(2).fill("/v1/kv64/default/YQ"));
   });
 
@@ -159,6 +160,7 @@ describe("kv export", () => {
     expect((await kv(argv, { stdin: '{"key":"a"}' })).exitCode).toBe(0);
     expect((await stat(file)).mode & 0o777).toBe(0o600);
     expect(await readlink(link)).toBe("rows.jsonl");
+    // The key does not exist, and an export without rows is a single newline.
     expect(await readFile(file, "utf8")).toBe("\n");
   });
 
@@ -181,7 +183,7 @@ describe("kv export", () => {
     [0, "there are no rows"],
     [1, "the rows that were read are in 'FILE.part'"],
   ] as const)(
-    "keeps the existing file if a read loses its quorum, leaving %i rows in the .part file",
+    "keeps the existing output file if the quorum is lost after %i rows, and leaves any exported rows in FILE.part",
     async ([count, partialFileNote]) => {
       let remaining: number = count;
       await using node = await FakeNode.open(

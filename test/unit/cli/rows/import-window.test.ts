@@ -57,6 +57,7 @@ test("a full batch of rows is sent at once, but a partial batch waits for more r
   await setImmediate();
   void groups.add(2, 2);
   vi.runAllTimers();
+  // The first batch reaches itemsMax, 6 + 5 would exceed bytesMax, and 5 waits long enough for 2 to join it.
   expect(started).toEqual([[1, 1, 1], [6], [5, 2]]);
 });
 
@@ -67,6 +68,7 @@ test("at the concurrency limit, batches of rows queue in order, and new rows joi
     started.push(items);
     return new Promise<readonly number[]>((resolve) => void setTimeout(resolve, 100, items));
   });
+  // The first batch takes 100 ms. Items 4 to 8 arrive meanwhile, 10 ms apart.
   for (let item = 1; item <= 8; item++) {
     void groups.add(item, 1);
     if (item >= 3) await vi.advanceTimersByTimeAsync(10);

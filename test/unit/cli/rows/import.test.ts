@@ -112,6 +112,7 @@ describe("kv import", () => {
         stderr: expect.stringContaining("is empty, so there is nothing to import"),
       });
     }
+    // The current release exports a single newline instead, which causes no warning.
     await kv(["export", file, "--keys", "-"], { env, stdin: "" });
     expect(await kv(["import", file], { env })).toMatchObject({ exitCode: 0, stderr: "" });
   });
@@ -203,6 +204,7 @@ describe("kv import", () => {
     await using node = await FakeNode.open(
       importTarget(async () => {
         inFlight += 1;
+        // No write gets a response until all 100 have arrived.
         while (inFlight < 100) await sleep(5);
         return WRITTEN;
       }),
@@ -210,6 +212,7 @@ describe("kv import", () => {
     await writeFile(file, rows(100));
     const argv = ["import", file, "-e", node.url, "--concurrency", "100", "--timeout", "20000"];
     const result = await kv(argv);
+    // Releases the waiting handlers if the import failed.
     inFlight = 100;
     expect(result).toMatchObject({ exitCode: 0, stderr: "" });
   });
@@ -236,7 +239,7 @@ describe("kv import", () => {
     expect(result.stdout.toString()).toMatch(/^imported \d, retried 0, refused [1-4], /);
   });
 
-  test("KV_TIMEOUT does not shorten the timeout of a row", async () => {
+  test("ignores KV_TIMEOUT, so rows are imported even if it is 1 ms", async () => {
     await using node = await FakeNode.open(importTarget(() => WRITTEN));
     await writeFile(file, rows(100));
     const env = { KV_ENDPOINTS: node.url, KV_TIMEOUT: "1" };
@@ -302,6 +305,7 @@ describe("kv import", () => {
     await using node = await FakeNode.open(importTarget(() => problem("value-too-large")));
     await writeFile(file, rows(1));
     const { stderr } = await kv(["import", file, "-e", node.url], { terminal: true });
+    // ESC [K erases the line, ESC [?7h and ESC [?7l turn line wrapping on and off, and ESC 7 saves the cursor.
     const [before = "", after = ""] = stderr.split(/kv: [^\n]*line 1: [^\n]*\n/);
     expect(before.endsWith("\r\u001b[K\u001b[?7h"), "the bar is erased, lines wrap").toBe(true);
     expect(after.startsWith("\u001b7\u001b[?7l"), "the bar resumes below the message").toBe(true);
@@ -317,6 +321,7 @@ describe("kv import", () => {
     await writeFile(join(folder, "CURRENT"), "MANIFEST-000001");
     await writeFile(join(folder, "MANIFEST-000001"), "");
     expect((await kv(["import", folder])).stderr).toContain("is a LevelDB database");
+    // A node's data directory has its LevelDB database in db/.
     await symlink(folder, join(folder, "db"));
     expect((await kv(["import", folder])).stderr).toContain("holds the data of a node");
   });

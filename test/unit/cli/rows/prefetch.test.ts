@@ -30,6 +30,7 @@ test("kv export stops prefetching while 32 MiB of values are waiting to be consu
   const sent = batch.mock.calls.length;
   expect(sent).toBeLessThanOrEqual(7);
 
+  // Consuming the prefetched values frees the 32 MiB, so that prefetching can resume.
   for (const read of reads.slice(0, sent * 256)) await read();
   // A small value, so that the size estimate allows batches again.
   await client.get(Uint8Array.of(2), { timeoutMs: 30_000 });

@@ -12,7 +12,7 @@ import { idleShell } from "../../../support/processes/shell.ts";
 
 const text = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
-/** Parses input as `kv import -` does. Returns the rows or their errors, the notes, and any fatal error. */
+/** Parses input as `kv import -` does. Returns the rows ("key=value" or an error), the notes, and any fatal error. */
 async function read(content: string | Uint8Array, choice: Choice = {}, chunkBytes = 7) {
   const bytes = Buffer.from(content);
   const stdin = new PassThrough();
@@ -63,16 +63,16 @@ describe("kv import reads the same rows from", () => {
     ["JSON lines", LINES, undefined],
     ["JSON lines with a byte order mark", `\uFEFF${LINES}`, undefined],
     ["JSON lines with CRLF", LINES.replaceAll("\n", "\r\n"), undefined],
-    ["a list", JSON.stringify(ROWS), "a JSON list"],
-    ["a list that is indented", JSON.stringify(ROWS, null, 2), "a JSON list"],
+    ["a JSON list", JSON.stringify(ROWS), "a JSON list"],
+    ["an indented JSON list", JSON.stringify(ROWS, null, 2), "a JSON list"],
     [
-      "objects that are indented",
+      "a sequence of indented JSON objects",
       ROWS.map((row) => JSON.stringify(row, null, 2)).join("\n"),
       "JSON",
     ],
     ["CSV", 'key,value\na,1\nü,"two\nlines"\n', "CSV with ','"],
     [
-      "CSV with other columns first",
+      "CSV with semicolons, blank rows and the value column first",
       'Value;Key;\r\n1;a;\r\n;;\r\n  \r\n"two\nlines";ü;\r\n',
       "CSV with ';'",
     ],
@@ -207,7 +207,7 @@ describe("columns in kv import:", () => {
   });
 });
 
-describe("malformed JSON", () => {
+describe("malformed input to kv import:", () => {
   test.for([
     ["{", "line 1: CliError: the line is not JSON"],
     ['{"key":"a"\n{"key":"b","value":"2"}', "line 1: CliError: the line is not JSON"],
@@ -234,7 +234,7 @@ describe("malformed JSON", () => {
   });
 });
 
-describe("etcdctl JSON output", () => {
+describe("in kv import, etcdctl's JSON output", () => {
   const header = '{"header":{"cluster_id":14,"revision":2},';
 
   test("is decoded, with an omitted value read as empty", async () => {
@@ -269,7 +269,7 @@ describe("an unsupported file format is identified, with advice on converting it
   });
 });
 
-describe("a Consul export", () => {
+describe("in kv import, a Consul export", () => {
   const exported = JSON.stringify(
     [
       { key: 'a"}/', flags: 0, value: "" },
@@ -280,7 +280,7 @@ describe("a Consul export", () => {
   );
 
   test.each([1, 100_000])(
-    "is decoded, with a note about flags (chunks of %i)",
+    "is decoded, with a note about Consul's `flags` field (read in chunks of %i bytes)",
     async (chunkBytes) => {
       expect(await read(exported, {}, chunkBytes)).toEqual({
         rows: ['a"}/=', "b=ü"],
@@ -290,6 +290,7 @@ describe("a Consul export", () => {
   );
 
   test("is also accepted in the format of Consul's HTTP API, except for rows from a second namespace", async () => {
+    // "eHh4" is "xxx" in base64, so the first row spans many chunks.
     const row = { LockIndex: 0, Key: "a", Flags: 0, Value: "eHh4".repeat(30_000) };
     const list = [row, { ...row, Value: null }, { ...row, Namespace: "other" }];
     const { rows } = await read(JSON.stringify(list), {}, 10_000);
@@ -357,6 +358,7 @@ test.each([",", "\t"])(
   async (delimiter) => {
     for (const end of ["\n", "\r\n"]) {
       for (const last of ["z", '"z"', '{"z":1}']) {
+        // Row c opens the quote on line 107: after the header, two blank lines, 3 lines of row a and 100 rows b.
         const table = `key,value\n\na,"1\n\n2"\n${"b,1\n".repeat(100)}\nc,"x\n\nd,${last}\n`;
         const { fatalError } = await read(
           table.replaceAll(",", delimiter).replaceAll("\n", end),

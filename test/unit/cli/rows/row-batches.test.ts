@@ -1,5 +1,6 @@
 // `importTarget(handler)` is an empty node that passes each write, batched or not, to the handler.
 // `withReadiness` adds /readyz and batch support to a fake node.
+// `rows(n)` is n JSON lines such as {"key":"k0","value":"v0"}. Only a retry has the header kv-attempt.
 import { writeFile } from "node:fs/promises";
 import { describe, expect, test } from "vitest";
 import { splitBatch } from "../../../support/fakes/fake-batch.ts";

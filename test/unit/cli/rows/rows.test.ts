@@ -81,7 +81,7 @@ describe("import and export rows", () => {
     );
   });
 
-  test("are written as text, always with the bucket, and without the default content type", () => {
+  test("keep UTF-8 keys and values as plain text, always name the bucket, and omit the default content type", () => {
     const content = { ...untyped, value: Buffer.from("v"), contentType: "text/plain" };
     const row = { bucket: "b", key: Buffer.from("ü"), contents: [content] };
     expect(rowText(row)).toBe('{"bucket":"b","key":"ü","value":"v","contentType":"text/plain"}');
@@ -152,7 +152,7 @@ describe("import and export rows", () => {
   });
 });
 
-describe("ordered()", () => {
+describe("ordered(), a concurrent map over a stream,", () => {
   test("yields results in input order, with at most 3 tasks in flight", async () => {
     let inFlight = 0;
     let peak = 0;

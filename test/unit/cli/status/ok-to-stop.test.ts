@@ -3,6 +3,8 @@
 // Other exit codes: 1 internal error, 3 not found, 7 forbidden, 8 unreachable.
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response. "reset" drops the connection after the request arrives.
+// `clusterOf(n)` is a node's status in a cluster of n members, by default with N=3 R=W=2. A node suspects a peer that
+// is slow (LATE_PEER) or unresponsive (SILENT_PEER).
 import { describe, expect, test } from "vitest";
 import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-detector.ts";
 import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
@@ -13,12 +15,12 @@ import { bucket, clusterOf } from "./support.ts";
 type Fields = NonNullable<Parameters<typeof clusterOf>[1]>;
 
 /** The response of n1 to `GET /v1/nodes`. `all` applies to the status of every member, and `each` to single ones. */
-function reports(all: Fields = {}, each: Record<string, Fields> = {}, count = 3): Behaviour {
-  const nodes = clusterOf(count).members.map(({ id: node }) => {
+function reports(all: Fields = {}, each: Record<string, Fields> = {}, memberCount = 3): Behaviour {
+  const nodes = clusterOf(memberCount).members.map(({ id: node }) => {
     if (all.down?.includes(node) === true) {
       return { node, state: "unreachable", reason: "connection refused", status: null };
     }
-    const { buckets, ...status } = clusterOf(count, { ...all, ...each[node], node });
+    const { buckets, ...status } = clusterOf(memberCount, { ...all, ...each[node], node });
     const state = status.state === "draining" ? "not-ready" : "ready";
     return { node, state, reason: null, status: node === "n1" ? { ...status, buckets } : status };
   });
@@ -52,13 +54,16 @@ describe("kv member ok-to-stop", () => {
       "a mirror has diverged",
       reports({ mirrors: [mirrorStatusOf({ state: "diverged", problem: "reseed" })] }),
     ],
-    ["it is down", reports({ down: ["n3"] })],
+    ["n3 is already down", reports({ down: ["n3"] })],
     [
-      "it is down, and a bucket has lost its only replica",
+      "n3 is already down, and a bucket has lost its only replica",
       reports({ ...ONE_REPLICA, down: ["n3"] }),
     ],
-    ["it is resyncing", reports({}, { n3: RESYNCING })],
-    ["only n2 authenticates", reports({}, { n2: { access: { clients: "verified", users: "a" } } })],
+    ["n3 itself is resyncing", reports({}, { n3: RESYNCING })],
+    [
+      "the only problem is that the nodes' authentication settings differ",
+      reports({}, { n2: { access: { clients: "verified", users: "a" } } }),
+    ],
     ["n2 is merely slow", reports({}, { n1: suspectsN2(LATE_PEER) })],
     ["three of five replicas remain", reports({ ...FIVE_REPLICAS, down: ["n2"] }, {}, 5)],
   ])("allows n3 to stop if %s", async (_, response) => {
@@ -93,7 +98,7 @@ describe("kv member ok-to-stop", () => {
     expect([exitCode, output]).toEqual([4, expect.stringMatching(/'cache'.*--accept-downtime/s)]);
   });
 
-  test("--accept-downtime allows the stop only while the other members are healthy", async () => {
+  test("--accept-downtime allows stopping a key's only replica, but only while the other members are healthy", async () => {
     const args = "n3 --accept-downtime";
     expect((await check(args, reports(ONE_REPLICA)))[0]).toBe(0);
     expect((await check(args, reports({ ...ONE_REPLICA, down: ["n2"] })))[0]).toBe(9);

@@ -24,6 +24,7 @@ const DOWN: MemberConvergence = {
   repair: null,
 };
 
+/** One list of members per response. */
 type Reports = readonly (readonly MemberConvergence[])[];
 
 /** A node whose `/v1/repair` returns these reports in turn, and then repeats the last. */
@@ -63,9 +64,9 @@ test("kv repair --wait repeats an incomplete repair, and adds up the repaired ke
 });
 
 test.each<[string, Reports]>([
-  ["stays behind", [[RUNNING], [BEHIND]]],
-  ["restarts", [[RUNNING], [{ ...DONE, repair: null }]]],
-  ["joins meanwhile", [[{ ...RUNNING, node: "n2" }], [DONE, { ...DONE, node: "n2" }]]],
+  ["is still out of sync after every attempt", [[RUNNING], [BEHIND]]],
+  ["restarts during the repair", [[RUNNING], [{ ...DONE, repair: null }]]],
+  ["joins during the repair", [[{ ...RUNNING, node: "n2" }], [DONE, { ...DONE, node: "n2" }]]],
   [
     "misses the request and reports an earlier repair",
     [

@@ -22,21 +22,23 @@ interface Situation extends VirtualClusterOptions {
   /** Numbers of the members that are killed, after `prepare`. */
   readonly dead?: readonly number[];
   readonly prepare?: (cluster: VirtualCluster) => Promise<unknown>;
+  /** The commands that `kv status` must suggest, without the leading "kv". */
   readonly advised: readonly string[];
 }
 
+// A cluster has 3 nodes by default. `cluster.machine()` creates n4, which is neither running nor a member.
 const addAbsentNode = (cluster: VirtualCluster) =>
   cluster.run(cluster.node(1).change(additionOf(cluster.machine())));
 const startNewNode = (cluster: VirtualCluster) => cluster.run(cluster.machine().start());
 
 const SITUATIONS: readonly Situation[] = [
-  { name: "1 of 2 is dead", nodes: 2, dead: [2], advised: ["get KEY -b default -r one"] },
-  { name: "1 of 3 is dead", dead: [3], advised: ["plan make --dead n3 --n default=2 --yes"] },
-  { name: "2 of 3 are dead", dead: [2, 3], advised: ["get KEY -b default -r one"] },
-  { name: "1 of 4 is dead", nodes: 4, dead: [4], advised: ["member rm n4 --dead --yes"] },
-  { name: "2 of 4 are dead", nodes: 4, dead: [3, 4], advised: ["get KEY -b default -r one"] },
+  { name: "1 of 2 nodes is dead", nodes: 2, dead: [2], advised: ["get KEY -b default -r one"] },
+  { name: "1 of 3 nodes is dead", dead: [3], advised: ["plan make --dead n3 --n default=2 --yes"] },
+  { name: "2 of 3 nodes are dead", dead: [2, 3], advised: ["get KEY -b default -r one"] },
+  { name: "1 of 4 nodes is dead", nodes: 4, dead: [4], advised: ["member rm n4 --dead --yes"] },
+  { name: "2 of 4 nodes are dead", nodes: 4, dead: [3, 4], advised: ["get KEY -b default -r one"] },
   {
-    name: "2 of 5 are dead",
+    name: "2 of 5 nodes are dead",
     nodes: 5,
     dead: [4, 5],
     advised: [
@@ -46,7 +48,7 @@ const SITUATIONS: readonly Situation[] = [
     ],
   },
   {
-    name: "2 of 5 are dead, and one of them is being removed",
+    name: "2 of 5 nodes are dead, and one of them is being removed",
     nodes: 5,
     dead: [5],
     prepare: (cluster) => {
@@ -56,21 +58,21 @@ const SITUATIONS: readonly Situation[] = [
     advised: ["get KEY -b default -r one", "member rm n5 --dead --accept-data-loss --yes"],
   },
   {
-    name: "1 of 3 is dead (N=1)",
+    name: "1 of 3 nodes is dead (N=1)",
     bucket: { n: 1, r: 1, w: 1 },
     dead: [3],
     advised: ["member rm n3 --dead --accept-data-loss --yes", "bucket set default --n 3"],
   },
-  { name: "2 of 3 are dead (N=1)", bucket: { n: 1, r: 1, w: 1 }, dead: [2, 3], advised: [] },
-  { name: "a joining node is absent", prepare: addAbsentNode, advised: ["member rm n4 --yes"] },
+  { name: "2 of 3 nodes are dead (N=1)", bucket: { n: 1, r: 1, w: 1 }, dead: [2, 3], advised: [] },
+  { name: "an added node never starts", prepare: addAbsentNode, advised: ["member rm n4 --yes"] },
   {
-    name: "a joining node is absent, and 2 of 3 are dead",
+    name: "an added node never starts, and 2 of 3 nodes are dead",
     prepare: addAbsentNode,
     dead: [2, 3],
     advised: ["get KEY -b default -r one"],
   },
   {
-    name: "a joining node is absent, and the plan needs it for N=4",
+    name: "an added node never starts, and a change to N=4 needs it",
     prepare: async (cluster) => {
       await addAbsentNode(cluster);
       const sizes = new Map([[DEFAULT_BUCKET, { n: 4 }]]);
@@ -80,22 +82,23 @@ const SITUATIONS: readonly Situation[] = [
   },
   { name: "a new node is not added yet", prepare: startNewNode, advised: ["member add n4=n4:1"] },
   {
-    name: "a new node is not added yet, and 2 of 3 are dead",
+    name: "a new node is not added yet, and 2 of 3 nodes are dead",
     prepare: startNewNode,
     dead: [2, 3],
     advised: ["get KEY -b default -r one"],
   },
 ];
 
-test.each(SITUATIONS)(
-  "every command that kv status suggests succeeds (nodes: $name)",
-  async (situation) => {
+test.each(SITUATIONS.map((it) => [it.name, it] as const))(
+  "if %s, every command that kv status suggests succeeds",
+  async (_name, situation) => {
     const [first, ...others] = situation.advised;
     await using served = await arrange(situation);
     const status = await served.kv("status");
     const commands = [...status.stdout.toString().matchAll(/`kv ([^`]+)`/g)].map(([, it]) => it);
     expect(commands).toEqual(situation.advised);
     if (first !== undefined) await served.expectToWork(first);
+    // A command may change the cluster, so each further one gets its own.
     for (const command of others) {
       await using fresh = await arrange(situation);
       await fresh.expectToWork(command);

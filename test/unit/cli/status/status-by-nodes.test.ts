@@ -24,6 +24,7 @@ test("the health assessment reports a node whose status request times out, even 
   expect(problems.map(({ what }) => what)).toEqual([
     "n3 does not respond to the other nodes: timeout",
   ]);
+  // The user gave no endpoint for n3, so advice to correct the -e flag would mislead.
   expect(problems[0]?.advice).not.toContain("-e");
 });
 
@@ -41,7 +42,7 @@ test("the health assessment reports a single problem for a node that is both unr
   ]);
 });
 
-test("a problem message names a node only once if its endpoint name is its id", () => {
+test("the message about a draining node does not repeat the node's id if another node relayed its status", () => {
   const draining = { ...relayedReport("n2", { state: "draining" }), state: "not-ready" } as const;
   expect(assessHealth([relayedReport("n1"), draining]).problems[0]?.what).toBe(
     "n2 is draining: it finishes the requests in flight and accepts no new ones",

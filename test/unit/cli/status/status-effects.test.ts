@@ -2,6 +2,8 @@
 // unreadable, unwritable or without any live replica (`lost`).
 // `clusterOf(n)` is the status that n1 reports in a cluster of n members. Buckets default to N=3
 // R=2 W=2. A problem makes the cluster unhealthy, and a note does not.
+// A node suspects a peer that is slow (LATE_PEER) or unresponsive (SILENT_PEER). `epochHash` is a fingerprint of the
+// partition map, `transfer` is a rebalance, and `upgrade.final` is the release of the last finalised upgrade.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { absentOf, effectsOf } from "../../../../src/health/effects.ts";
@@ -90,7 +92,7 @@ describe("bucket availability in kv status:", () => {
     );
   });
 
-  test("without a majority of members, only non-quorum reads are available (5 members, 3 down)", () => {
+  test("without a majority of members, only reads with R + W ≤ N are available (5 members, 3 down)", () => {
     const buckets = [bucket("default"), bucket("loose", { r: 1, w: 2 })];
     const down = new Set(["n3", "n4", "n5"]);
     const upgrade = { release: "0.5.0", identity: null, awaited: null, finalAt: null };
@@ -128,6 +130,7 @@ describe("bucket availability in kv status:", () => {
     ).length;
     expect(effect("n3", "n4")).toMatchObject({ unreadable: joined, unwritable: joined });
     expect(effect("n2", "n3")).toMatchObject({ unreadable: PARTITIONS, unwritable: PARTITIONS });
+    // Without the rebalance, the computed partition map does not match `epochHash`, so nothing is reported.
     expect(effectsOf({ ...status, transfer: null }, NO_FAILURES)).toEqual([]);
   });
 
@@ -188,7 +191,7 @@ describe("bucket availability in kv status:", () => {
     [["n3"], true],
     [["n2", "n3"], false],
   ] as const)(
-    "if the members %j of three are suspected to be down, all buckets are reported as available: %s",
+    "buckets are reported as available with one of three members suspected down, but not two (suspects: %j)",
     async (one) => {
       const [suspects, isAvailable] = one;
       const status = clusterOf(3);
@@ -272,11 +275,13 @@ describe("bucket availability in kv status:", () => {
       expect(notesOn(5, 2, { buckets, upgrade })).toMatch(
         /keeps 2 copies .*`kv bucket set default --n 3`/,
       );
+      // N=2 in a bucket other than 'default' gets no note.
       expect(notesOn(5, 2, { upgrade })).toBe("");
     });
   });
 
   test("a member that an older release reports as slow counts as healthy if it responds to kv itself", () => {
+    // An older release omits `suspectMs`, so kv cannot tell whether the slowness is brief.
     const old = report(suspecting(["n3"], { reason: LATE_PEER }));
     expect(assessHealth([old]).verdict).toBe("unhealthy");
     expect(assessHealth([old, report(clusterOf(3, { node: "n3" }))]).verdict).toBe("healthy");

@@ -99,7 +99,7 @@ describe("in kv status, a new node that has not been added to the cluster", () =
   });
 });
 
-test("the salvage advice for a single-node cluster warns that there is no other copy", () => {
+test("if a single-node cluster's database is corrupt, kv status advises --salvage and warns that there is no other copy", () => {
   const alone = statusOf("n1").members.slice(0, 1);
   const buckets = [{ name: "default", n: 1 }] as never;
   const { problems } = assessHealth([report("n1", { damaged: true, members: alone, buckets })]);

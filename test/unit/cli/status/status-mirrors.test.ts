@@ -1,7 +1,7 @@
 // What `kv status` reports about mirrors (replication to another cluster). A problem makes the cluster unhealthy, and a
 // note does not.
-// `mirrorStatusOf` is a healthy mirror of the bucket 'shop' that lags by 0.5 s and may retain 100
-// bytes.
+// `mirrorStatusOf` is a healthy mirror of the bucket 'shop' that lags by 0.5 s and may retain 100 bytes of tombstones.
+// A problem begins above 60 s of lag, 80% of those bytes, or 500 ms of clock offset in a two-way mirror.
 import { expect, onTestFinished, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
@@ -62,7 +62,7 @@ test("kv status omits a mirror that is not in the newest cluster configuration",
 });
 
 test.each(["member", "coordinator"])(
-  "kv status on a %s prints a lagging mirror and exits with 9",
+  "kv status through a %s node prints a lagging mirror and exits with 9",
   async (role) => {
     const status = member("n1", { lagSeconds: 120 });
     const own = role === "member" ? status : statusOf("c1", { role, members: status.members });

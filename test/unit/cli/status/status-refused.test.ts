@@ -33,12 +33,18 @@ function withClusterIdentity(identity: string): Partial<ClusterStatus> {
 }
 
 test.each([
-  ["the old secret", "starting", { refusal: "secret" }, "current secret"],
+  // Columns: name, the node's state, what it reports about each member, and part of the expected advice.
+  ["an outdated cluster secret", "starting", { refusal: "secret" }, "current secret"],
   ["a secret that was retired while it ran", "ready", { refusal: "secret" }, "current secret"],
-  ["the old secret (0.5.0)", "starting", { reason: WRONG_SECRET }, "current secret"],
-  ["a stale --peers", "starting", { refusal: "peer-list" }, "--peers list of c1 differs"],
   [
-    "a stale --peers (0.5.0)",
+    "an outdated cluster secret, on release 0.5.0",
+    "starting",
+    { reason: WRONG_SECRET },
+    "current secret",
+  ],
+  ["a stale --peers list", "starting", { refusal: "peer-list" }, "--peers list of c1 differs"],
+  [
+    "a stale --peers list, on release 0.5.0",
     "starting",
     { reason: WRONG_PEER_LIST },
     "--peers list of c1 differs",

@@ -2,6 +2,8 @@
 // the partitions that a node has yet to copy.
 // Exit codes: 8 unreachable, 9 check failed.
 // `manualClock` freezes timers until the test advances them.
+// `documentVersion` is the version of the cluster configuration, and `epoch` and `epochHash` identify the partition map.
+// `resync` is set while a node restores its data from its peers. `awaited` lists the nodes that an operation waits for.
 import { describe, expect, test } from "vitest";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import type { EndpointReport } from "../../../../src/health/report.ts";
@@ -112,7 +114,7 @@ describe("the health assessment", () => {
     }
   });
 
-  test("advises restarting empty nodes with the current --peers list if theirs predates a membership change", () => {
+  test("advises a restart with the current --peers list for a node with no data and an outdated list", () => {
     const [self] = statusOf("n1").members;
     const members = (...ids: string[]) =>
       ids.map((id) => ({ ...self, id, peerAddress: `${id}:1` }));
@@ -209,12 +211,14 @@ describe("the health assessment", () => {
     expect(assessed(1_000, null, 1_000)).toMatch(
       /3 partitions are still to be copied, time left unknown$/,
     );
+    // n3 has sent no report at all.
     expect(assessed(1_000, 2_000)).toBe("n3 leaves: at least 2 partitions are still to be copied");
   });
 
   test("reports one problem, not one per side, if a member is rejected because its release is too old", () => {
     const finality = { release: "0.5.0", identity: "aaaaaaaaaaaaaaaa" };
     const peer = parseNodeId("n3");
+    // The upgrade to 0.5.0 is finalised. A peer that sends no `nodeInfo` counts as release 0.1.0.
     const reason = refusalOfPeer(
       { id: parseNodeId("n1"), finality },
       { peer, nodeInfo: undefined },
@@ -381,6 +385,7 @@ describe("the health assessment", () => {
       expect.stringContaining("may need a copy from n3, which has lost data too"),
       expect.stringContaining("may need a copy from n2, which has lost data too"),
     ]);
+    // New nodes have lost nothing, so they do recover automatically.
     const newNode = { ...resync, cause: "new" };
     const recoversItself = "It recovers automatically.";
     expect(advices(report("n2", { resync: newNode }), report("n3", { resync: newNode }))).toEqual([
@@ -389,7 +394,7 @@ describe("the health assessment", () => {
     ]);
   });
 
-  test("advises --accept-data-loss for only one of two nodes that wait for each other", () => {
+  test("advises --accept-data-loss for only one of two nodes that have lost data and wait to resync from each other", () => {
     const awaiting = (node: string) => ({
       resync: { cause: "lost", partitions: 256, awaited: [{ node, what: "a copy" }] },
     });
@@ -545,6 +550,7 @@ describe("kv status", () => {
   });
 
   test("requests readiness and status concurrently, so that they share one --timeout", async () => {
+    // The node responds only once both requests have arrived.
     let release = (): void => undefined;
     const queried = new Promise<void>((resolve) => (release = resolve));
     await using slow = await FakeNode.open(async ({ path }) => {
