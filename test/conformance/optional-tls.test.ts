@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import type { Server } from "node:https";
-import { connect, type AddressInfo } from "node:net";
+import { connect, type AddressInfo, type Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { Client } from "undici";
 import { describe, expect, onTestFinished, test } from "vitest";
@@ -61,15 +61,22 @@ describe.skipIf(!needs("openssl"))(
       socket.destroy();
     });
 
-    test("closes connections that send nothing, and keeps listening if a client resets one", async () => {
-      const { server, port } = await listen(/* headersTimeout */ 100);
+    test("closes connections that send nothing", async () => {
+      const { port } = await listen(/* headersTimeout */ 100);
       const [silent, ended] = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
       ended.end();
       await Promise.all([silent, ended].map((socket) => once(socket.resume(), "close")));
+    });
+
+    test("keeps serving after a client resets a connection before its first byte", async () => {
+      const { server, port } = await listen();
       const broken = connect(port, "127.0.0.1");
-      await once(broken, "connect");
+      const [[accepted]] = await Promise.all([once(server, "connection"), once(broken, "connect")]);
       broken.resetAndDestroy();
+      // `events.once` would add an error listener, and hide the lack of one in the server.
+      await new Promise((resolve) => (accepted as Socket).once("close", resolve));
       expect(server.listening).toBe(true);
+      expect(await send({ port, target: "/" })).toMatchObject({ status: 200 });
     });
   },
 );

@@ -55,7 +55,7 @@ function expectResponds(node: string): Promise<true> {
   return waitFor(`a response from ${node}`, async () => (await responds(node)) || undefined);
 }
 
-test("the console's kill action ends a node immediately, and its start action restarts the node with its data", async () => {
+test("the console's kill action ends a node immediately, and its start action starts one new process that serves reads", async () => {
   const pid = await dev.pidOf("n3");
   await kv(["put", "kept", "v", "-e", dev.url(0)]);
   expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);

@@ -94,7 +94,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
   );
 
   test.each([undefined, "1", "3"])(
-    "a write rejected with 503 is retried unchanged on another node (KV-Attempt: %s)",
+    "a write rejected with 503 is retried unchanged, on another node if there is one (KV-Attempt: %s)",
     async (attempt) => {
       const { port, forwarded } = await start((_, nth) =>
         nth === 1 ? nodeError(503) : NO_CONTENT,
@@ -198,7 +198,7 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
 
 describeEachProxyAndSize("read retries", ({ size, start }) => {
   test.each([["reset"], [nodeError(503)], [nodeError(504)]] as const)(
-    "after %o a read is retried on another node, without KV-Attempt",
+    "a failed read is retried without a KV-Attempt header, on another node if there is one (failure: %o)",
     async (firstResponse) => {
       const { port, forwarded } = await start((_, nth) => (nth === 1 ? firstResponse : FOUND));
       expect(await send({ port, target: KEY_PATH })).toMatchObject({ status: 200, body: "value" });
@@ -336,7 +336,7 @@ describeEachProxyAndSize("dead and hung nodes", ({ size, start }) => {
     expect(head).toMatchObject({ status: 502, body: "" });
   });
 
-  test("a write to a hung node is retried on another node", async () => {
+  test("a write to a hung node is retried, on another node if there is one", async () => {
     const { port, forwarded } = await start((_, nth) => (nth === 1 ? "hang" : NO_CONTENT), {
       readTimeoutMs: RETRY_READ_TIMEOUT_MS,
     });

@@ -139,10 +139,11 @@ describe("all checkers", () => {
       expect(verdicts(each.shuffled)).toEqual(verdicts(each.seen));
     });
   });
+});
 
-  test(`list at most ${VIOLATIONS_MAX} violations, but count every operation examined`, () => {
+describe("the stale-read checker", () => {
+  test(`lists at most ${VIOLATIONS_MAX} violations, but counts every operation examined`, () => {
     const stale = Array.from({ length: 100 }, (_, i) => get(undefined, 2 + i, 3 + i));
-    // `regular` is the checker for stale reads.
     const finding = regular(history([put("a", 0, 1), ...stale]));
     expect(finding).toMatchObject({ verdict: "false", examined: 100 });
     expect(finding.violations).toHaveLength(VIOLATIONS_MAX);

@@ -156,7 +156,7 @@ describe("a retry of a write whose first attempt has an unknown outcome (N=3 R=W
   });
 
   test.each(["lww", "siblings"] as const)(
-    "fails with write-unknown, not as not-applied, if overloaded replicas already store its write id (%s)",
+    "reports an unknown outcome if overloaded replicas reject it but have stored the first attempt (%s bucket)",
     async (mode) => {
       const cluster = await VirtualCluster.open({
         bucket: { mode },

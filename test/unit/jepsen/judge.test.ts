@@ -45,7 +45,7 @@ describe("the verdict on a fault-injection run", () => {
     expect(nodes.map(({ exits }) => exits)).toEqual([[], ["code 1 at 5.0 s, unexpectedly"], []]);
   });
 
-  test("fails if the cluster does not recover, and is unknown without a fault-free period", () => {
+  test("is a failure if the cluster does not recover, and 'unknown' if the run recorded no fault-free period", () => {
     expect(failingCheckers({ facts: { recovered: false, calm: null } })).toEqual(["recovery"]);
     expect(checkRunFiles({ facts: { calm: null } }).results.verdict).toBe("unknown");
   });

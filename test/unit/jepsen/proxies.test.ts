@@ -1,7 +1,7 @@
 // The TCP proxies that inject network faults between nodes. Here n1 is the client and n2 the server.
 import { once } from "node:events";
-import { connect, createServer, type AddressInfo, type Socket } from "node:net";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { connect, createServer, Socket, type AddressInfo } from "node:net";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { Proxies } from "../../../src/harness/links/proxies.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
@@ -165,9 +165,22 @@ describe("a fault-injection proxy between two nodes", () => {
     );
     await serverSide.waitForText("slow ");
     expect(performance.now() - sent).toBeGreaterThanOrEqual(50);
+    // With the clock stopped, "held " is still in the proxy when the undelayed "fast" gets there.
+    const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
+    onTestFinished(() => void vi.restoreAllMocks());
+    // The proxy's sockets are private, so watch the events of all sockets.
+    const emit = vi.spyOn(Socket.prototype, "emit");
+    const sendToProxy = async (text: string): Promise<void> => {
+      clientSide.socket.write(text);
+      const isChunk = ([event, bytes]: unknown[]) => event === "data" && String(bytes) === text;
+      await waitFor(`'${text}' at the proxy`, () => emit.mock.calls.find(isChunk));
+    };
+    await sendToProxy("held ");
     proxies.delay(FORWARD, 0);
-    clientSide.socket.write("fast");
-    await serverSide.waitForText("slow fast");
+    await sendToProxy("fast");
+    expect(serverSide.text).toBe("slow ");
+    now.mockRestore();
+    await serverSide.waitForText("slow held fast");
   });
 
   test("a reset reaches both ends, and new connections still work", async () => {

@@ -5,6 +5,7 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../src/core/layout/plan.ts";
+import { LEASE_EXPIRY_MS } from "../../../src/node/membership/config-lease.ts";
 import { valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 
@@ -107,12 +108,15 @@ describe("a bucket configuration change takes effect", () => {
     const coordinator = await cluster.coordinator();
     await cluster.time.advance(10_000);
     coordinator.kill();
+    const crashedAt = cluster.time.now();
     for (const node of cluster.nodes) node.kill();
     await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
     await cluster.untilConnected();
     const tookMs = await timeTtlChange(cluster, cluster.node(1), 60);
     // The restarted members no longer know when they granted the lease, so they wait about 10 s, but only once.
-    expect(tookMs).toBeGreaterThan(5_000);
+    // `LEASE_EXPIRY_MS` is the 8 s lease plus a margin for clock drift. Reconnecting uses up under 1 s of it.
+    expect(cluster.time.now() - crashedAt).toBeGreaterThanOrEqual(LEASE_EXPIRY_MS);
+    expect(tookMs).toBeGreaterThan(LEASE_EXPIRY_MS - 1_000);
     expect(tookMs).toBeLessThan(15_000);
     expect(await timeTtlChange(cluster, cluster.node(1), 61)).toBeLessThan(100);
   });

@@ -50,6 +50,8 @@ describe("a change feed subscriber resumes without a new snapshot after a member
     await cluster.run(cluster.node(1).put("new", "v"));
     // `follow` polls the given nodes until the subscriber has caught up.
     await subscriber.follow([cluster.node(1)]);
+    // The feed coalesces changes to a key, so "new" appears once however often it was written.
+    // A new snapshot would also deliver a, b and c.
     expect(subscriber.deliveredKeys.slice(length)).toEqual(["new"]);
   }
 
@@ -85,10 +87,13 @@ describe("a change feed subscriber resumes without a new snapshot after a member
   test("if the member restarted 6 times while the subscriber was disconnected", async () => {
     const { cluster, subscriber } = await open();
     await subscriber.follow([cluster.node(1)]);
+    // A restart skips the reserved entry numbers, which count towards the log limit of 5 million.
+    // Reservations were once 1 million each, so 6 restarts got the log trimmed past the cursor.
     for (let restarts = 0; restarts < 6; restarts++) {
       await cluster.run(cluster.node(1).put("new", "v", { w: 3 }));
       await restartN2(cluster);
     }
+    // Let the log trimming check, which runs every second, take place.
     await cluster.time.advance(1_500);
     await expectOnlyNewChange(cluster, subscriber);
   });
@@ -96,10 +101,10 @@ describe("a change feed subscriber resumes without a new snapshot after a member
 
 test.each([
   // A first page of 1 key leaves the snapshot of 3 keys unfinished. A page of 10 completes it.
-  { phase: "its snapshot", limit: 1, fault: "dead" },
-  { phase: "the logs", limit: 10, fault: "hanging" },
+  { phase: "the initial snapshot", limit: 1, fault: "dead" },
+  { phase: "the change log", limit: 10, fault: "hanging" },
 ])(
-  "a subscriber that needs a $fault member to read $phase resumes without it after 60 s, and blocks no others",
+  "if a member is $fault, a subscriber that was reading $phase from it gets errors for 60 s and then resumes, while other subscribers keep working",
   async ({ limit, fault }) => {
     const { cluster, subscriber } = await open();
     const n1 = cluster.node(1);
@@ -110,8 +115,11 @@ test.each([
     if (fault === "dead") cluster.node(3).kill();
     // `silence` drops all messages to and from these nodes without closing connections.
     else cluster.silence([cluster.node(3)]);
+    // The subscriber must still receive this delete, which n3 misses.
     await cluster.run(n1.delete("a"));
+    // This subscriber starts after the fault, so its cursor does not depend on n3.
     const other = new FeedSubscriber(cluster);
+    // The feed waits 60 s for n3 to return, so the polls at 0 s and 30 s fail.
     for (let polls = 0; polls < 2; polls++) {
       expect((await cluster.errorOf(n1.changes({ since: subscriber.cursor }))).code).toBe(
         "read-unavailable",
@@ -119,6 +127,7 @@ test.each([
       await cluster.time.advance(30_000);
       await other.follow([n1]);
     }
+    // After 60 s, the feed continues with n1 and n2.
     await subscriber.follow([n1]);
     expect([...subscriber.values.keys()]).toEqual(["b", "c"]);
   },

@@ -66,7 +66,7 @@ describe("a read with a slow replica", () => {
     expect(reader.telemetry.count("hedges", "won")).toBe(0);
   });
 
-  test("derives the hedge delay from the slow replica's latency, even though hedging kept the reads fast", async () => {
+  test("computes the hedge delay from replica response times, not from read latencies that hedging has shortened", async () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 40);
     for (let i = 0; i < 3; i++) {
@@ -176,10 +176,18 @@ describe("a read with a slow replica", () => {
     const { cluster, key, reader } = await openWarmedUp();
     delayResponsesOf(cluster, "n2", 20);
     for (let i = 0; i < 12; i++) await cluster.run(reader.get(key));
+    cluster.requests.length = 0;
+    const read = reader.get(key);
+    // The hedge delay passes, but there is no budget for a request to n3.
+    await cluster.time.advance(2 * HEDGE_DELAY_MIN_MS);
+    expect(cluster.requests.map(({ to }) => to)).toEqual(["n2"]);
     cluster.cut([reader], [cluster.node(2)]);
-    const startedAt = cluster.time.now();
+    const cutAt = cluster.time.now();
+    expect(valueOf(await cluster.run(read))).toBe("value");
+    expect(cluster.time.now() - cutAt).toBe(2 * LATENCY_MS);
+    // The next read also takes a single round trip.
     await cluster.run(reader.get(key));
-    expect(cluster.time.now() - startedAt).toBe(2 * LATENCY_MS);
+    expect(cluster.time.now() - cutAt).toBe(4 * LATENCY_MS);
   });
 });
 

@@ -167,12 +167,18 @@ describe("replicas that differ", () => {
   test("a read repair succeeds alongside a newer write and does not overwrite it", async () => {
     const { cluster, key } = await openDiverged({ n: 3, holders: [1], bucket: { w: 1 } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
+    // n1's write-back takes 100 ms to arrive, so that the newer write overtakes it.
+    cluster.deliveryPolicy = ({ from, leg }) => {
+      const repair = leg === "request" && cluster.requests.at(-1)?.kind === "repair";
+      return [repair && from === n1.id ? 100 : LATENCY_MS];
+    };
     const read = n1.get(key);
-    // While the write-back is under way a newer version arrives.
-    cluster.deliveryPolicy = ({ leg }) => [leg === "response" ? 30 : LATENCY_MS];
-    const write = n2.put(key, "newer", { w: 1 });
-    const [{ version }] = await cluster.run(Promise.all([read, write]));
-    expect(version).toBeDefined();
+    await cluster.time.advance(10);
+    expect(cluster.requests).toContainEqual(expect.objectContaining({ kind: "repair", to: "n2" }));
+    expect(cluster.valuesOnDisk(key)).toEqual(["new", "old", "old"]);
+    await cluster.run(n2.put(key, "newer", { w: "all" }));
+    expect(await Promise.race([read, Promise.resolve("pending")])).toBe("pending");
+    expect(valueOf(await cluster.run(read))).toBe("new");
     await cluster.time.advance(500);
     expect(cluster.valuesOnDisk(key)).toEqual(["newer", "newer", "newer"]);
   });

@@ -131,7 +131,7 @@ describe("operations queued for one key of a strong bucket (N=3)", () => {
 });
 
 describe("a batch of writes to a strong bucket (N=3)", () => {
-  test("32 keys share messages: one to each Paxos proposer, which sends one per replica and phase", async () => {
+  test("sends one message per Paxos proposer, not per key, and each proposer sends one per replica and phase", async () => {
     const cluster = await open();
     // The "-many" kinds carry several keys; the rest carry one. "promise" is the prepare request.
     const kinds = ["forward-many", "vote-many", "forward", "promise", "accept"];

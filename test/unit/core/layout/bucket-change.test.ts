@@ -88,7 +88,7 @@ test("the name of a removed bucket can be reused once its reservation is release
   expect(changedConfig(free, CREATE).buckets.has(NAME)).toBe(true);
 });
 
-test("a bucket's change feed needs a finalised upgrade, and restarts each time it is turned on", () => {
+test("a bucket's change feed can be turned on only after the cluster upgrade is finalised, and starts from the current configuration version each time", () => {
   const setChanges = (config: ClusterConfig, changes: "on" | "off") =>
     changedConfig(config, { ...CREATE, properties: { changes }, expect: "present" });
   expect(() => setChanges(CREATED, "on")).toThrow(

@@ -72,17 +72,16 @@ test("repeating a join or a decommission is a no-op", () => {
 test.each([
   ["planned", PLANNED],
   ["moving", MOVING],
-])(
-  "a join or decommission can be cancelled before it completes (join stage: %s)",
-  (_stage, config) => {
-    expect(stateOf(changedConfig(config, remove("n4"))).slice(1)).toEqual([undefined, "n1,n2,n3"]);
-    const leaving = changedConfig(FOUR_MEMBERS, remove("n4"));
-    expect(stateOf(changedConfig(leaving, add("n4=h4:4"))).slice(1)).toEqual([
-      undefined,
-      "n1,n2,n3,n4",
-    ]);
-  },
-);
+])("a join or decommission can be cancelled before it completes (stage: %s)", (stage, config) => {
+  expect(stateOf(changedConfig(config, remove("n4"))).slice(1)).toEqual([undefined, "n1,n2,n3"]);
+  const planned = changedConfig(FOUR_MEMBERS, remove("n4"));
+  const leaving = stage === "moving" ? advance(planned) : planned;
+  expect(leaving.layout.transfer?.stage).toBe(stage);
+  expect(stateOf(changedConfig(leaving, add("n4=h4:4"))).slice(1)).toEqual([
+    undefined,
+    "n1,n2,n3,n4",
+  ]);
+});
 
 describe("a membership change is rejected for", () => {
   const withFourReplicas = changedConfig(FOUR_MEMBERS, {

@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { compareBytes, hex } from "../../../../src/core/encoding/bytes.ts";
+import { hex } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import { mergePages, type OrderedPage } from "../../../../src/core/listing/merge-pages.ts";
 import { forAll } from "../support/for-all.ts";
@@ -58,9 +58,10 @@ describe("mergePages", () => {
   });
 
   test("keeps byte order, in which a prefix sorts first", () => {
-    const page = pageOf(0, { page: ["00", "0000", "00ff", "01", "ff"], ended: true });
-    const { entries } = mergePages([page]);
-    const inOrder = entries.map(({ key }) => key).toSorted(compareBytes);
-    expect(entries.map(({ key }) => key)).toEqual(inOrder);
+    const { entries } = mergePages([
+      pageOf(0, { page: ["0000", "01"], ended: true }),
+      pageOf(1, { page: ["00", "00ff", "ff"], ended: true }),
+    ]);
+    expect(entries.map(({ key }) => hex(key))).toEqual(["00", "0000", "00ff", "01", "ff"]);
   });
 });

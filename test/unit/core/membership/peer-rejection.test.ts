@@ -47,8 +47,8 @@ test.each([
   ],
   [
     "after an upgrade is finalised, a peer on that release is accepted",
-    "0.5.0",
-    { final: "0.5.0" },
+    "0.6.0",
+    { final: "0.6.0", identity: OWN_IDENTITY },
   ],
 ])("%s", (_name, release, cluster) => {
   expect(rejectionReason(release, cluster)).toBeUndefined();

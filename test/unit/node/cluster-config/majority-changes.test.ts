@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { parseBucketName, parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import type { ConfigVote, VoteRequest } from "../../../../src/core/messages/config-vote.ts";
 import { MajorityChanges } from "../../../../src/node/cluster-config/majority-changes.ts";
+import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
@@ -48,7 +49,8 @@ test("a coordinator that cannot store a configuration change acknowledges it onl
   const changed = await time.settled(changes.change(put, 20_000));
   expect(changed.version).toBe(current.version + 1);
   // Until then, this member may still coordinate with the previous configuration.
-  expect(time.now()).toBeGreaterThan(4_000);
+  // `LEASE_EXPIRY_MS` is the 8 s lease plus a margin for clock drift.
+  expect(time.now()).toBeGreaterThanOrEqual(LEASE_EXPIRY_MS);
 });
 
 test("a configuration change succeeds when each vote takes a 200 ms round trip", async () => {

@@ -48,11 +48,15 @@ test("a member stops tracking a coordinator-only node whose heartbeats have ende
   await time.advance(1_000);
   // c2 still uses an older configuration.
   coordinators.recordRequest({ ...HEARTBEAT, configVersion: 0, from: parseNodeId("c2") });
+  // `onConfig` signals that the member has just switched to CONFIG. The lease granted to c2
+  // 0 ms ago therefore counts as a lease on an older configuration.
   coordinators.onConfig();
   expect(coordinators.quietMs).toBe(0);
   await time.advance(2 * LEASE_EXPIRY_MS);
+  // Infinity means that no lease on an older configuration remains.
   expect(coordinators.quietMs).toBe(Infinity);
-  // c1 and c2 are still tracked, although their leases have expired.
+  // `drainReports` lists the nodes that may still be running operations. c1 and c2 may have
+  // started some just before their leases expired.
   expect(coordinators.drainReports).toHaveLength(2);
   // After `requestTimeoutMaxMs`, none of their operations can still be running.
   await time.advance(30_000);

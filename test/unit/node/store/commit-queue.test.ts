@@ -573,6 +573,7 @@ describe("power loss", () => {
             if (each.settle) await harness.settle();
           }
           const acknowledged = pending.filter(({ responses }) => responses.length > 0);
+          for (const { responses } of acknowledged) expect(responses).toEqual(APPLIED);
           harness.disk.losePower((unsynced) => Math.min(survivingBatches, unsynced));
           await harness.disk.open();
           for (const { key, at } of acknowledged) {

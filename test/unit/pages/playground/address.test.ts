@@ -62,6 +62,7 @@ test.each([
   ["a truncated step", VALID_LINK.replace(".cut.1.3", ".cut.1"), "damaged"],
   ["an unknown node", VALID_LINK.replace("write.1", "write.4"), "damaged"],
   ["more replicas than nodes", VALID_LINK.replace("n=3", "n=4"), "damaged"],
+  ["steps out of order", VALID_LINK.replace("0.write", "80.write"), "damaged"],
   ["a step after the end of the run", VALID_LINK.replace("71.cut", "99.cut"), "damaged"],
   ["a duration over the limit", VALID_LINK.replace("until=90", "until=9000000"), "damaged"],
   ["too many characters", `${VALID_LINK}${"0".repeat(9_000)}`, "longer"],

@@ -12,7 +12,8 @@ import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import { readDirectly } from "../../../../../src/node/io/http/direct/direct-connection.ts";
 import type { HttpApi, HttpApiOptions } from "../../../../../src/node/io/http/http-api.ts";
 import type { WriteResult } from "../../../../../src/ports/operations.ts";
-import { startApi } from "../api.ts";
+import { waitFor } from "../../../../support/processes/real-kv.ts";
+import { fetchFrom, startApi } from "../api.ts";
 
 const HOST = "Host: n1\r\n";
 const WRITTEN: WriteResult = {
@@ -213,8 +214,15 @@ test("aborting a drain closes the connection without waiting for the write in fl
 });
 
 test("a node survives a connection reset that follows a 408", async () => {
-  const { socket } = await open({ clientHeadersTimeoutMs: 20 });
+  const { node, socket } = await open({ clientHeadersTimeoutMs: 20 });
   expect(await nextStatusLine(socket)).toMatch(/^HTTP\/1.1 408 /);
   socket.resetAndDestroy();
   await once(socket, "close");
+  // Retried, because on a busy machine this request can also miss the 20 ms timeout.
+  await waitFor("a later request to succeed", async () => {
+    const response = await fetchFrom(node, "/v1/members", { method: "HEAD" }).catch(
+      () => undefined,
+    );
+    return response?.status === 200 ? true : undefined;
+  });
 });

@@ -95,9 +95,12 @@ describe("siblings", () => {
     expect([same.status, same.headers.get("kv-context")]).toEqual([304, "the-context"]);
     await api?.drain();
     const siblings = [sibling("one", "1"), sibling("others", "3")];
-    expect(
-      (await sendRequest({ result: { ...TWO_SIBLINGS, siblings } })).headers.get("etag"),
-    ).not.toBe(etag);
+    const changed = await sendRequest(
+      { result: { ...TWO_SIBLINGS, siblings } },
+      { headers: { "if-none-match": etag } },
+    );
+    expect(changed.status).toBe(300);
+    expect(changed.headers.get("etag")).not.toBe(etag);
   });
 
   test("are reported to a HEAD as a 300 with the causal context and no body", async () => {

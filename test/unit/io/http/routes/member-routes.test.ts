@@ -98,7 +98,12 @@ describe("/v1/members/{id}", () => {
       const refused = await problemOf(await sendRequest("/v1/members/n4", { ...init, headers }));
       expect(refused.code).toBe("conditional-needs-strong-bucket");
     }
-    expect(await (await sendRequest("/v1/members")).json()).toMatchObject({ documentVersion: 1 });
+    // Neither request changed the configuration, so another node's join creates version 2.
+    const joined = await sendRequest("/v1/members/n5", put({ address: "h5:5" }));
+    expect(await joined.json()).toMatchObject({
+      documentVersion: 2,
+      members: [...THREE_MEMBERS, { id: "n5" }],
+    });
   });
 
   test("DELETE is rejected if fewer members would remain than a bucket has replicas", async () => {
