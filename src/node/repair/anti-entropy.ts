@@ -268,7 +268,11 @@ export class AntiEntropy {
     const clusterWatermark = bucketWatermark(mirror, tombstoneGc.clusterWatermark);
     if (first === undefined) return "different";
     if (!others.every(({ bytes }) => equalBytes(bytes, first.bytes))) return "different";
-    const watermark = tombstoneGc.watermarkFor(first.mode, clusterWatermark);
+    // A peer may learn of a watermark before this node. Repairing a register that it has collected would restart the
+    // register's retention with a new ballot.
+    const highest = bucketWatermark(mirror, tombstoneGc.highestWatermark);
+    const watermark =
+      first.mode === "strong" ? tombstoneGc.watermarkFor(first.mode, highest) : clusterWatermark;
     if (others.length < replicas - 1 && !isCollectable(first, watermark)) return "different";
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
     return hasExpired(first, clusterWatermark) ? "expired" : "alike";
