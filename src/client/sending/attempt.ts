@@ -41,7 +41,7 @@ export const NODE_LOCAL_ERRORS: ReadonlySet<ErrorCode> = new Set([
 /** How long one attempt may take. */
 export function attemptMs<T>(
   { isLongPoll = false, waitMs, attemptTimeoutMs }: Call<T>,
-  { remainingMs, isLast }: { readonly remainingMs: number; readonly isLast: boolean },
+  { remainingMs, attempt, untried }: Record<"remainingMs" | "attempt" | "untried", number>,
   limits: ClientLimits,
 ): number {
   // A long poll needs its waiting time on top of the usual response time.
@@ -50,6 +50,8 @@ export function attemptMs<T>(
     return waitMs + Math.max(responseMs, ATTEMPT_TIMEOUT_MIN_MS);
   }
   if (attemptTimeoutMs !== undefined) return attemptTimeoutMs;
+  // The last untried endpoint gets all the remaining time, except in a first attempt that can be retried.
+  const isLast = untried <= 1 && (attempt > 1 || (limits.attemptsMax === 1 && !isLongPoll));
   const shareMs = isLast ? remainingMs : Math.max(ATTEMPT_TIMEOUT_MIN_MS, remainingMs / 2);
   const cappedMs = limits.attemptTimeoutMs ?? shareMs;
   return isLongPoll ? Math.max(cappedMs, ATTEMPT_TIMEOUT_MIN_MS) : cappedMs;

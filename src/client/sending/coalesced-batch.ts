@@ -53,7 +53,8 @@ async function send(
   const { endpoint } = reservation;
   const sentAt = callContext.modules.now();
   const remainingMs = first.timeoutMs;
-  const limitMs = attemptMs(first, { remainingMs, isLast: false }, callContext.limits);
+  const untried = callContext.endpoints.untried(new Set());
+  const limitMs = attemptMs(first, { remainingMs, attempt: 1, untried }, callContext.limits);
   const plan = { timeoutMs: Math.min(remainingMs, limitMs), nth: 1, errorsIn };
   try {
     const batch = batchCall(first, calls, { endpoint, signal });

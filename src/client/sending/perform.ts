@@ -59,9 +59,8 @@ export async function perform<T>(call: Call<T>, callContext: CallContext): Promi
       admission.end();
       result = { error: lastError, retry: "after", unsent: false };
     } else {
-      // The last untried endpoint gets all the remaining time.
-      const isLast = attempt > 1 && endpoints.untried(tried) <= 1;
-      const timeoutMs = Math.min(remainingMs, attemptMs(call, { remainingMs, isLast }, limits));
+      const progress = { remainingMs, attempt, untried: endpoints.untried(tried) };
+      const timeoutMs = Math.min(remainingMs, attemptMs(call, progress, limits));
       const nth = mayBeApplied ? earlier + countedAttempts(attempt, limitedAttempts) : 1;
       result = await attemptAt(admission, call, { timeoutMs, nth }, callContext);
     }

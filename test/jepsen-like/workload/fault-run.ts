@@ -15,7 +15,7 @@ const CLIENTS = 64;
 /** A request that takes longer is noticeable to users. */
 const SLOW_MS = 1_000;
 const KEYS = 1_000;
-const TIMEOUT_MS = 5_000;
+const TIMEOUT_MS = 2_500;
 const BUCKET = {
   name: "default",
   settings: { mode: "lww", n: 3, r: 2, w: 2 },

@@ -47,6 +47,21 @@ test("after its first batch, a client sends 256 concurrent calls as 4 batches, a
   expect(node.requests.at(-1)?.method).toBe("GET");
 });
 
+test.for([
+  ["a single call", 1],
+  ["a batch", 4],
+] as const)(
+  "with one endpoint and retries disabled, %s gets the whole timeout",
+  async ([, calls]) => {
+    await manualClock();
+    await using node = await FakeNode.open(withBatchSupport(succeeds));
+    await using client = new KvClient({ endpoints: node.url, attemptsMax: 1, timeoutMs: 8_000 });
+    await times(calls, (key) => client.put(key, "v"));
+    // The client keeps 100 ms for the response.
+    expect(node.requests.map(({ query }) => query.get("timeout"))).toEqual(["7900"]);
+  },
+);
+
 test("automatic batches have at most 16 calls at first, and for a minute after a response from an older node", async () => {
   const clock = await manualClock();
   // An older node omits the response header that advertises its batch concurrency.
