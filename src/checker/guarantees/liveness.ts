@@ -33,7 +33,11 @@ export function liveness(
     evidence.examine();
     const isLate = end > call + responseLimit;
     if (!isLate && (outcome === "ok" || excused.includes(error ?? ""))) continue;
-    const how = isLate ? `had no response within ${responseLimit}` : `failed (${error ?? outcome})`;
+    // An error with an unknown outcome has no end time either, however soon it arrived.
+    const how =
+      isLate && (error === undefined || end < Infinity)
+        ? `had no response within ${responseLimit}`
+        : `failed (${error ?? outcome})`;
     evidence.violation(
       operation.key,
       [operation],

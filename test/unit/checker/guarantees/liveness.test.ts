@@ -25,6 +25,11 @@ describe("the liveness checker, while no fault is active", () => {
     ["is answered late", put("a", 100, 111), "had no response within 10"],
     ["fails", refused("a", 100, 101), "failed (not-applied) although no fault was active"],
     [
+      "fails with an unknown outcome",
+      { ...put("a", 100), error: "write-unknown" },
+      "failed (write-unknown)",
+    ],
+    [
       "fails with a code",
       { ...refused("a", 100, 101), error: "write-unavailable" },
       "failed (write-unavailable)",
