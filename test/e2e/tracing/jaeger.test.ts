@@ -27,11 +27,12 @@ const LISTENERS = [
   "collector.grpc-server.host-port",
   "collector.http-server.host-port",
   "http-server.host-port",
-  "processor.jaeger-binary.server-host-port",
-  "processor.jaeger-compact.server-host-port",
-  "processor.zipkin-compact.server-host-port",
   "query.grpc-server.host-port",
 ];
+/** The same for its UDP listeners, whose ports the test does not need to know. */
+const UDP_FLAGS = ["jaeger-binary", "jaeger-compact", "zipkin-compact"].map(
+  (protocol) => `--processor.${protocol}.server-host-port=127.0.0.1:0`,
+);
 
 interface JaegerTrace {
   readonly spans: readonly { operationName: string; duration: number; processID: string }[];
@@ -43,7 +44,7 @@ async function openJaeger(): Promise<AsyncDisposable & { ui: string; zipkin: str
   const flags = LISTENERS.map((flag, i) => `--${flag}=${addresses[i]}`);
   // Otherwise Jaeger traces its own queries, and sends them to a default port.
   const env = { ...process.env, JAEGER_DISABLED: "true" };
-  const child = spawn("jaeger-all-in-one", flags, { stdio: "ignore", env });
+  const child = spawn("jaeger-all-in-one", [...flags, ...UDP_FLAGS], { stdio: "ignore", env });
   const ended = once(child, "exit");
   const [ui, zipkin] = [`http://${addresses[0]}`, `http://${addresses[1]}/api/v2/spans`];
   return {

@@ -1,11 +1,10 @@
 import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
-import { freePorts } from "./free-ports.ts";
-import { Subprocess, waitFor } from "./real-kv.ts";
+import { freeBasePort } from "./free-ports.ts";
+import { Subprocess } from "./real-kv.ts";
 
 export const DEV_IDS = ["n1", "n2", "n3"];
 
@@ -89,25 +88,10 @@ export function freeDevPort(sites = 1): Promise<number> {
   const offsets = Array.from({ length: 2 * sites }, (_, range) =>
     [0, 1, 2].map((n) => 100 * range + n),
   ).flat();
-  return waitFor("free port ranges", async () => {
-    const [first = 0] = await freePorts(1);
-    const sockets = await Promise.all(offsets.map((n) => isOpen(first + n)));
-    return sockets.includes(true) ? undefined : first;
-  });
+  return freeBasePort(offsets);
 }
 
 /** @param mark text that the process's command line must contain, which guards against pid reuse */
 export function killIfCommandMatches(pid: number, mark: string): void {
   if (commandOf(pid)?.includes(mark) === true) process.kill(pid, "SIGKILL");
-}
-
-function isOpen(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(port, "127.0.0.1");
-    socket.once("connect", () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once("error", () => resolve(false));
-  });
 }
