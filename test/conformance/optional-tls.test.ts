@@ -66,6 +66,7 @@ describe.skipIf(!needs("openssl"))(
       const [silent, ended] = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
       ended.end();
       await Promise.all([silent, ended].map((socket) => once(socket.resume(), "close")));
+      expect([silent.readableEnded, ended.readableEnded]).toEqual([true, true]);
     });
 
     test("keeps serving after a client resets a connection before its first byte", async () => {

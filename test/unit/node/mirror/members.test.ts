@@ -50,5 +50,5 @@ test("a mirror's target cluster counts a record as received only after storing i
     work === "getMany" ? sleep(target.clock, 1_500) : Promise.resolve();
   await writeAt(sites, "a", { k: "1" });
   await sites.until("b", ({ receivedRecords }) => receivedRecords > 0);
-  expect(sites.b.stored("k")).toEqual(["1"]);
+  expect(sites.b.valuesOnDisk("k")).toEqual(["1"]);
 });

@@ -134,7 +134,7 @@ describe("a one-way mirror between two clusters", () => {
     await sites.caughtUp("b");
 
     // The two surviving replicas have the write.
-    expect(sites.b.stored("k").filter((value) => value === "1")).toHaveLength(2);
+    expect(sites.b.valuesOnDisk("k").filter((value) => value === "1")).toHaveLength(2);
   });
 
   test.each(["a", "b"] as const)(
