@@ -6,6 +6,7 @@
 import { availableParallelism } from "node:os";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
+import { compiledSources } from "./test/support/compiled-sources.ts";
 
 /** The unit tests that take the most CPU time: mostly scenarios of whole clusters on virtual time, and large searches. */
 const UNIT_CI = [
@@ -34,7 +35,7 @@ const SIM_CI = [
   "test/sim/smoke/{interruption,modes,upgrade}.test.ts",
 ];
 
-const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/one-fault.test.ts"];
+const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/safety.test.ts"];
 /** None of these may assert on elapsed time or throughput. */
 const E2E_CI = [
   "test/e2e/{changes,console,coordinators,counters,leases,metrics,released,tls}.test.ts",
@@ -57,6 +58,7 @@ const E2E_ALONE = [
   "test/e2e/members-under-load.test.ts",
   "test/e2e/mirror/{partition,promotion}.test.ts",
   "test/e2e/upgrade.test.ts",
+  "test/jepsen-like/one-fault.test.ts",
   "test/jepsen-like/pause-and-kill.test.ts",
   "test/jepsen-like/network-partitions.test.ts",
   "test/jepsen-like/upgrade.test.ts",
@@ -136,6 +138,6 @@ const PROJECTS = [
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
-    projects: PROJECTS.map((test) => ({ test })),
+    projects: PROJECTS.map((test) => ({ test, plugins: [compiledSources()] })),
   },
 });

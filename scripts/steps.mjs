@@ -55,16 +55,21 @@ export function build() {
   const link = join(root, "node_modules/quorate-client");
   if (!lstatSync(link, { throwIfNoEntry: false })) symlinkSync("../dist/client", link, "junction");
 }
+export const isBuildCurrent = () => hasRun(BUILD, hashOf(BUILD.inputs()));
 /** Marks the install step as done, for callers that know that npm has just run it. */
 export const noteInstalled = () => note(INSTALL, hashOf(INSTALL.inputs()));
 
 /** Runs the step unless its stamp file shows that it already ran with the same inputs. */
 function once(step) {
-  const stamp = join(root, step.stamp);
   const hash = hashOf(step.inputs());
-  if (existsSync(stamp) && readFileSync(stamp, "utf8") === hash) return;
+  if (hasRun(step, hash)) return;
   step.run();
   note(step, hash);
+}
+
+function hasRun({ stamp }, hash) {
+  const file = join(root, stamp);
+  return existsSync(file) && readFileSync(file, "utf8") === hash;
 }
 
 function note({ stamp }, hash) {
