@@ -11,44 +11,45 @@ import { compiledSources } from "./test/support/compiled-sources.ts";
 /** The unit tests that take the most CPU time: mostly scenarios of whole clusters on virtual time, and large searches. */
 const UNIT_CI = [
   "test/unit/{bench,checker}/**/*.test.ts",
-  "test/unit/cli/{backup/backup-files,completion,status/status-advice}.test.ts",
-  "test/unit/coordinator/{changes,listing,waiting}/*.test.ts",
-  "test/unit/coordinator/{sequencing/hot-keys,siblings/siblings,strong/leases}.test.ts",
-  "test/unit/core/layout/{replica-set,weights}.test.ts",
+  "test/unit/cli/{backup/backup-files,completion,help,member,rows/import,watch-bucket}.test.ts",
+  "test/unit/cli/status/{ok-to-stop,repair,status-advice}.test.ts",
+  "test/unit/client/{calls/auto-batch,model/model}.test.ts",
+  "test/unit/coordinator/{admission,batching,changes,listing,waiting}/*.test.ts",
+  "test/unit/coordinator/{sequencing/hot-keys,siblings/siblings,write-ids}.test.ts",
+  "test/unit/coordinator/strong/{increment-retries,leases,strong-faults}.test.ts",
+  "test/unit/core/layout/{placement,replica-set,weights}.test.ts",
+  "test/unit/core/{messages/request,version/record,version/siblings}.test.ts",
   "test/unit/deploy/alerts.test.ts",
-  "test/unit/io/http/openapi.test.ts",
+  "test/unit/harness/workload/workloads.test.ts",
+  "test/unit/io/http/{connections,openapi}.test.ts",
   "test/unit/node/{cluster-config,convergence,membership,mirror,repair,resync,tombstone-gc,transfer,upgrade,usage}/*.test.ts",
-  "test/unit/node/stopping.test.ts",
+  "test/unit/node/{coordinators,replica/lister,stopping,store/disk-full,store/trees}.test.ts",
+  "test/unit/pages/playground/stories.test.ts",
+  "test/unit/support/former-release.test.ts",
 ];
 
 const CONFORMANCE_CI = [
-  "test/conformance/{compaction,salvage,value-separation}.test.ts",
-  "test/conformance/peer/peer-transport.test.ts",
+  "test/conformance/{compaction,salvage,storage,transport,value-separation}.test.ts",
+  "test/conformance/peer/{peer-tls,peer-transport}.test.ts",
 ];
 
-const SIM_QUICK = [
-  "test/sim/{clients,scenario,states,world}/*.test.ts",
-  "test/sim/smoke/quick.test.ts",
-];
-const SIM_CI = [
-  "test/sim/directed/directed.test.ts",
-  "test/sim/smoke/{interruption,modes,upgrade}.test.ts",
-];
+const SIM_QUICK = ["test/sim/{clients,scenario,states,world}/*.test.ts"];
+const SIM_CI = ["test/sim/directed/directed.test.ts", "test/sim/smoke/{quick,upgrade}.test.ts"];
 
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/safety.test.ts"];
 /** None of these may assert on elapsed time or throughput. */
 const E2E_CI = [
-  "test/e2e/{changes,console,coordinators,counters,leases,metrics,released,tls}.test.ts",
+  "test/e2e/{changes,console,coordinators,counters,leases,metrics,released}.test.ts",
   "test/e2e/adapters/adapters.test.ts",
   "test/e2e/backup/{durable-names,restore}.test.ts",
-  "test/e2e/debug/*.test.ts",
+  "test/e2e/debug/bundle-and-top.test.ts",
   "test/e2e/proxy/{disconnected-waiter,routes,streams}.test.ts",
-  "test/e2e/install/{backup-scripts,entry-points,install,readme-examples,tutorial}.test.ts",
-  "test/e2e/kv/{kv-dev,kv-lock,kv-pipes,kv-serve,kv-signals,status}.test.ts",
+  "test/e2e/install/{entry-points,readme-examples,tutorial}.test.ts",
+  "test/e2e/kv/{kv-signals,status}.test.ts",
   "test/e2e/logs/*.test.ts",
-  "test/e2e/pages/{health,keys,playground}.test.ts",
+  "test/e2e/pages/health.test.ts",
   "test/e2e/python/client.test.ts",
-  "test/e2e/tracing/{export,spans}.test.ts",
+  "test/e2e/tracing/spans.test.ts",
   "test/jepsen-like/quorum-reads.test.ts",
 ];
 /** These assert on a cluster's availability or latency under load, so nothing else may run beside them. */

@@ -1,6 +1,7 @@
 // A Jepsen-style run that is judged only by the checkers that do not depend on the machine's speed.
 // one-fault.test.ts and smoke.test.ts also require liveness. The verdict "true" is a pass.
 import { expect, test } from "vitest";
+import type { Finding } from "../../src/checker/history.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { runJepsen } from "./jepsen-process.ts";
 
@@ -10,6 +11,7 @@ test("three real nodes stay consistent during a network partition, and recover f
   const [run] = results();
   // The run must have injected a fault and acknowledged an operation.
   expect(run?.neverSeen, output).toEqual([]);
-  const safety = run?.findings.filter(({ checker }) => checker !== "liveness");
-  expect(new Set(safety?.map(({ verdict }) => verdict)), output).toEqual(new Set(["true"]));
+  const findings = run?.findings as readonly Pick<Finding, "checker" | "verdict">[];
+  const safety = findings.filter(({ checker }) => checker !== "liveness");
+  expect(new Set(safety.map(({ verdict }) => verdict)), output).toEqual(new Set(["true"]));
 });
