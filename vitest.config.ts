@@ -8,28 +8,21 @@ import { defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 import { compiledSources } from "./test/support/compiled-sources.ts";
 
-/** The unit tests that take the most CPU time: mostly scenarios of whole clusters on virtual time, and large searches. */
+/** The unit tests of tools and pages, and the slowest others: whole clusters on virtual time, and large searches. */
 const UNIT_CI = [
-  "test/unit/{bench,checker}/**/*.test.ts",
-  "test/unit/cli/{backup/backup-files,completion,help,member,rows/import,watch-bucket}.test.ts",
-  "test/unit/cli/status/{ok-to-stop,repair,status-advice}.test.ts",
-  "test/unit/client/{calls/auto-batch,model/model}.test.ts",
-  "test/unit/coordinator/{admission,batching,changes,listing,waiting}/*.test.ts",
+  "test/unit/{bench,checker,cli,deploy,harness,jepsen,pages,scripts,simulation,support}/**/*.test.ts",
+  "test/unit/client/{calls/auto-batch,model/model,sending/routing}.test.ts",
+  "test/unit/coordinator/{admission,batching,changes,listing,strong,waiting}/*.test.ts",
   "test/unit/coordinator/{sequencing/hot-keys,siblings/siblings,write-ids}.test.ts",
-  "test/unit/coordinator/strong/{increment-retries,leases,strong-faults}.test.ts",
   "test/unit/core/layout/{placement,replica-set,weights}.test.ts",
   "test/unit/core/{messages/request,version/record,version/siblings}.test.ts",
-  "test/unit/deploy/alerts.test.ts",
-  "test/unit/harness/workload/workloads.test.ts",
   "test/unit/io/http/{connections,openapi}.test.ts",
   "test/unit/node/{cluster-config,convergence,membership,mirror,repair,resync,tombstone-gc,transfer,upgrade,usage}/*.test.ts",
   "test/unit/node/{coordinators,replica/lister,stopping,store/disk-full,store/trees}.test.ts",
-  "test/unit/pages/playground/stories.test.ts",
-  "test/unit/support/former-release.test.ts",
 ];
 
 const CONFORMANCE_CI = [
-  "test/conformance/{compaction,salvage,storage,transport,value-separation}.test.ts",
+  "test/conformance/{client-connections,compaction,salvage,storage,transport,value-separation}.test.ts",
   "test/conformance/peer/{peer-tls,peer-transport}.test.ts",
 ];
 
