@@ -50,7 +50,7 @@ const E2E_CI = [
   "test/e2e/debug/bundle-and-top.test.ts",
   "test/e2e/proxy/{disconnected-waiter,host-names,routes,streams}.test.ts",
   "test/e2e/install/{entry-points,readme-examples,tutorial}.test.ts",
-  "test/e2e/kv/{kv-signals,status}.test.ts",
+  "test/e2e/kv/{del-prefix,kv-signals,status}.test.ts",
   "test/e2e/kubernetes/busybox.test.ts",
   "test/e2e/logs/*.test.ts",
   "test/e2e/mirror/forward-proxy.test.ts",

@@ -1,4 +1,4 @@
-/** `npm run bench -- bulk`: time and memory of import, backup, restore and export, optionally against an older commit. */
+/** `npm run bench -- bulk`: time and memory of import, backup, delete, restore and export, optionally against an older commit. */
 import { execFileSync } from "node:child_process";
 import process from "node:process";
 import { parseArgs } from "node:util";
@@ -36,10 +36,12 @@ function print(builds: readonly Build[]): void {
   for (const step of STEPS) {
     const baseline = builds[0]?.rounds ?? [];
     for (const { name, rounds } of builds) {
-      const of = (field: keyof Cost): number[] => rounds.map((round) => round[step][field]);
+      const costs = rounds.flatMap((round) => round[step] ?? []);
+      if (costs.length === 0) continue;
+      const of = (field: keyof Cost): number[] => costs.map((cost) => cost[field]);
       // Round by round, because the speed of a shared machine drifts.
       const ratios = of("seconds").map(
-        (seconds, at) => (baseline[at]?.[step].seconds ?? 0) / seconds,
+        (seconds, at) => (baseline[at]?.[step]?.seconds ?? 0) / seconds,
       );
       printRow([
         step,
@@ -49,7 +51,9 @@ function print(builds: readonly Build[]): void {
         median(of("nodesCpuSeconds")).toFixed(1),
         (Math.max(...of("kvPeakBytes")) / MIB).toFixed(0),
         (Math.max(...of("nodePeakBytes")) / MIB).toFixed(0),
-        ...(rounds === baseline ? [] : [`${median(ratios).toFixed(2)}×`]),
+        ...(rounds === baseline || baseline[0]?.[step] === undefined
+          ? []
+          : [`${median(ratios).toFixed(2)}×`]),
       ]);
     }
   }

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { createReadStream, createWriteStream } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -16,15 +17,16 @@ const VALUE_BYTES = 100;
 /** One in this many keys changes before the incremental backup. */
 const CHANGED_EACH = 100;
 
-export const STEPS = ["import", "backup", "incremental", "restore", "export"] as const;
-export type Round = Readonly<Record<(typeof STEPS)[number], Cost>>;
+export const STEPS = ["import", "backup", "incremental", "delete", "restore", "export"] as const;
+/** A build before 0.8.0 cannot delete by prefix. */
+export type Round = Readonly<Record<(typeof STEPS)[number], Cost | undefined>>;
 
 /**
- * Imports rows into a new cluster and backs them up, changes 1 % of them and takes an incremental backup, restores both
- * into another new cluster, and exports the rows from there.
+ * Imports rows into a new cluster and backs them up, changes 1 % of them and takes an incremental backup, deletes them
+ * by prefix, restores both backups into another new cluster, and exports the rows from there.
  *
  * @param main the build that runs as `kv` and as the nodes
- * @throws if the export differs from what was imported
+ * @throws if the delete leaves a key, or the export differs from what was imported
  */
 export async function runRound(main: string, rows: number): Promise<Round> {
   const folder = await mkdtemp(folderPrefix("test"));
@@ -39,7 +41,12 @@ export async function runRound(main: string, rows: number): Promise<Round> {
       const backup = await kv("backup", "create", file("full"));
       await kv("import", file("changes"));
       const incremental = await kv("backup", "create", file("last"), "--since", file("full"));
-      return { import: imported, backup, incremental };
+      const deleted = canDeletePrefix(main)
+        ? await kv("del", "-b", BUCKET, "--prefix", "key-", "--yes")
+        : undefined;
+      const left = deleted && (await client.countKeys({ bucket: BUCKET, timeoutMs: 30_000 }));
+      if (left) throw new Error(`the delete left ${left} keys`);
+      return { import: imported, backup, incremental, delete: deleted };
     });
     const target = await withCluster(main, async (kv) => ({
       restore: await kv("backup", "restore", file("last")),
@@ -50,6 +57,10 @@ export async function runRound(main: string, rows: number): Promise<Round> {
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
+}
+
+function canDeletePrefix(main: string): boolean {
+  return execFileSync(process.execPath, [main, "del", "--help"]).includes("--prefix");
 }
 
 async function withCluster<T>(

@@ -132,6 +132,13 @@ import {
   type TouchResult,
   type WriteResult,
 } from "./responses/results.ts";
+import {
+  deletePrefix,
+  type DeletePrefixOptions,
+  type DeletePrefixProgress,
+  type DeletePrefixResult,
+} from "./prefix/delete-prefix.ts";
+import { countKeys, type CountOptions } from "./prefix/scan.ts";
 import { Session } from "./session.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
 import { subscribe, type ChangeEvent } from "./updating/subscribe.ts";
@@ -161,6 +168,7 @@ export type {
   WatchOptions,
 };
 export type { Counted, IncrementOptions, IncrementResult, Limited, RefundOptions };
+export type { CountOptions, DeletePrefixOptions, DeletePrefixProgress, DeletePrefixResult };
 export type { Touched, TouchOptions, TouchResult };
 export type { Merge, Merged, Value };
 export type { Absent, Conflict, Found, ReadResult, Sibling, SiblingContent };
@@ -357,6 +365,18 @@ export class KvClient implements AsyncDisposable {
     checkOptions(options, UNFIT_FOR_DELETE);
     const call = deleteCall(key, this.#writing(options));
     return writtenResult(await this.#write(key, options, call), call.writeId);
+  }
+
+  /**
+   * Deletes all keys with a prefix, or those of them from `start` to below `end`, except held leases. It is not atomic:
+   * after a failure or an abort, call it again. A key that is written meanwhile may or may not be deleted.
+   * @throws TypeError for an empty prefix without `start`, `end` or `all: true`
+   */
+  deletePrefix(
+    prefix: string | Uint8Array,
+    options: DeletePrefixOptions = {},
+  ): Promise<DeletePrefixResult> {
+    return deletePrefix(prefix, options, { client: this, sleep: this.#modules.sleep });
   }
 
   /**
@@ -596,6 +616,11 @@ export class KvClient implements AsyncDisposable {
     for await (const page of this.list({ ...options, values: true })) yield* page.entries;
   }
 
+  /** Counts the keys that {@link list} would yield, at the cost of listing them. */
+  countKeys(options: CountOptions = {}): Promise<number> {
+    return countKeys(options, { client: this, sleep: this.#modules.sleep });
+  }
+
   /** Returns one page of a bucket's keys, starting at `cursor`. */
   listPage(options: ListOptions & WithValues): Promise<ValuesPage>;
   listPage(options: ListOptions & WithMetadata): Promise<MetadataPage>;
@@ -759,13 +784,15 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Internal. An adapter gets the default limits if its client is a wrapper or comes from another package. */
-  static [ADAPTER_HOST](client: object): AdapterHost {
+  static [ADAPTER_HOST](client: KvClient): AdapterHost {
     const isOwn = #runner in client;
     const limits = isOwn ? client.#limits : limitsOf({ endpoints: [] });
     const queue = isOwn ? client.#runner.newKeyQueue() : new KeyQueue(limits, MODULES);
     const { timeoutMs } = limits;
     return {
       runInOrder: (key, access, task) => queue.run(key, { access, timeoutMs }, task),
+      deletePrefix: (prefix, options, inOrder) =>
+        deletePrefix(prefix, options, { client, sleep: MODULES.sleep, inOrder }),
       operations: isOwn ? client.#adapterOperations : new Set(),
     };
   }

@@ -23,6 +23,8 @@ import { JSON_TYPE, strictJsonText } from "./calls/content.ts";
 import { percentText } from "./calls/target.ts";
 import type { ChangedValue } from "./calls/changes-page.ts";
 import type { KeyValue } from "./calls/list-page.ts";
+import type { DeletePrefixOptions, DeletePrefixResult } from "./prefix/delete-prefix.ts";
+import type { CountOptions } from "./prefix/scan.ts";
 import { contentsOf, type ReadResult, type SiblingContent } from "./responses/reading.ts";
 import type { TouchResult, WriteResult } from "./responses/results.ts";
 import type { ChangeEvent } from "./updating/subscribe.ts";
@@ -34,6 +36,8 @@ interface Client {
   get(key: Key, options: GetOptions): Promise<ReadResult>;
   put(key: Key, value: string, options: PutOptions): Promise<WriteResult>;
   delete(key: Key, options: DeleteOptions): Promise<WriteResult>;
+  deletePrefix(prefix: Key, options: DeletePrefixOptions): Promise<DeletePrefixResult>;
+  countKeys(options: CountOptions): Promise<number>;
   touch(key: Key, options: TouchOptions): Promise<TouchResult>;
   update(key: Key, merge: Merge, options: UpdateOptions): Promise<WriteResult | undefined>;
   listKeys(options: ListEntriesOptions): AsyncIterable<Key>;
@@ -104,6 +108,20 @@ export class JsonBucket<T = unknown> {
 
   async delete(key: Key, options: InBucket<DeleteOptions> = {}): Promise<WriteResult> {
     return this.#client.delete(key, this.#scoped(options));
+  }
+
+  async deletePrefix(
+    prefix: Key,
+    options: InBucket<DeletePrefixOptions> = {},
+  ): Promise<DeletePrefixResult> {
+    const { all, dryRun, onProgress } = options;
+    const own = { all, dryRun, onProgress };
+    const scoped = this.#scoped(copyOfOptions(options), Object.keys(own));
+    return this.#client.deletePrefix(prefix, { ...scoped, ...own });
+  }
+
+  async countKeys(options: InBucket<CountOptions> = {}): Promise<number> {
+    return this.#client.countKeys(this.#scoped(options));
   }
 
   async touch(key: Key, options: InBucket<TouchOptions>): Promise<TouchResult> {

@@ -1,3 +1,4 @@
+import { completeReadQuorum } from "../../client/calls/bucket-calls.ts";
 import { setImmediate } from "node:timers/promises";
 import type { Bucket, ChangedValue, KeyValue, KvClient } from "../../client/client.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
@@ -83,7 +84,7 @@ export class BucketCopier {
     const options = {
       bucket,
       values: true,
-      r: readQuorum(this.#bucket),
+      r: completeReadQuorum(this.#bucket),
       ...this.#limits(),
     } as const;
     for await (const { entries } of readAhead(client.list(options))) {
@@ -140,11 +141,6 @@ export class BucketCopier {
     this.#rows += 1;
     this.#modules.onRow();
   }
-}
-
-/** An R that overlaps every write quorum, even if the bucket's own R is smaller. @returns undefined in strong mode, where every read does */
-export function readQuorum({ mode, n, r, w }: Bucket): number | undefined {
-  return mode === "strong" ? undefined : Math.max(r, n - w + 1);
 }
 
 /** Requests the next page while the caller processes the current one. */

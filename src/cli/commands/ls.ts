@@ -15,6 +15,7 @@ import {
 import type { KvCommand } from "../kv-command.ts";
 import { ListPrinter } from "../listing/list-printer.ts";
 import { PlainNames } from "../listing/plain-names.ts";
+import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
 import { BULK_OPTIONS } from "../rows/row-client.ts";
 import { bytesText, ttlText, typeText } from "../../health/usage-text.ts";
@@ -26,6 +27,7 @@ interface LsFlags extends KeyFlags {
   readonly reverse?: boolean;
   readonly limit?: number;
   readonly long?: boolean;
+  readonly count?: boolean;
   readonly r?: QuorumChoice;
 }
 
@@ -50,7 +52,13 @@ or deleted meanwhile, nothing is guaranteed. After an error, the list is incompl
     .option("--end <KEY>", "list only keys below this one")
     .option("--reverse", "list the same keys in descending order")
     .option("-l, --long", "also print each value's size, TTL and content type, without reading it")
-    .option("--limit <COUNT>", "list at most this many keys", wholeNumber);
+    .option("--limit <COUNT>", "list at most this many keys", wholeNumber)
+    .addOption(
+      new Option("--count", "print only the number of keys; as slow as listing them").conflicts([
+        "long",
+        "reverse",
+      ]),
+    );
   addReadQuorum(addBucketOptions(command))
     .addOption(
       new Option("--key-encoding <ENCODING>", "how the prefix, start and end are written")
@@ -62,6 +70,7 @@ or deleted meanwhile, nothing is guaranteed. After an error, the list is incompl
       "kv ls --prefix user/ --limit 10",
       "kv ls user/42/ --reverse --limit 10",
       "kv ls --long",
+      "kv ls user/ --count",
       "kv ls -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
     );
   command.run(async (output, argument: string | undefined, _flags: unknown, self: Command) => {
@@ -75,38 +84,46 @@ or deleted meanwhile, nothing is guaranteed. After an error, the list is incompl
     }
     const prefix = keyOf(argument ?? flags.prefix ?? "", flags.keyEncoding);
     const { bucket } = flags;
-    const names = new PlainNames();
-    const printer = new ListPrinter<Listed>(output, {
-      line: ({ key, metadata }) =>
-        metadata === undefined
-          ? names.of(key)
-          : `${output.plain(metadataColumns(metadata, Date.now()))}  ${names.of(key)}`,
-      // Names the bucket even if it is 'default': a command that reads the line may use another one, by -b or a profile.
-      json: ({ key, metadata }) => ({
-        bucket,
-        ...(typeof key === "string" ? { key } : { key64: base64url(key) }),
-        ...metadata,
-      }),
-    });
-    let left = flags.limit ?? Infinity;
     await using client = await openClient(flags, BULK_OPTIONS);
-    const pages: AsyncIterable<ListPage & Partial<MetadataPage>> = client.list({
-      bucket,
-      prefix,
-      ...optionsOf(flags),
-      pageLimit: Math.min(left, LIST_LIMIT_MAX),
-      signal: shell.signal,
-    });
-    for await (const { keys, metadata } of pages) {
-      const some = keys.slice(0, left);
-      await printer.print(some.map((key, at) => ({ key, metadata: metadata?.[at] })));
-      left -= some.length;
-      if (left === 0) break;
+    const options = { bucket, prefix, ...optionsOf(flags), signal: shell.signal };
+    if (flags.count === true) {
+      const count = await client.countKeys({ ...options, limit: flags.limit });
+      await (output.forPrograms ? output.json({ bucket, count }) : output.data(`${count}\n`));
+      return EXIT.ok;
     }
-    await printer.end();
-    await names.report(output);
+    const pageLimit = Math.min(flags.limit ?? Infinity, LIST_LIMIT_MAX);
+    await printKeys(client.list({ ...options, pageLimit }), flags, output);
     return EXIT.ok;
   });
+}
+
+async function printKeys(
+  pages: AsyncIterable<ListPage & Partial<MetadataPage>>,
+  { bucket, limit = Infinity }: LsFlags,
+  output: Output,
+): Promise<void> {
+  const names = new PlainNames();
+  const printer = new ListPrinter<Listed>(output, {
+    line: ({ key, metadata }) =>
+      metadata === undefined
+        ? names.of(key)
+        : `${output.plain(metadataColumns(metadata, Date.now()))}  ${names.of(key)}`,
+    // Names the bucket even if it is 'default': a command that reads the line may use another one, by -b or a profile.
+    json: ({ key, metadata }) => ({
+      bucket,
+      ...(typeof key === "string" ? { key } : { key64: base64url(key) }),
+      ...metadata,
+    }),
+  });
+  let left = limit;
+  for await (const { keys, metadata } of pages) {
+    const some = keys.slice(0, left);
+    await printer.print(some.map((key, at) => ({ key, metadata: metadata?.[at] })));
+    left -= some.length;
+    if (left === 0) break;
+  }
+  await printer.end();
+  await names.report(output);
 }
 
 function optionsOf(flags: LsFlags): ListOptions {

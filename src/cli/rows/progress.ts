@@ -28,8 +28,9 @@ export class Progress {
     {
       bytes,
       verb,
+      unit = "rows",
       quiet,
-    }: { bytes: number | "rows only" | undefined; verb: string; quiet: boolean },
+    }: { bytes: number | "rows only" | undefined; verb: string; unit?: string; quiet: boolean },
     shell: Shell,
   ): Promise<Progress> {
     const { stderr, env } = shell;
@@ -42,7 +43,7 @@ export class Progress {
       // A narrow terminal truncates the line, so the bar comes after the numbers.
       format:
         bytes === "rows only"
-          ? `${verb}  {rows} rows  {rate} rows/s`
+          ? `${verb}  {rows} ${unit}  {rate} ${unit}/s`
           : `${verb} {percentage}%  {rows} rows  {rate} rows/s  {left} left  [{bar}]`,
       clearOnComplete: true,
       hideCursor: true,

@@ -10,7 +10,7 @@ import {
   type Value,
   type WriteResult,
 } from "../client.ts";
-import { ADAPTER_HOST } from "../adapter-host.ts";
+import { ADAPTER_HOST, type AdapterHost } from "../adapter-host.ts";
 import { OperationOrder } from "./operation-order.ts";
 
 /** Where an adapter stores its keys. */
@@ -40,6 +40,7 @@ export class KeySpace {
   readonly #ownsClient: boolean;
   readonly #bucket: string;
   readonly #prefix: string;
+  readonly #host: AdapterHost;
   readonly #order: OperationOrder;
 
   /** @throws TypeError naming an option that is missing, unknown or of the wrong type */
@@ -56,7 +57,8 @@ export class KeySpace {
     this.#ownsClient = this.client !== client;
     this.#bucket = bucket;
     this.#prefix = prefix;
-    this.#order = new OperationOrder(KvClient[ADAPTER_HOST](this.client));
+    this.#host = KvClient[ADAPTER_HOST](this.client);
+    this.#order = new OperationOrder(this.#host);
   }
 
   get(key: string): Promise<ReadResult> {
@@ -82,7 +84,12 @@ export class KeySpace {
   keys(prefix = ""): Promise<string[]> {
     return this.#order.list(async () => {
       const all: string[] = [];
-      for await (const keys of this.#keyPages(prefix)) all.push(...keys);
+      const listing = { bucket: this.#bucket, prefix: this.#prefix + prefix };
+      for await (const { keys } of this.client.list(listing)) {
+        // No adapter has written the keys that are not text.
+        for (const key of keys)
+          if (typeof key === "string") all.push(key.slice(this.#prefix.length));
+      }
       return all;
     });
   }
@@ -102,9 +109,15 @@ export class KeySpace {
   }
 
   clear(prefix = ""): Promise<void> {
+    const whole = this.#prefix + prefix;
+    const options = { bucket: this.#bucket, all: whole === "" };
     return this.#order.clear({
       prefix,
-      pages: () => this.#keyPages(prefix),
+      deleteAll: (inOrder) =>
+        this.#host.deletePrefix(whole, options, (key, remove) =>
+          // No adapter has operations on a key that is not text.
+          typeof key === "string" ? inOrder(key.slice(this.#prefix.length), remove) : remove(),
+        ),
       delete: (key) => this.#requests(key).delete(),
     });
   }
@@ -129,16 +142,6 @@ export class KeySpace {
       for (const entry of entries) {
         if (typeof entry.key === "string") yield [entry.key.slice(this.#prefix.length), entry];
       }
-    }
-  }
-
-  /** Omits keys that are not text: no adapter has written them. */
-  async *#keyPages(prefix: string): AsyncGenerator<string[], void> {
-    const listing = { bucket: this.#bucket, prefix: this.#prefix + prefix };
-    for await (const { keys } of this.client.list(listing)) {
-      yield keys
-        .filter((key) => typeof key === "string")
-        .map((key) => key.slice(this.#prefix.length));
     }
   }
 }

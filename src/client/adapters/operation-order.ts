@@ -10,7 +10,10 @@ interface Overwrite {
 /** The keys that a `clear` deletes. */
 interface KeyRange {
   readonly prefix: string;
-  readonly pages: () => AsyncIterable<readonly string[]>;
+  /** Deletes the keys, and passes each one's delete through `inOrder`. */
+  readonly deleteAll: (
+    inOrder: (key: string, remove: () => Promise<unknown>) => Promise<unknown>,
+  ) => Promise<unknown>;
   readonly delete: (key: string) => Promise<unknown>;
 }
 
@@ -19,18 +22,20 @@ interface Clearing extends KeyRange {
   readonly earlyDeletes: Map<string, Promise<unknown>>;
 }
 
+type Host = Pick<AdapterHost, "runInOrder" | "operations">;
+
 /** Limits the values that one place in a key's queue keeps in memory. */
 const COALESCED_MAX = 256;
 
 /** Makes an adapter's operations on each key take effect in call order. An operation may make several requests. */
 export class OperationOrder {
-  readonly #host: AdapterHost;
+  readonly #host: Host;
   readonly #pending = { read: new Set<Promise<unknown>>(), write: new Set<Promise<unknown>>() };
   readonly #clearings = new Set<Clearing>();
   /** For each key, the overwrites that wait at the end of its queue. */
   readonly #overwrites = new Map<string, Overwrite[]>();
 
-  constructor(host: AdapterHost) {
+  constructor(host: Host) {
     this.#host = host;
   }
 
@@ -73,11 +78,9 @@ export class OperationOrder {
   async #scan(clearing: Clearing): Promise<void> {
     try {
       await this.settled();
-      for await (const page of clearing.pages()) {
-        await Promise.all(
-          page.map((key) => clearing.earlyDeletes.get(key) ?? this.#enqueueDelete(key, clearing)),
-        );
-      }
+      await clearing.deleteAll(
+        (key, remove) => clearing.earlyDeletes.get(key) ?? this.#enqueueDelete(key, remove),
+      );
     } finally {
       this.#clearings.delete(clearing);
     }
@@ -86,13 +89,16 @@ export class OperationOrder {
   #deleteIfClearing(key: string): void {
     for (const clearing of this.#clearings) {
       if (!key.startsWith(clearing.prefix) || clearing.earlyDeletes.has(key)) continue;
-      clearing.earlyDeletes.set(key, this.#enqueueDelete(key, clearing));
+      clearing.earlyDeletes.set(
+        key,
+        this.#enqueueDelete(key, () => clearing.delete(key)),
+      );
     }
   }
 
-  #enqueueDelete(key: string, range: KeyRange): Promise<unknown> {
+  #enqueueDelete(key: string, remove: () => Promise<unknown>): Promise<unknown> {
     this.#overwrites.delete(key);
-    return this.#enqueue(key, "write", () => range.delete(key));
+    return this.#enqueue(key, "write", remove);
   }
 
   #enqueueGroup(key: string, group: Overwrite[]): void {

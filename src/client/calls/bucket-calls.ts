@@ -38,6 +38,11 @@ export type BucketSettings = Partial<Omit<Bucket, "name">>;
 /** `absent`: only create the bucket. `present`: only change an existing one. If omitted, do either. */
 export type BucketExpectation = "absent" | "present";
 
+/** An R that overlaps every write quorum, even if the bucket's own R is smaller. @returns undefined in strong mode, where every read does */
+export function completeReadQuorum({ mode, n, r, w }: Bucket): number | undefined {
+  return mode === "strong" ? undefined : Math.max(r, n - w + 1);
+}
+
 export const LIST_BUCKETS: ConfigCall<BucketList> = {
   method: "GET",
   target: "/v1/buckets",

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { createSessionStore } from "../../../src/client/adapters/express-session.ts";
 import { KeyvQuorate } from "../../../src/client/adapters/keyv.ts";
 import { quorateDriver } from "../../../src/client/adapters/unstorage.ts";
-import { KvClient } from "../../../src/client/client.ts";
+import { KvClient, type ListOptions } from "../../../src/client/client.ts";
 import { FakeNode, storesValues } from "../../support/fakes/fake-node.ts";
 
 const bucket = "b";
@@ -45,7 +45,7 @@ function reorderingClient(scheduler: fc.Scheduler, stored: Map<string, string>):
     return scheduler.schedule(Promise.resolve(apply()));
   };
   return {
-    listPage: undefined,
+    bucket: () => request(() => ({ mode: "lww", n: 3, r: 2, w: 2 })),
     async get(key: string) {
       const text = await request(() => stored.get(key));
       return {
@@ -56,8 +56,10 @@ function reorderingClient(scheduler: fc.Scheduler, stored: Map<string, string>):
     },
     put: (key: string, value: string) => request(() => stored.set(key, value)),
     delete: (key: string) => request(() => ({ removed: stored.delete(key) })),
-    async *list() {
-      for (const key of KEYS) yield await request(() => ({ keys: stored.has(key) ? [key] : [] }));
+    listPage({ cursor = "0" }: ListOptions) {
+      const [key = "", next] = KEYS.slice(Number(cursor));
+      const following = next === undefined ? undefined : `${Number(cursor) + 1}`;
+      return request(() => ({ keys: stored.has(key) ? [key] : [], cursor: following }));
     },
   } as unknown as KvClient;
 }

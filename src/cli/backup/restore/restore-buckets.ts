@@ -4,7 +4,7 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { CHANGE_MS_MAX } from "../../key-options.ts";
 import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
 import { parseRow } from "../../rows/row.ts";
-import { readQuorum } from "../copy-bucket.ts";
+import { completeReadQuorum } from "../../../client/calls/bucket-calls.ts";
 import type { LatestRows } from "../latest-rows.ts";
 import type { BucketCopy, ClusterName } from "../manifest.ts";
 import { Provenance } from "./provenance.ts";
@@ -206,7 +206,7 @@ function changeOfUsed(
     deferredTtlSeconds,
     hasFewerCopies: false,
     expires: present.ttlSeconds !== null,
-    readQuorum: readQuorum(present),
+    readQuorum: completeReadQuorum(present),
     warning:
       flags.length === 0
         ? undefined

@@ -1,32 +1,55 @@
-import type { Command } from "commander";
-import { EXIT } from "../../exit-code.ts";
+import { Option, type Command } from "commander";
+import { CliError, EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
-import {
-  addKeyArgument,
-  addSingleWriteOptions,
-  keyOf,
-  type WriteFlags,
-} from "../../key-options.ts";
+import { addKeyArgument, addSingleWriteOptions, keyOf, quorum } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
+import { deleteMany, type DelFlags } from "./del-many.ts";
+
+const DESCRIPTION = `Deletes a key. Deleting a key that has no value succeeds; in a strong bucket,
+the output says whether it had one. Exit code 4: the condition of --if-match was
+not met, and nothing was deleted.
+
+--prefix, --start, --end and --all select many keys instead, which are listed
+and deleted in batches. That is not atomic: after an error or an interruption,
+run the command again. A key that is written meanwhile may or may not be
+deleted. Held locks, leaderships and registrations are kept. Each request is
+retried until --timeout (30 s) has passed, and a rate limit only slows it down.`;
+
+const OF_ONE_KEY = ["writeId", "ifMatch", "causalContext"];
 
 export function addDel(program: KvCommand, shell: Shell): void {
   const command = program
     .command("del")
-    .summary("delete a key")
-    .description(
-      "Deletes a key. Deleting a key that has no value succeeds; in a strong bucket, the output says whether it had one. " +
-        "Exit code 4: the condition of --if-match was not met, and nothing was deleted.",
+    .summary("delete a key, or all keys in a prefix, range or bucket")
+    .description(DESCRIPTION);
+  addSingleWriteOptions(addKeyArgument(command, "[KEY]"));
+  for (const option of [
+    new Option("--prefix <TEXT>", "delete all keys that begin with this text"),
+    new Option("--start <KEY>", "delete all keys from this one up, inclusive"),
+    new Option("--end <KEY>", "delete all keys below this one"),
+    new Option("--all", "delete all keys of the bucket").conflicts(["prefix", "start", "end"]),
+  ]) {
+    command.addOption(option.conflicts(OF_ONE_KEY));
+  }
+  command
+    .option("--dry-run", "for many keys: delete nothing, and count them")
+    .option("--yes", "for many keys: confirm; this cannot be undone")
+    .option("-r <COUNT>", "for many keys: replicas to list (default: max(r, n - w + 1))", quorum)
+    .examples(
+      "kv del greeting",
+      "kv del greeting -w all",
+      "kv del job-7 -b locks --if-match 107tdfeu0hs-170rg8p   # only if the key still has the ETag from `kv put -o json`",
+      "kv del --prefix user/42/ --dry-run",
+      "kv del --start log/2025 --end log/2026 --yes",
+      "kv del --all -b sessions --yes             # empties the bucket, and keeps its properties",
     );
-  addSingleWriteOptions(addKeyArgument(command)).examples(
-    "kv del greeting",
-    "kv del greeting -w all",
-    "kv del job-7 -b locks --if-match 107tdfeu0hs-170rg8p   # only if the key still has the ETag from `kv put -o json`",
-  );
-  command.run(async (output, text: string, _flags: unknown, self: Command) => {
-    const flags = self.optsWithGlobals<WriteFlags>();
+  command.run(async (output, text: string | undefined, _flags: unknown, self: Command) => {
+    const flags = self.optsWithGlobals<DelFlags>();
+    checkForm(text, flags);
+    if (text === undefined) return deleteMany(self, { output, shell });
     const key = keyOf(text, flags.keyEncoding);
     const { bucket, w, durability, causalContext: context, ifMatch, timeout } = flags;
     await using client = await openClient(flags);
@@ -40,4 +63,18 @@ export function addDel(program: KvCommand, shell: Shell): void {
     await reportWritten(output, { bucket, key, written, note, fields: { removed } });
     return EXIT.ok;
   });
+}
+
+/** @throws CliError unless the command line names either one key or many */
+function checkForm(key: string | undefined, flags: DelFlags): void {
+  const { prefix, start, end, all, dryRun, yes, r } = flags;
+  const many = "--prefix, --start, --end or --all";
+  const isMany = (prefix ?? start ?? end ?? all) !== undefined;
+  if (isMany === (key !== undefined)) {
+    const advice = isMany ? "To name the bucket, use -b." : undefined;
+    throw new CliError(EXIT.usage, `give either a KEY, or ${many}`, advice);
+  }
+  if (!isMany && (dryRun ?? yes ?? r) !== undefined) {
+    throw new CliError(EXIT.usage, `--dry-run, --yes and -r need ${many} instead of a KEY`);
+  }
 }

@@ -44,18 +44,3 @@ test("a storage adapter, such as Keyv, merges up to 256 queued writes of a key i
   // Of overwrites 1 to 256, only the last is sent. Overwrite 257 needs a second request.
   expect(sent).toEqual([256, 257]);
 });
-
-test("a storage adapter's clear() finishes deleting each page of keys before it lists the next page", async () => {
-  const events: string[] = [];
-  await delayedOrder().clear({
-    prefix: "",
-    async *pages() {
-      for (const key of ["a", "b"]) {
-        events.push(`list ${key}`);
-        yield [key];
-      }
-    },
-    delete: async (key) => events.push(`delete ${key}`),
-  });
-  expect(events).toEqual(["list a", "delete a", "list b", "delete b"]);
-});

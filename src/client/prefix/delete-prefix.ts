@@ -1,0 +1,254 @@
+import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
+import { KvError } from "../../core/errors.ts";
+import { isLabelled } from "../../core/version/strong/lease-label.ts";
+import {
+  checkNames,
+  checkOptions,
+  copyOfKey,
+  copyOfOptions,
+  isTextOrBytes,
+  shown,
+} from "../arguments.ts";
+import { completeReadQuorum, type Bucket } from "../calls/bucket-calls.ts";
+import type {
+  CallOptions,
+  DeleteOptions,
+  ListOptions,
+  QuorumChoice,
+  RequestOptions,
+} from "../calls/call-options.ts";
+import { failedWith, isKvError, paced, type Page, type ScanModules } from "./scan.ts";
+
+type Key = string | Uint8Array;
+
+/** The scan ends at this many failed deletes. It passes fewer, so that one bad key does not shield all keys after it. */
+const FAILURES_MAX = 100;
+/** How long a page may wait for all replicas, if a majority is the alternative. */
+const ALL_REPLICAS_MS_MAX = 5_000;
+const NO_QUORUM = ["read-unavailable", "read-timeout"] as const;
+
+/** `timeoutMs` applies to each request. */
+export interface DeletePrefixOptions
+  extends CallOptions, Pick<ListOptions, "start" | "end">, Pick<DeleteOptions, "w" | "durability"> {
+  /** Confirms that an empty prefix, without `start` or `end`, is meant to delete every key of the bucket. */
+  readonly all?: boolean | undefined;
+  /** Deletes nothing, and counts the keys as if it had. */
+  readonly dryRun?: boolean | undefined;
+  /** The replicas to list from. Default: max(R, N − W + 1), which finds every acknowledged write. */
+  readonly r?: QuorumChoice | undefined;
+  /** Receives the totals after each page of keys, and once more before the call rejects. */
+  readonly onProgress?: ((progress: DeletePrefixProgress) => void) | undefined;
+}
+
+export interface DeletePrefixResult {
+  /** Keys whose delete was acknowledged. */
+  readonly deleted: number;
+  /** Held locks, leaderships and registrations, which are not deleted. */
+  readonly leasesKept: number;
+  /**
+   * A proxy hid the bucket's W and a replica did not respond, so only a majority was listed. If the bucket's W is below
+   * a majority, keys may be left.
+   */
+  readonly degraded: boolean;
+}
+
+export interface DeletePrefixProgress extends DeletePrefixResult {
+  /** Deletes that certainly had no effect. */
+  readonly failed: number;
+  /** Deletes that may have been applied, or still may be. */
+  readonly unknown: number;
+}
+
+/** Lets an adapter order a key's delete with its other operations on that key. */
+export type InOrder = (key: Key, remove: () => Promise<unknown>) => Promise<unknown>;
+
+interface DeletePrefixModules extends ScanModules {
+  readonly client: ScanModules["client"] & {
+    bucket(name: string, options: RequestOptions): Promise<Bucket>;
+    delete(key: Key, options: DeleteOptions): Promise<unknown>;
+  };
+  readonly inOrder?: InOrder;
+}
+
+const OWN_OPTIONS = { all: "boolean", dryRun: "boolean", onProgress: "function" } as const;
+const SHARED_OPTIONS = ["bucket", "start", "end", "r", "w", "durability", "timeoutMs", "signal"];
+
+/**
+ * Lists the selected keys, and deletes each with an ordinary delete, which the client sends in batches.
+ *
+ * Only keys within the selection are deleted, so no option that narrows it or disables deleting may be ignored, and an
+ * empty string, which is what an unset variable becomes, never widens it to the entire bucket.
+ */
+export async function deletePrefix(
+  prefix: Key,
+  options: DeletePrefixOptions,
+  modules: DeletePrefixModules,
+): Promise<DeletePrefixResult> {
+  checkNames(options, [...SHARED_OPTIONS, ...Object.keys(OWN_OPTIONS)]);
+  checkOptions(options, [], Object.keys(OWN_OPTIONS));
+  const { all, dryRun, onProgress } = options;
+  const copy = { ...copyOfOptions(options), all, dryRun, onProgress };
+  checkSelection(prefix, copy);
+  const deletion = new Deletion(copy, modules);
+  return deletion.run(pagesOf(copyOfKey(prefix), copy, modules));
+}
+
+/** @throws TypeError */
+function checkSelection(prefix: Key, options: DeletePrefixOptions): void {
+  for (const [name, type] of Object.entries(OWN_OPTIONS)) {
+    const value: unknown = Reflect.get(options, name);
+    if (value === undefined || typeof value === type) continue;
+    throw new TypeError(`the option ${name} takes a ${type}, not ${shown(value)}`);
+  }
+  if (!isTextOrBytes(prefix)) {
+    throw new TypeError(`a prefix must be a string or bytes, not ${shown(prefix)}`);
+  }
+  const { start, end, all = false } = options;
+  if (start?.length === 0 || end?.length === 0) {
+    throw new TypeError("the options start and end must not be empty: omit the one that is open");
+  }
+  const isEverything = prefix.length === 0 && start === undefined && end === undefined;
+  if (isEverything === all) return;
+  throw new TypeError(
+    all
+      ? "the option all takes an empty prefix, and neither start nor end"
+      : "an empty prefix would delete every key of the bucket: to do that, pass { all: true }",
+  );
+}
+
+interface Listed {
+  readonly page: Page;
+  readonly degraded: boolean;
+}
+
+/** Lists with what each mode needs: causal contexts, which come only with the values, or the labels of leases. */
+async function* pagesOf(
+  prefix: Key,
+  { bucket = DEFAULT_BUCKET, start, end, r, timeoutMs, signal }: DeletePrefixOptions,
+  modules: DeletePrefixModules,
+): AsyncGenerator<Listed, void> {
+  const { client } = modules;
+  const list = (request: ListOptions): Promise<Page> =>
+    paced(() => client.listPage(request), signal, modules);
+  const lookUp = (): Promise<Bucket> => client.bucket(bucket, { timeoutMs, signal });
+  const properties = await paced(lookUp, signal, modules).catch((error: unknown) => {
+    // Proxies do not forward the bucket routes.
+    if (failedWith(error, "route-not-found", "forbidden", "answer-invalid")) return undefined;
+    throw error;
+  });
+  let quorum = r ?? (properties === undefined ? "all" : completeReadQuorum(properties));
+  let values = properties === undefined || properties.mode === "siblings";
+  let degraded = false;
+  let cursor: string | undefined;
+  for (;;) {
+    // Without the bucket's N and W, only all replicas are certain to be enough.
+    const isGuess = r === undefined && quorum === "all";
+    const metadata = !values && properties?.mode !== "lww";
+    const pageMs = isGuess && timeoutMs ? Math.min(timeoutMs, ALL_REPLICAS_MS_MAX) : timeoutMs;
+    const request = { bucket, prefix, start, end, cursor, values, metadata, signal };
+    let page: Page;
+    try {
+      page = await list({ ...request, r: quorum, timeoutMs: pageMs });
+    } catch (error) {
+      // A strong bucket takes no R, and needs none.
+      const isStrong = failedWith(error, "bucket-mode-unfit");
+      if (isStrong && r === undefined && quorum !== undefined)
+        [quorum, degraded] = [undefined, false];
+      else if (isGuess && failedWith(error, ...NO_QUORUM)) [quorum, degraded] = ["quorum", true];
+      else throw error;
+      continue;
+    }
+    const [first] = page.entries ?? [];
+    if (first !== undefined) values = first.context !== undefined;
+    yield { page, degraded };
+    ({ cursor } = page);
+    if (cursor === undefined) return;
+  }
+}
+
+/** Deletes the keys of a listing, and keeps the totals. */
+class Deletion {
+  readonly #options: DeletePrefixOptions;
+  readonly #modules: DeletePrefixModules;
+  readonly #totals = { deleted: 0, leasesKept: 0, degraded: false, failed: 0, unknown: 0 };
+  #firstError: unknown;
+
+  constructor(options: DeletePrefixOptions, modules: DeletePrefixModules) {
+    this.#options = options;
+    this.#modules = modules;
+  }
+
+  /** At most two pages are being deleted at a time. It returns or throws only when no delete is running any more. */
+  async run(pages: AsyncIterable<Listed>): Promise<DeletePrefixResult> {
+    const { onProgress, signal } = this.#options;
+    const totals = this.#totals;
+    let running: Promise<unknown> | undefined;
+    try {
+      for await (const { page, degraded } of pages) {
+        if (totals.failed + totals.unknown >= FAILURES_MAX) break;
+        signal?.throwIfAborted();
+        totals.degraded = degraded;
+        const previous = running;
+        running = this.#deletePage(page);
+        if (previous === undefined) continue;
+        await previous;
+        onProgress?.({ ...totals });
+      }
+    } catch (error) {
+      this.#firstError ??= error;
+    }
+    await running;
+    onProgress?.({ ...totals });
+    const { deleted, leasesKept, degraded } = totals;
+    if (this.#firstError === undefined) return { deleted, leasesKept, degraded };
+    signal?.throwIfAborted();
+    throw this.#failure(this.#firstError);
+  }
+
+  /** Never rejects. */
+  #deletePage({ keys, entries, metadata }: Page): Promise<unknown> {
+    const deletes: Promise<void>[] = [];
+    for (const [at, key] of keys.entries()) {
+      const entry = entries?.[at];
+      const { contentType, expiresAt } = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
+      // Its holder would go on until the next renewal, beside the next holder.
+      if (expiresAt !== undefined && isLabelled(contentType)) this.#totals.leasesKept += 1;
+      else if (this.#options.dryRun === true) this.#totals.deleted += 1;
+      else deletes.push(this.#deleteKey(key, entry?.context));
+    }
+    return Promise.all(deletes);
+  }
+
+  async #deleteKey(key: Key, context: string | undefined): Promise<void> {
+    const { bucket, w, durability, timeoutMs, signal } = this.#options;
+    const { client, inOrder } = this.#modules;
+    const send = (previous: KvError | undefined): Promise<unknown> => {
+      const isRetry = previous?.outcome === "unknown";
+      const writeId = isRetry ? previous.data.writeId : undefined;
+      const options = { bucket, w, durability, context, writeId, isRetry, timeoutMs, signal };
+      return client.delete(key, options);
+    };
+    const remove = (): Promise<unknown> => paced(send, signal, this.#modules);
+    try {
+      await (inOrder === undefined ? remove() : inOrder(key, remove));
+      this.#totals.deleted += 1;
+    } catch (error) {
+      // An aborted delete may be in flight.
+      const isAnswer = isKvError(error) && error !== signal?.reason;
+      this.#totals[isAnswer && error.outcome === "not-applied" ? "failed" : "unknown"] += 1;
+      this.#firstError ??= error;
+    }
+  }
+
+  /** The first error, with the outcome of the entire call: `not-applied` only if no key was or may be deleted. */
+  #failure(cause: unknown): unknown {
+    if (!isKvError(cause)) return cause;
+    const { failed, unknown } = this.#totals;
+    const deleted = this.#options.dryRun === true ? 0 : this.#totals.deleted;
+    if (deleted + failed + unknown === 0) return cause;
+    const { writeId: _ofOneKey, ...data } = cause.data;
+    const outcome = deleted + unknown > 0 ? "unknown" : "not-applied";
+    const detail = `${cause.message} (deletes: ${deleted} acknowledged, ${failed} failed, ${unknown} of unknown outcome)`;
+    return new KvError(cause.code, detail, { ...data, outcome }, { cause });
+  }
+}

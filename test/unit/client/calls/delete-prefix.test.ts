@@ -1,0 +1,160 @@
+// `deletePrefix` and `countKeys` against scripted calls. test/e2e/kv/del-prefix.test.ts has real nodes and proxies.
+import { EventEmitter, once } from "node:events";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { expect, test } from "vitest";
+import type { Bucket, DeleteOptions, ListOptions } from "../../../../src/client/client.ts";
+import {
+  deletePrefix,
+  type DeletePrefixOptions,
+  type DeletePrefixProgress,
+} from "../../../../src/client/prefix/delete-prefix.ts";
+import { countKeys, type Page } from "../../../../src/client/prefix/scan.ts";
+import { KvError } from "../../../../src/core/errors.ts";
+import { errorOf } from "../support.ts";
+
+const PAGE = 10;
+
+interface Script {
+  readonly keys?: number;
+  readonly bucket?: Partial<Bucket> | KvError;
+  readonly onList?: (options: ListOptions) => void;
+  readonly onDelete?: (key: number, options: DeleteOptions) => unknown;
+}
+
+/** A bucket with the keys "0", "1", …, in pages of ten. */
+function scripted({ keys = 35, bucket = {}, onList, onDelete }: Script = {}) {
+  const seen = {
+    lists: [] as ListOptions[],
+    deleted: [] as number[],
+    slept: [] as number[],
+    progress: [] as DeletePrefixProgress[],
+  };
+  const client = {
+    async bucket(): Promise<Bucket> {
+      if (bucket instanceof KvError) throw bucket;
+      return { mode: "lww", n: 3, r: 2, w: 2, ...bucket } as Bucket;
+    },
+    async listPage(options: ListOptions): Promise<Page> {
+      seen.lists.push(options);
+      onList?.(options);
+      const from = Number(options.cursor ?? 0);
+      const to = Math.min(from + Math.min(PAGE, options.limit ?? PAGE), keys);
+      const page = Array.from({ length: to - from }, (_, at) => `${from + at}`);
+      const quorum = { needed: 2, acked: 2, epoch: 1 };
+      return { keys: page, cursor: to < keys ? `${to}` : undefined, quorum };
+    },
+    async delete(key: string | Uint8Array, options: DeleteOptions): Promise<void> {
+      await onDelete?.(Number(key), options);
+      seen.deleted.push(Number(key));
+    },
+  };
+  const modules = { client, sleep: async (ms: number) => void seen.slept.push(ms) };
+  const onProgress = (progress: DeletePrefixProgress): void => void seen.progress.push(progress);
+  const run = (options: DeletePrefixOptions = {}, prefix = "p") =>
+    deletePrefix(prefix, { onProgress, ...options }, modules);
+  return { ...seen, modules, run };
+}
+
+function fail(error: KvError): never {
+  throw error;
+}
+
+test.each<[unknown, object, string]>([
+  ["", {}, "pass { all: true }"],
+  [new Uint8Array(), { all: false }, "pass { all: true }"],
+  ["", { start: "" }, "must not be empty"],
+  [null, { all: true }, "a prefix must be a string"],
+  ["p", { all: true }, "takes an empty prefix"],
+  ["p", { dryRun: "true" }, "dryRun takes a boolean"],
+  ["p", { dryrun: true }, "did you mean dryRun?"],
+  ["p", { limit: 1 }, "no option 'limit'"],
+  ["", { all: true, prefix: "p" }, "no option 'prefix'"],
+])("the prefix %j with %j is rejected before any request", async (prefix, options, message) => {
+  const { run, lists } = scripted();
+  await expect(run(options, prefix as string)).rejects.toThrow(message);
+  expect(lists).toEqual([]);
+});
+
+test.each([
+  [{ r: 1, w: 1 }, 3],
+  [{ r: 1, w: 2 }, 2],
+  [{ r: 2, w: 3 }, 2],
+  [{ mode: "strong" }, undefined],
+])("a bucket with N=3 and %j is listed with r=%s", async (bucket, r) => {
+  const { run, lists } = scripted({ bucket, keys: 1 });
+  await run();
+  expect(lists.map((list) => list.r)).toEqual([r]);
+});
+
+test("behind a proxy it lists all replicas, and a majority once that fails", async () => {
+  const { run, lists } = scripted({
+    bucket: new KvError("route-not-found", "not proxied"),
+    onList: ({ r, cursor }) => r === "all" && cursor && fail(new KvError("read-unavailable", "")),
+  });
+  expect(await run()).toEqual({ deleted: 35, leasesKept: 0, degraded: true });
+  expect(lists.map(({ r }) => r)).toEqual(["all", "all", "quorum", "quorum", "quorum"]);
+});
+
+test("the listing waits while two pages are being deleted", async () => {
+  const gate = new EventEmitter();
+  const opened = once(gate, "open");
+  const { run, lists, progress } = scripted({ keys: 50, onDelete: () => opened });
+  const result = run();
+  await nextTurn();
+  expect(lists).toHaveLength(2);
+  gate.emit("open");
+  await result;
+  expect(progress.at(-1)).toMatchObject({ deleted: 50, failed: 0, unknown: 0 });
+});
+
+test("a key that cannot be deleted does not shield later keys, and the error has the totals", async () => {
+  const refusal = new KvError("forbidden", "no", { writeId: "w" });
+  const { run, deleted } = scripted({ onDelete: (key) => key === 0 && fail(refusal) });
+  const error = await errorOf(run());
+  expect(deleted).toHaveLength(34);
+  expect(error.message).toBe("no (deletes: 34 acknowledged, 1 failed, 0 of unknown outcome)");
+  expect([error.code, error.data]).toEqual(["forbidden", { outcome: "unknown" }]);
+});
+
+test.each([
+  ["bucket-read-only", "not-applied", "failed"],
+  ["write-unknown", "unknown", "unknown"],
+] as const)("it gives up soon if every delete fails with %s", async (code, outcome, total) => {
+  const { run, progress } = scripted({ keys: 9_000, onDelete: () => fail(new KvError(code, "")) });
+  expect(await errorOf(run())).toMatchObject({ code, outcome });
+  expect(progress.at(-1)?.[total]).toBeGreaterThanOrEqual(100);
+  expect(progress.at(-1)?.[total]).toBeLessThanOrEqual(100 + 2 * PAGE);
+});
+
+test("it waits out a rate limit, and resends a delete of unknown outcome under its write id", async () => {
+  const sent: DeleteOptions[] = [];
+  const data = { retryAfterMs: 70, outcome: "unknown", writeId: "w" } as const;
+  const { run, lists, slept } = scripted({
+    keys: 1,
+    onList: () => lists.length === 1 && fail(new KvError("rate-limited", "")),
+    onDelete: (_, options) =>
+      sent.push(options) === 1 && fail(new KvError("rate-limited", "", data)),
+  });
+  expect(await run()).toMatchObject({ deleted: 1 });
+  expect(slept).toEqual([1_000, 70]);
+  expect(sent[1]).toMatchObject({ writeId: "w", isRetry: true });
+});
+
+test("an abort rejects with its reason, and counts the deletes in flight as unknown", async () => {
+  const abort = new AbortController();
+  const { run, progress } = scripted({
+    onDelete: (key) => {
+      if (key === 15) abort.abort(new Error("stop"));
+      abort.signal.throwIfAborted();
+    },
+  });
+  await expect(run({ signal: abort.signal })).rejects.toThrow("stop");
+  expect(progress.at(-1)).toMatchObject({ deleted: 15, failed: 0, unknown: 5 });
+});
+
+test("a dry run and countKeys count all pages, and delete nothing", async () => {
+  const { run, modules, deleted } = scripted();
+  expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
+  expect([await countKeys({}, modules), await countKeys({ limit: 12 }, modules)]).toEqual([35, 12]);
+  expect(deleted).toEqual([]);
+});
