@@ -3513,6 +3513,33 @@ components:
         diskLacks:
           description: Why this node is read-only.
           enum: [space, files, null]
+        diskRefusesCopies:
+          description: The disk is too full even for repairs, a resync or an inbound transfer.
+          type: boolean
+        tombstoneGc:
+          description: How far tombstone garbage collection has advanced on this node. Coordinator-only nodes omit it.
+          type: object
+          required: [enabled, forgetAfterMs, watermarkAgeMs, scrubbedAgeMs]
+          additionalProperties: false
+          properties:
+            enabled: { type: boolean }
+            forgetAfterMs: { type: integer }
+            watermarkAgeMs:
+              description: The age of the node's GC watermark, or its uptime if it has none yet.
+              type: integer
+            scrubbedAgeMs:
+              description: The age of the newest writes that a complete scrub of this node has covered.
+              type: integer
+        arrivingBlockers:
+          description: The sources from which this node could not copy its new partitions. Absent if there are none.
+          type: array
+          items:
+            type: object
+            required: [node, why]
+            additionalProperties: false
+            properties:
+              node: { type: string }
+              why: { type: string }
         resync:
           description: Set while this node is resyncing and its replica serves no reads in some partitions.
           type: [object, "null"]

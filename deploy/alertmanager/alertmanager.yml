@@ -21,10 +21,13 @@ inhibit_rules:
   - source_matchers: ['alertname="KvNodeDown"']
     target_matchers: ['alertname="KvMemberMissing"']
     equal: [job, namespace]
-  # A page suppresses the ticket for the same problem.
+  # The more severe alert suppresses the other one for the same problem.
   - source_matchers: ['alertname="KvErrorBudgetFastBurn"']
     target_matchers: ['alertname="KvErrorBudgetSlowBurn"']
     equal: [job]
+  - source_matchers: ['alertname="KvQuotaFull"']
+    target_matchers: ['alertname="KvQuotaNearlyFull"']
+    equal: [job, bucket]
 
 receivers:
   - name: page

@@ -1,4 +1,5 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 import { accessProblems } from "./access-problems.ts";
 import { effectProblems } from "./effect-problems.ts";
 import { absentOf, effectsOf } from "./effects.ts";
@@ -6,6 +7,9 @@ import { endpointProblems } from "./endpoint-problems.ts";
 import { about, type EndpointReport, type Health, type Problem } from "./report.ts";
 import { memberProblems, peerViewsOf } from "./member-problems.ts";
 import { mirrorFindings, mirrorsOf } from "./convergence/mirrors.ts";
+import { diskProblems, fullParticipants } from "./limits/disks.ts";
+import { quotaFindings, restrictionsOf } from "./limits/restrictions.ts";
+import { blockedCopyProblems, tombstoneGcNotes } from "./limits/stalls.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
@@ -15,11 +19,13 @@ import { isShutOut, upgradeNotes } from "./upgrade.ts";
 
 /**
  * Assesses the health of the cluster from the reports of all endpoints. Pure.
- * @param relayed the statuses of other members, which only complete the mirrors and the progress of a rebalance
+ * @param relayed the statuses of the members that are not among the endpoints
+ * @param usage the sizes of the buckets, without which no quota is checked
  */
 export function assessHealth(
   reports: readonly EndpointReport[],
   relayed: readonly ClusterStatus[] = [],
+  usage?: ClusterUsage,
 ): Health {
   const responses = reports.flatMap(({ status }) => status ?? []);
   // A node that has left, or whose release is too old, receives no configuration changes, so its view is stale.
@@ -30,16 +36,24 @@ export function assessHealth(
   const unrecognised = current.filter((status) => isUnrecognised(status, current));
   const statuses = current.filter((status) => !unrecognised.includes(status));
   const newest = newestOf(statuses);
-  const absent = absentOf(statuses);
+  // A new data directory is confirmed within a moment, unless a member is down, which is reported anyway.
+  const others = relayed.map((one) =>
+    one.resync?.cause === "new" ? { ...one, resync: null } : one,
+  );
+  const all = [...statuses, ...others];
+  const absent = absentOf(all);
   const effects = newest === undefined ? [] : effectsOf(newest, absent);
   const suspected = suspectedPeerProblems(statuses);
   // A cluster that is still starting has no clients, so unavailable buckets are not reported.
   const isStarting = statuses.every(({ state }) => state === "starting");
   // For a node that was queried through another, the members' "cannot reach" finding is more precise.
   const unreached = new Set(peerViewsOf(statuses, "unreachable").map(([{ to }]) => to));
-  const mirrors = mirrorFindings(mirrorsOf([...statuses, ...relayed]));
+  const mirrorViews = mirrorsOf(all);
+  const mirrors = mirrorFindings(mirrorViews);
+  const quotas = newest && quotaFindings(newest, usage);
   const problems = [
     ...(isStarting ? [] : effectProblems(effects, absent)),
+    ...(quotas?.problems ?? []),
     ...reports
       .filter(({ status }) => status === null || ![...unrecognised, ...shutOut].includes(status))
       .filter(({ endpoint, state }) => state !== "silent" || !unreached.has(endpoint))
@@ -51,36 +65,61 @@ export function assessHealth(
     ...memberProblems(statuses),
     ...suspected.problems,
     ...clockProblems(statuses),
-    ...statuses.flatMap((status) => about(status.node, spaceProblems(status))),
-    ...statuses.flatMap((status) => about(status.node, damageProblems(status))),
-    ...statuses.flatMap((status) => about(status.node, salvageProblems(status))),
-    ...statuses.flatMap((status) => about(status.node, resyncProblems(status, statuses))),
+    ...localProblems(all, newest),
     ...disagreements(statuses),
     ...mirrors.problems,
   ];
-  const transfer = progressText([...statuses, ...relayed]) ?? null;
+  const transfer = progressText(all) ?? null;
   const found = {
     problems,
     notes: [
       ...suspected.notes,
       ...mirrors.notes,
+      ...(quotas?.notes ?? []),
+      ...(newest === undefined ? [] : tombstoneGcNotes(all, newest, absent.down)),
       ...(isStarting ? [] : upgradeNotes(statuses)),
       ...(newest === undefined ? [] : lowReplicationNotes(newest)),
     ],
     transfer,
     effects,
+    restrictions: restrictionsOf(all, mirrorViews, usage),
   };
   if (newest === undefined) {
     return responses.length > 0
       ? { verdict: "unhealthy", summary: "no member of the cluster responded", ...found }
       : { verdict: "unreachable", summary: "no node responded", ...found };
   }
+  const summary = summaryOf(reports, statuses, newest);
+  return { verdict: problems.length === 0 ? "healthy" : "unhealthy", summary, ...found };
+}
+
+/** The problems that only the affected member knows about. */
+function localProblems(
+  statuses: readonly ClusterStatus[],
+  newest: ClusterStatus | undefined,
+): readonly Problem[] {
+  const blocking = fullParticipants(statuses, newest);
+  const checks: readonly ((status: ClusterStatus) => readonly Problem[])[] = [
+    (status) => diskProblems(status, blocking.includes(status.node)),
+    damageProblems,
+    salvageProblems,
+    (status) => resyncProblems(status, statuses),
+    blockedCopyProblems,
+  ];
+  return checks.flatMap((check) => statuses.flatMap((status) => about(status.node, check(status))));
+}
+
+function summaryOf(
+  reports: readonly EndpointReport[],
+  statuses: readonly ClusterStatus[],
+  newest: ClusterStatus,
+): string {
   const ready = reports.filter(({ state }) => state === "ready").length;
   const queried = new Set(
     statuses.filter(({ role }) => role !== "coordinator").map(({ node }) => node),
   );
   const coordinators = new Set(statuses.flatMap((status) => status.coordinators ?? [])).size;
-  const summary = [
+  return [
     `cluster ${newest.clusterId}`,
     `${ready} of ${reports.length} endpoints ready`,
     `${queried.size} of ${newest.members.length} members queried`,
@@ -88,7 +127,6 @@ export function assessHealth(
       ? []
       : [`${coordinators} coordinator-only ${coordinators === 1 ? "node" : "nodes"}`]),
   ].join(", ");
-  return { verdict: problems.length === 0 ? "healthy" : "unhealthy", summary, ...found };
 }
 
 /** Reports clock skew. Skips nodes that know that their own clock is wrong: their readiness reports that. */
@@ -114,24 +152,6 @@ function differingClocks(
       advice: `Find out which clock is wrong and correct it: a node rejects requests while its clock differs from most members' clocks by more than ${clockOffsetMaxMs} ms.`,
     };
   });
-}
-
-function spaceProblems({ node, state, diskLacks }: ClusterStatus): Problem[] {
-  if (state !== "read-only") return [];
-  if (diskLacks === "files") {
-    return [
-      {
-        what: `the disk of ${node} is out of inodes: the node rejects client writes`,
-        advice: `Check the free inodes with \`df -i\`. Remove small files from the disk of ${node}, but none from its data directory; writes then resume automatically. Reads and repairs continue.`,
-      },
-    ];
-  }
-  return [
-    {
-      what: `the disk of ${node} is nearly full: the node stores no client writes`,
-      advice: `Free some space on the disk that holds the data of ${node}; writes then resume automatically. Meanwhile it still coordinates requests, and the other replicas store the writes.`,
-    },
-  ];
 }
 
 /** A value on which all members of a cluster must agree. */

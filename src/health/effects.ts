@@ -5,6 +5,7 @@ import { majority } from "../core/buckets/bucket.ts";
 import type { Bucket } from "../core/layout/replica-set.ts";
 import type { Layout } from "../core/layout/layout.ts";
 import { LATE_PEER } from "../core/membership/failure-detector.ts";
+import { isDiskFull } from "./limits/disks.ts";
 import { supportsPlans } from "./plan-support.ts";
 import { layoutOf } from "./placement.ts";
 import { newestOf } from "./progress.ts";
@@ -26,12 +27,18 @@ export function servesAll(statuses: readonly ClusterStatus[]): boolean {
   // A node that has left has a stale view.
   const members = statuses.filter(({ state }) => state !== "left");
   if (members.some(({ salvageLoss }) => salvageLoss !== undefined)) return false;
+  if (!members.some(isCoordinating)) return false;
   const newest = newestOf(members);
   const effects = newest === undefined ? [] : effectsOf(newest, absentOf(members, mayBeDown));
   return (
     effects.length > 0 &&
     effects.every(({ unreadable, unwritable }) => unreadable + unwritable === 0)
   );
+}
+
+function isCoordinating({ clockProblem, cutOff, state }: ClusterStatus): boolean {
+  const isInService = state !== "starting" && state !== "draining";
+  return isInService && typeof clockProblem !== "string" && typeof cutOff !== "string";
 }
 
 /** In a network partition, members disagree on who is down. The view of the node that reaches the most members is used. */
@@ -45,7 +52,7 @@ export function absentOf(statuses: readonly ClusterStatus[], isAbsent = isDown):
   return {
     down,
     unread: named(({ resync }) => typeof resync === "object" && resync !== null),
-    full: named(({ state }) => state === "read-only"),
+    full: named(isDiskFull),
   };
 }
 

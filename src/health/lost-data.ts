@@ -1,4 +1,5 @@
 import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+import { refusesCopies } from "./limits/disks.ts";
 import { resyncProgressText } from "./progress.ts";
 import type { Problem } from "./report.ts";
 
@@ -17,17 +18,22 @@ const MAY_BE_LOST = /: (unreachable|not-sent|resynchronising|damaged-record)$/;
 
 /** Reports a resync in progress. Older releases do not report their resync state. */
 export function resyncProblems(
-  { node, resync, state }: ClusterStatus,
+  status: ClusterStatus,
   statuses: readonly ClusterStatus[],
 ): Problem[] {
+  const { node, resync, state } = status;
   if (typeof resync !== "object" || resync === null) return [];
   // The readiness finding already covers a node that waits for the rest of a new cluster.
   if (resync.cause === "new" && state === "starting") return [];
   const awaits = resync.awaited.map((one) => `${one.node} (${one.what})`).join(", ");
   const why = CAUSES.get(resync.cause) ?? resync.cause;
+  const what = `${node} serves no reads in ${resync.partitions} partitions: ${why}`;
+  // The copier attributes its own failed commits to their sources.
+  if (resync.cause === "lost" && refusesCopies(status))
+    return [{ what, advice: `It recovers automatically once the disk of ${node} has free space.` }];
   return [
     {
-      what: `${node} serves no reads in ${resync.partitions} partitions: ${why}${resyncProgressText(resync.progress)}${awaits === "" ? "" : `; it is waiting for ${awaits}`}`,
+      what: `${what}${resyncProgressText(resync.progress)}${awaits === "" ? "" : `; it is waiting for ${awaits}`}`,
       advice: adviceFor(node, resync, statuses),
     },
   ];

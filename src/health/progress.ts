@@ -1,4 +1,7 @@
 import type { ClusterStatus, CopyStatus, TransferStatus } from "../client/calls/cluster-status.ts";
+import { fullParticipants } from "./limits/disks.ts";
+import { blockedCopyProblems } from "./limits/stalls.ts";
+import { listed } from "./names.ts";
 import { isUnrecognised } from "./unrecognised-nodes.ts";
 import { adjustedOf, requestedText } from "./requested-changes.ts";
 import { bytesText, durationText } from "./usage-text.ts";
@@ -35,6 +38,13 @@ function stateOf(
   newest: ClusterStatus,
   { stage }: TransferStatus,
 ): string {
+  const full = fullParticipants(statuses, newest);
+  if (full.length > 0) {
+    const disks = full.length === 1 ? `disk of ${listed(full)} is` : `disks of ${listed(full)} are`;
+    return `stopped, because the ${disks} full; it continues once there is free space`;
+  }
+  const [blocked] = statuses.flatMap(blockedCopyProblems);
+  if (blocked !== undefined) return `${blocked.what}; \`kv status\` says what to do`;
   const awaited = awaitedOf(statuses, newest);
   const drain = drainOf(statuses, newest);
   if (drain !== undefined) return drainText(drain, awaited ?? [], statuses);

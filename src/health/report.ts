@@ -39,6 +39,14 @@ export interface Health {
   readonly transfer: string | null;
   /** The availability of each bucket. Empty if unknown. */
   readonly effects: readonly BucketEffect[];
+  /** The exceptions to `effects`, which only count replicas. */
+  readonly restrictions: readonly Restriction[];
+}
+
+/** Why a bucket rejects some requests, however many of its replicas are available. */
+export interface Restriction {
+  readonly bucket: string;
+  readonly cause: "corrupt" | "data-lost" | "mirror-copying" | "mirror-read-only" | "quota-full";
 }
 
 /** How unavailable members affect one bucket, at the bucket's own R and W. */

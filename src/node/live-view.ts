@@ -41,6 +41,15 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get diskLacks() {
       return status?.diskLacks;
     },
+    get diskRefusesCopies() {
+      return status?.diskRefusesCopies ?? false;
+    },
+    get tombstoneGc() {
+      return status?.tombstoneGc;
+    },
+    get arrivingBlockers() {
+      return status?.arrivingBlockers;
+    },
     get arrivingProgress() {
       return status?.arrivingProgress;
     },

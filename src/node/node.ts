@@ -1,6 +1,6 @@
 import { LocalSequencer } from "../coordinator/sequencing/local-sequencer.ts";
 import { Hedging, type HedgingOptions } from "../coordinator/rounds/hedging.ts";
-import { NO_TIMESTAMP } from "../core/hlc.ts";
+import { msOfTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../core/hlc.ts";
 import type { NodeId } from "../core/ids.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
@@ -109,7 +109,7 @@ export class Node extends BaseNode implements ServedNode {
   readonly memberStatus: MemberStatus;
   readonly #parts: NodeParts;
 
-  private constructor(parts: NodeParts) {
+  private constructor(options: NodeOptions, parts: NodeParts) {
     const { cluster, control, environment, requests } = parts;
     super({
       environment,
@@ -119,7 +119,7 @@ export class Node extends BaseNode implements ServedNode {
       mirrors: control.mirroring.service,
     });
     this.#parts = parts;
-    this.memberStatus = memberStatusOf(parts);
+    this.memberStatus = memberStatusOf(options, parts);
   }
 
   /** Creates the parts in dependency order, and accepts connections from peers once all of them exist. */
@@ -196,7 +196,7 @@ export class Node extends BaseNode implements ServedNode {
     requests.quotaCounter.onConfig();
     const { epoch } = clusterConfig().layout;
     telemetry.log.info({ actor: store.directory.actor, epoch: epoch.number }, "node is open");
-    return new Node({ environment, cluster, persistent, requests, control });
+    return new Node(options, { environment, cluster, persistent, requests, control });
   }
 
   get upgrade(): UpgradeView {
@@ -430,8 +430,18 @@ function createConfigurationChanges(
   });
 }
 
-function memberStatusOf({ cluster, control, persistent }: NodeParts): MemberStatus {
+function memberStatusOf(
+  { antiEntropyKeysPerSecond, forgetAfterMs }: NodeOptions,
+  { cluster, control, environment: { clock }, persistent }: NodeParts,
+): MemberStatus {
   const { coordinators, ownership, store, timestamps } = persistent;
+  const openedAt = clock.now();
+  const ageMsOf = (timestamp: HlcTimestamp): number =>
+    Math.round(
+      timestamp === NO_TIMESTAMP
+        ? clock.now() - openedAt
+        : Math.max(0, clock.wallMs() - msOfTimestamp(timestamp)),
+    );
   return {
     get isMember() {
       return cluster.configManager.isMember;
@@ -459,6 +469,22 @@ function memberStatusOf({ cluster, control, persistent }: NodeParts): MemberStat
     },
     get diskLacks() {
       return store.space.lacks;
+    },
+    get diskRefusesCopies() {
+      return !store.space.admits("repair");
+    },
+    get arrivingBlockers() {
+      return ownership.copying.inboundBlockers;
+    },
+    get tombstoneGc() {
+      const watermarkAgeMs = ageMsOf(store.watermark.local);
+      const { compared } = ownership.tombstoneGc.state;
+      return {
+        enabled: forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0,
+        forgetAfterMs,
+        watermarkAgeMs,
+        scrubbedAgeMs: compared === NO_TIMESTAMP ? watermarkAgeMs : ageMsOf(compared),
+      };
     },
     get timestamp() {
       return Math.max(timestamps.lastAssigned, timestamps.reading());

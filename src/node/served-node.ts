@@ -5,10 +5,12 @@ import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { AwaitedMember } from "../core/plans/blockers.ts";
 import type { DrainProgress } from "../core/plans/drain.ts";
 import type {
+  CopyBlocker,
   CopyView,
   MemberView,
   ResyncView,
   SalvageLoss,
+  TombstoneGcView,
   UpgradeView,
 } from "../ports/node-view.ts";
 import type { Operations } from "../ports/operations.ts";
@@ -77,6 +79,9 @@ export interface MemberStatus {
   readonly readOnly: boolean;
   /** Why the node is read-only. */
   readonly diskLacks: DiskLack | undefined;
+  readonly diskRefusesCopies: boolean;
+  readonly arrivingBlockers: readonly CopyBlocker[];
+  readonly tombstoneGc: TombstoneGcView;
   /** Why this replica does not serve some partitions; undefined if it is in sync. */
   readonly resync: ResyncView | undefined;
   /** undefined unless a salvage has left something for an operator to decide. */

@@ -45,6 +45,20 @@ export interface ResyncView {
   readonly progress?: CopyView | undefined;
 }
 
+/** A source from which a copy has failed. */
+export interface CopyBlocker {
+  readonly node: NodeId;
+  readonly why: string;
+}
+
+/** How far tombstone garbage collection has advanced on a member. See `ClusterStatus.tombstoneGc`. */
+export interface TombstoneGcView {
+  readonly enabled: boolean;
+  readonly forgetAfterMs: number;
+  readonly watermarkAgeMs: number;
+  readonly scrubbedAgeMs: number;
+}
+
 /** A node's access control. All nodes should agree, because access to one node gives access to all keys. */
 export interface AccessView {
   /** `any`, or `verified` if clients need a certificate from the cluster's CA. */
@@ -98,6 +112,12 @@ export interface NodeView {
   readonly cutOff: string | undefined;
   /** Why the state is `read-only`. */
   readonly diskLacks: DiskLack | undefined;
+  /** The disk is too full even for repairs and copies. */
+  readonly diskRefusesCopies: boolean;
+  /** undefined on a coordinator-only node. */
+  readonly tombstoneGc?: TombstoneGcView | undefined;
+  /** The sources from which the partitions in `arriving` could not be copied. */
+  readonly arrivingBlockers?: readonly CopyBlocker[] | undefined;
   /** See `Mirrors.latest`. */
   readonly mirrors: readonly MirrorStatus[];
   /** The copy of the partitions in `arriving`; undefined unless it is running. */

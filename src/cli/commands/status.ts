@@ -9,12 +9,13 @@ import type { KvCommand } from "../kv-command.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { lagText, mirrorsOf, readOnlyCaveat } from "../../health/convergence/mirrors.ts";
+import { lagText, mirrorsOf } from "../../health/convergence/mirrors.ts";
+import { exceptionsText } from "../../health/limits/restrictions.ts";
 import { examine } from "../status/examine.ts";
 import { relayedStatuses } from "../status/peer-reports.ts";
 import type { EndpointReport, Health } from "../../health/report.ts";
 import { assessHealth } from "../../health/assess.ts";
-import type { ClusterUsage, RepairStatus } from "../../client/client.ts";
+import type { ClusterStatus, ClusterUsage, RepairStatus } from "../../client/client.ts";
 import { printConvergence } from "../status/convergence.ts";
 import { ifAvailable, printUsage, usageIfAvailable } from "../status/usage.ts";
 
@@ -34,10 +35,11 @@ export function addStatus(program: KvCommand, shell: Shell): void {
     .command("status")
     .summary("check the health of the cluster")
     .description(
-      "Queries every endpoint in -e for its state and the members that it reaches. Prints what is wrong, " +
+      "Queries every endpoint in -e for its state and the members that it reaches, and through them the other members. Prints what is wrong, " +
         "which buckets clients cannot read or write, and what to do. " +
         "Also prints the estimated keys and size of the largest buckets and of each member, " +
         "which members are behind, when each was last verified, and the state and lag of each mirror. " +
+        "A full disk, a full bucket and a rebalance that has stopped fail the check. " +
         "A member that has been slow for under a minute is reported, but does not fail the check. " +
         "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint responded.",
     )
@@ -57,8 +59,8 @@ export function addStatus(program: KvCommand, shell: Shell): void {
         endpoints.map((endpoint) => examine(client, endpoint, options)),
       );
       const relayed = await relayedStatuses(client, reports, options);
-      const health = assessHealth(reports, relayed);
-      const mirrors = mirrorsOf([...reports.flatMap(({ status }) => status ?? []), ...relayed]);
+      const statuses = [...reports.flatMap(({ status }) => status ?? []), ...relayed];
+      const mirrors = mirrorsOf(statuses);
       const endpoint = newestEndpointOf(reports);
       const [usage, replicas] =
         endpoint === undefined
@@ -67,6 +69,7 @@ export function addStatus(program: KvCommand, shell: Shell): void {
               usageIfAvailable(client, { ...options, endpoint }),
               ifAvailable(client.admin.repairStatus({ ...options, endpoint }), options),
             ]);
+      const health = assessHealth(reports, relayed, usage);
       await output.list(
         {
           ...health,
@@ -76,7 +79,7 @@ export function addStatus(program: KvCommand, shell: Shell): void {
           ...(mirrors.length > 0 && { mirrors }),
         },
         statusLines(reports, health, { usage, replicas, mirrors }),
-        () => printTable(output, reports, health, { usage, replicas, mirrors }),
+        () => printTable(output, reports, health, { usage, replicas, mirrors, statuses }),
       );
       return { healthy: EXIT.ok, unhealthy: EXIT.checkFailed, unreachable: EXIT.unreachable }[
         health.verdict
@@ -94,8 +97,13 @@ function newestEndpointOf(reports: readonly EndpointReport[]): string | undefine
 async function printTable(
   output: Output,
   reports: readonly EndpointReport[],
-  { verdict, summary, problems, notes, transfer }: Health,
-  { usage, replicas, mirrors }: Supplements,
+  { verdict, summary, problems, notes, transfer, restrictions }: Health,
+  {
+    usage,
+    replicas,
+    mirrors,
+    statuses,
+  }: Supplements & { readonly statuses: readonly ClusterStatus[] },
 ): Promise<void> {
   const head = ["ENDPOINT", "NODE", "STATE", "VERSION", "EPOCH", "REACHES"];
   const rows = reports.map(({ endpoint, state, status }) => {
@@ -126,12 +134,13 @@ async function printTable(
   }
   await printProblems(output, problems);
   for (const note of notes) await output.data(`\n${output.plain(note)}\n`);
-  const statuses = reports.flatMap(({ status }) => status ?? []);
   if (problems.length > 0 && servesAll(statuses)) {
     const which = statuses.some(({ bucketsShown }) => bucketsShown === "own")
       ? "the buckets that you may use"
       : "every bucket at its R and W";
-    await output.data(`\nClients can still read and write ${which}.${readOnlyCaveat(mirrors)}\n`);
+    await output.data(
+      `\nClients can still read and write ${which}${exceptionsText(restrictions)}.\n`,
+    );
   }
   if (transfer !== null) await output.data(`\n${transfer}\n`);
   const paint = verdict === "healthy" ? green : red;
@@ -139,12 +148,12 @@ async function printTable(
 }
 
 /**
- * `-o jsonl`: one line for each endpoint, problem, note, rebalance, bucket, replica and mirror, then one for the sizes
+ * `-o jsonl`: one line for each endpoint, problem, note, rebalance, bucket, restriction, replica and mirror, then one for the sizes
  * and one for the verdict. `kind` identifies each line.
  */
 function statusLines(
   reports: readonly EndpointReport[],
-  { verdict, summary, problems, notes, transfer, effects }: Health,
+  { verdict, summary, problems, notes, transfer, effects, restrictions }: Health,
   { usage, replicas, mirrors }: Supplements,
 ): readonly object[] {
   return [
@@ -153,6 +162,7 @@ function statusLines(
     ...notes.map((what) => ({ kind: "note", what })),
     ...(transfer === null ? [] : [{ kind: "transfer", what: transfer }]),
     ...effects.map((effect) => ({ kind: "bucket", ...effect })),
+    ...restrictions.map((restriction) => ({ kind: "restriction", ...restriction })),
     ...(replicas?.members ?? []).map((member) => ({ kind: "replica", ...member })),
     ...mirrors.map((mirror) => ({ kind: "mirror", ...mirror })),
     ...(usage === undefined ? [] : [{ kind: "usage", ...usage }]),

@@ -2,6 +2,7 @@ import { GET_ONCE, type RequestOptions } from "../../client/calls/call-options.t
 import type { ClusterStatus, KvClient } from "../../client/client.ts";
 import { jsonObject } from "../../client/responses/response.ts";
 import { hasCode } from "../../core/errors.ts";
+import { isDiskFull } from "../../health/limits/disks.ts";
 import { newestOf } from "../../health/progress.ts";
 import type { EndpointReport } from "../../health/report.ts";
 import type { ProcessView } from "../../ports/node-view.ts";
@@ -29,8 +30,8 @@ export async function peerReports(
 }
 
 /**
- * The statuses of the members that are not among the endpoints, if they are needed: each member knows only its own
- * progress in a rebalance, and coordinator-only nodes report no mirrors. Empty if they cannot be fetched.
+ * The statuses of the reachable members that are not among the endpoints. Only a member itself knows of its full disk,
+ * its resync and its progress in a rebalance. Empty if they cannot be fetched.
  */
 export async function relayedStatuses(
   client: KvClient,
@@ -42,15 +43,15 @@ export async function relayedStatuses(
   const endpoint = reports.find(({ status }) => status === newest)?.endpoint;
   if (newest === undefined || endpoint === undefined) return [];
   const isMissing = (id: string): boolean => !statuses.some(({ node }) => node === id);
-  const isCopying = newest.transfer?.awaited?.some(({ why }) => why === "copying") === true;
-  const isNeeded = isCopying || statuses.every(({ role }) => role === "coordinator");
-  if (!isNeeded || !newest.members.some(({ id }) => isMissing(id))) return [];
+  if (!newest.members.some(({ id, state }) => isMissing(id) && state !== "unreachable")) return [];
   const peers = await peerReports(client, endpoint, options).catch(() => []);
   options.signal?.throwIfAborted();
-  return peers
-    .flatMap(({ status }) => status ?? [])
-    .filter(
-      ({ node, documentVersion }) => isMissing(node) && documentVersion === newest.documentVersion,
-    )
-    .map((status) => ({ ...status, buckets: newest.buckets }));
+  return (
+    peers
+      .flatMap(({ status }) => status ?? [])
+      .filter(({ node }) => isMissing(node) && newest.members.some(({ id }) => id === node))
+      // A member with a full disk may be unable to store the newest configuration.
+      .filter((status) => status.documentVersion === newest.documentVersion || isDiskFull(status))
+      .map((status) => ({ ...status, buckets: newest.buckets }))
+  );
 }

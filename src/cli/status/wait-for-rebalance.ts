@@ -81,7 +81,7 @@ export async function queryStatuses(
   return reports.flatMap(({ status }) => status ?? []);
 }
 
-/** Like `queryStatuses`, but includes the other members while partitions move. */
+/** Like `queryStatuses`, but includes the members that are not among the endpoints. */
 export async function queryProgress(
   client: KvClient,
   endpoints: readonly string[],

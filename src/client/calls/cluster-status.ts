@@ -13,6 +13,8 @@ export interface ClusterStatus {
   readonly state: string;
   /** What the disk is short of: `space` or `files` (inodes); null if it accepts writes. Older nodes omit it. */
   readonly diskLacks?: string | null;
+  /** The disk is too full even for repairs, a resync or an inbound transfer. Older nodes omit it. */
+  readonly diskRefusesCopies?: boolean;
   /** The node's authentication settings. Older nodes omit it. */
   readonly access?: AccessStatus;
   readonly epoch: number;
@@ -42,6 +44,10 @@ export interface ClusterStatus {
   readonly arrivingMs?: number | null;
   /** Set while the inbound transfer is copying. Older nodes omit it. */
   readonly arrivingProgress?: CopyStatus;
+  /** The sources from which the inbound transfer could not copy, and why. Absent if there are none. */
+  readonly arrivingBlockers?: readonly { readonly node: string; readonly why: string }[];
+  /** Coordinator-only and older nodes omit it. */
+  readonly tombstoneGc?: TombstoneGcStatus;
   /** The progress of the upgrade to the node's release. Older nodes omit it. */
   readonly upgrade?: UpgradeStatus;
   readonly members: readonly MemberStatus[];
@@ -52,6 +58,16 @@ export interface ClusterStatus {
   /** `own`: only the buckets that the caller may use are listed. Older nodes omit it, and list all. */
   readonly bucketsShown?: string;
   readonly buckets: readonly BucketStatus[];
+}
+
+interface TombstoneGcStatus {
+  /** False if the node's options turn it off, which stops it in the whole cluster. */
+  readonly enabled: boolean;
+  readonly forgetAfterMs: number;
+  /** The age of the node's GC watermark: no younger tombstone is collected. Its uptime if it has none yet. */
+  readonly watermarkAgeMs: number;
+  /** The age of the newest writes that a complete scrub of this node has covered. */
+  readonly scrubbedAgeMs: number;
 }
 
 interface AccessStatus {
@@ -157,7 +173,15 @@ interface MemberStatus {
 
 interface BucketStatus extends Pick<
   Bucket,
-  "name" | "mode" | "n" | "r" | "w" | "durability" | "valueBytesMax" | "partitionSegments"
+  | "name"
+  | "mode"
+  | "n"
+  | "r"
+  | "w"
+  | "durability"
+  | "valueBytesMax"
+  | "partitionSegments"
+  | "quotaBytes"
 > {
   /** N, R and W after the rebalance in progress; absent if they do not change. */
   readonly next?: Pick<Bucket, "n" | "r" | "w"> | undefined;

@@ -31,11 +31,6 @@ export function lagText(seconds: number | null): string {
   return seconds < 120 ? `${seconds.toFixed(1)} s` : durationText(seconds * 1_000);
 }
 
-/** Qualifies a statement about availability, which only counts replicas. */
-export function readOnlyCaveat(mirrors: readonly MirrorStatus[]): string {
-  return mirrors.every(({ writable }) => writable) ? "" : " Read-only mirrors reject writes.";
-}
-
 /** A pause, a first copy and a brief interruption are only notes. */
 export function mirrorFindings(
   mirrors: readonly MirrorStatus[],
@@ -76,8 +71,11 @@ function replicationProblem(mirror: MirrorStatus): Problem | undefined {
       `The bucket may be read-only at both sites. Restore the link and every member of the source, or run \`kv mirror promote ${bucket} --cancel\` at the target.`,
     );
   }
-  const check =
-    "Check the link, and run `kv status` at the other site. The mirror catches up automatically.";
+  const remedy =
+    problem?.includes("has no disk space") === true
+      ? "Free some disk space on that member"
+      : "Check the link, and run `kv status` at the other site";
+  const check = `${remedy}. The mirror catches up automatically.`;
   const lag = Math.max(lagSeconds ?? 0, peerLagSeconds ?? 0);
   if (lag > LAG_SECONDS_MAX) return found(`is ${lagText(lag)} behind`, check);
   return lagSeconds === null && problem !== null ? found("has no complete copy", check) : undefined;

@@ -2,7 +2,7 @@ import { copyUnpooled } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { decodeScanResponse } from "../../core/messages/response.ts";
 import { isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
-import type { CopyView, ResyncView } from "../../ports/node-view.ts";
+import type { CopyBlocker, CopyView, ResyncView } from "../../ports/node-view.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { requestPeer } from "../request-peer.ts";
 import {
@@ -81,6 +81,11 @@ export class Copying {
   /** undefined unless an inbound transfer is copying. */
   get inboundProgress(): CopyView | undefined {
     return this.#inbound.progress(this.#modules.inboundTransfers.left);
+  }
+
+  get inboundBlockers(): readonly CopyBlocker[] {
+    if (this.#modules.inboundTransfers.left === 0) return [];
+    return [...this.#inbound.obstacles].map(([node, why]) => ({ node, why }));
   }
 
   /** The resync status, including the peers that block the copy. */

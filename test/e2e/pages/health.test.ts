@@ -86,4 +86,12 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
     await expectHeadline("Healthy");
     expect(page.url()).toContain(dev.url(1));
   });
+
+  test("reports a bucket that has reached its quota", async () => {
+    const body = JSON.stringify({ quotaBytes: 1 });
+    await fetch(`${dev.url(1)}/v1/buckets/default`, { method: "PUT", body });
+    await expectText("Bucket 'default' is full");
+    await expectText("except that bucket 'default' has reached its quota");
+    await expectHeadline("1 problem");
+  });
 });

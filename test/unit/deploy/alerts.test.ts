@@ -430,6 +430,34 @@ const CASES: Readonly<Record<string, Case>> = {
     ],
     quiet: [{ [`kv_resync_partitions{${NODE}}`]: "256x20 0x100" }],
   },
+  KvRebalanceStuck: {
+    fires: [
+      {
+        series: { [`kv_arriving_partitions{${NODE}}`]: "192-10x5 142x60" },
+        notYet: "39m",
+        at: "41m",
+        labels: NODE_LABELS,
+      },
+    ],
+    quiet: ["192-1x100", "0x100"].map((values) => ({
+      [`kv_arriving_partitions{${NODE}}`]: values,
+    })),
+  },
+  KvTombstoneGcStalled: {
+    fires: [
+      {
+        series: { [`kv_floor_timestamp_seconds{${NODE}}`]: "1000x4400" },
+        notYet: "72h",
+        at: "73h10m",
+        labels: NODE_LABELS,
+      },
+    ],
+    // A scrub that takes 2 days, and a node with garbage collection turned off.
+    quiet: ["1000x2880 2000x1520", "0x4400"].map((values) => ({
+      [`kv_floor_timestamp_seconds{${NODE}}`]: values,
+    })),
+    quietAt: ["73h10m"],
+  },
   KvBoundExceeded: {
     fires: [
       {
@@ -529,6 +557,17 @@ const CASES: Readonly<Record<string, Case>> = {
       },
     ],
     quiet: [{ [`kv_bucket_quota_used_ratio{${NODE},bucket="logs"}`]: "0.8x100" }],
+  },
+  KvQuotaFull: {
+    fires: [
+      {
+        series: { [`kv_bucket_quota_used_ratio{${NODE},bucket="logs"}`]: "0.95x4 1x30" },
+        notYet: "5m",
+        at: "7m",
+        labels: { job: "quorate", bucket: "logs" },
+      },
+    ],
+    quiet: [{ [`kv_bucket_quota_used_ratio{${NODE},bucket="logs"}`]: "0.99x100" }],
   },
   KvMirrorLag: {
     fires: [

@@ -216,6 +216,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has been resyncing partitions for over 30 minutes"
           runbook_url: docs/runbooks/KvResyncStuck.md
+      - alert: KvRebalanceStuck
+        expr: (kv_arriving_partitions > 0) == kv_arriving_partitions offset 30m
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A rebalance has copied no partition to {{ $labels.instance }} for 30 minutes"
+          runbook_url: docs/runbooks/KvRebalanceStuck.md
+      - alert: KvTombstoneGcStalled
+        # The watermark advances once per scrub, which takes over a day on a large member.
+        expr: (kv_floor_timestamp_seconds > 0) == kv_floor_timestamp_seconds offset 3d
+        for: 1h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Tombstone garbage collection on {{ $labels.instance }} has not advanced for 3 days"
+          runbook_url: docs/runbooks/KvTombstoneGcStalled.md
       - alert: KvBoundExceeded
         expr: >-
           sum by (job, instance, bound) (rate(kv_bound_exceeded_total{bound!~".+LinesMax"}[5m])) > 0
@@ -291,6 +308,15 @@ groups:
         annotations:
           summary: "A bucket in {{ $labels.job }} uses over 90% of its quota; at 100% it rejects puts"
           runbook_url: docs/runbooks/KvQuotaNearlyFull.md
+
+      - alert: KvQuotaFull
+        expr: avg by (job, bucket) (kv_bucket_quota_used_ratio) >= 1
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A bucket in {{ $labels.job }} has reached its quota, and rejects writes that add data"
+          runbook_url: docs/runbooks/KvQuotaFull.md
 
       - alert: KvRateLimited
         expr: sum by (job) (rate(kv_rate_limited_total[5m])) > 1

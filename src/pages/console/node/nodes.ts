@@ -1,4 +1,6 @@
 import { batch, signal } from "@preact/signals";
+import type { ClusterUsage } from "../../../core/usage/cluster-usage.ts";
+import { hasQuotas } from "../../../health/limits/restrictions.ts";
 import { requestJson } from "../../parts/request.ts";
 import { withCommonBuckets } from "./common-buckets.ts";
 import type { Nodes } from "./nodes-response.ts";
@@ -11,10 +13,16 @@ const POLL_MS = 2_000;
  */
 const RESPONSE_TIMEOUT_MS = 6_000;
 
+/** The use of a quota is always current, so the request need not wait for a new count of the keys. */
+const QUOTA_USAGE = "v1/usage?timeout=500";
+
 /** The last response; undefined before the first one. */
 export const nodes = signal<Nodes | undefined>(undefined);
 /** The error of the last request, if it failed. */
 export const nodesError = signal<unknown>(undefined);
+
+/** The bucket sizes that belong to {@link nodes}; undefined if no bucket has a quota, because counting keys is expensive. */
+export const quotaUsage = signal<ClusterUsage | undefined>(undefined);
 
 let lastSent = 0;
 let lastApplied = 0;
@@ -32,8 +40,14 @@ export async function refreshNodes(): Promise<void> {
   try {
     const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
     const response = await requestJson<Nodes>("v1/nodes", { signal });
+    const own = response.nodes.find(({ node }) => node === response.node)?.status;
+    const usage =
+      own && hasQuotas(own)
+        ? await requestJson<ClusterUsage>(QUOTA_USAGE, { signal }).catch(() => undefined)
+        : undefined;
     if (!isLatest()) return;
     batch(() => {
+      quotaUsage.value = usage;
       nodes.value = withCommonBuckets(response);
       nodesError.value = undefined;
     });

@@ -30,6 +30,7 @@ describe("the health assessment", () => {
       notes: [],
       transfer: null,
       effects: [],
+      restrictions: [],
     });
   });
 
@@ -569,6 +570,7 @@ describe("kv status", () => {
     expect(JSON.parse(json.stdout.toString())).toEqual({
       verdict: "healthy",
       summary: "cluster c1, 1 of 1 endpoints ready, 1 of 3 members queried",
+      restrictions: [],
       problems: [],
       notes: [],
       transfer: null,

@@ -148,6 +148,7 @@ export function startApi(overrides: {
         clockProblem: undefined,
         cutOff: undefined,
         diskLacks: undefined,
+        diskRefusesCopies: false,
         mirrors: [],
         arrivingProgress: undefined,
         resync: undefined,

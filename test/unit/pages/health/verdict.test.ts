@@ -3,10 +3,7 @@
 // `ready(id)` and `DOWN` are the reports of a healthy and an unreachable node.
 import { expect, test } from "vitest";
 import type { BucketEffect } from "../../../../src/health/report.ts";
-import {
-  abilitiesOf,
-  abilitiesText,
-} from "../../../../src/pages/console/health/verdict/abilities.ts";
+import { abilitiesOf } from "../../../../src/pages/console/health/verdict/abilities.ts";
 import { healthOf } from "../../../../src/pages/console/health/verdict/reports.ts";
 import { verdictOf } from "../../../../src/pages/console/health/verdict/verdict.ts";
 import { DOWN, ready } from "./reports.ts";
@@ -24,7 +21,16 @@ test.for([
   [[effect("a", 0, 0), effect("b", 1, 1)], "Clients can read and write only some keys."],
 ] as const)("the health page summarises the bucket availability %j as: %s", ([effects, text]) => {
   const abilities = abilitiesOf(effects, true);
-  expect(abilities && abilitiesText(abilities)).toBe(text);
+  expect(abilities?.text).toBe(text);
+});
+
+test("a full bucket counts against the write gauge, and is named as an exception", () => {
+  const restrictions = [{ bucket: "b", cause: "quota-full" }] as const;
+  expect(abilitiesOf([effect("a", 0, 0), effect("b", 0, 0)], true, restrictions)).toMatchObject({
+    reads: 1,
+    writes: 0.5,
+    text: "Clients can read and write all keys, except that bucket 'b' has reached its quota and rejects writes that add data.",
+  });
 });
 
 test("the health page groups buckets with the same problem, most severe first", () => {

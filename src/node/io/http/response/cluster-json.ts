@@ -20,7 +20,7 @@ export interface ClusterJson {
 /** The body of `GET /v1/cluster`, without the buckets. Clients get it through `statusVisibleTo`. */
 export function clusterJson(view: NodeView): ClusterJson {
   const { layout, version } = view.clusterConfig;
-  const { arrivingProgress } = view;
+  const { arrivingBlockers = [], arrivingProgress } = view;
   const since = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
@@ -37,6 +37,8 @@ export function clusterJson(view: NodeView): ClusterJson {
     clockOffsetMaxMs: view.clockOffsetMaxMs,
     cutOff: view.cutOff ?? null,
     diskLacks: view.diskLacks ?? null,
+    diskRefusesCopies: view.diskRefusesCopies,
+    tombstoneGc: view.tombstoneGc,
     resync: view.resync ?? null,
     damaged: view.isDamaged,
     ...(view.salvageLoss && { salvageLoss: view.salvageLoss }),
@@ -47,6 +49,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     arrivingMs:
       view.role === "member" && view.arriving === 0 ? 0 : (arrivingProgress?.leftMs ?? null),
     arrivingProgress,
+    ...(arrivingBlockers.length > 0 && { arrivingBlockers }),
     upgrade: upgradeJson(view),
     members: layout.members.map((member) => {
       const { state, release, clockOffset } = view.member(member.id);

@@ -1,8 +1,6 @@
 import "./clients.css";
-import { readOnlyCaveat } from "../../../../health/convergence/mirrors.ts";
-import { mirrors } from "../../node/mirrors.ts";
 import { nodes } from "../../node/nodes.ts";
-import { abilitiesText, type Trouble } from "./abilities.ts";
+import type { Trouble } from "./abilities.ts";
 import { abilities } from "./current.ts";
 
 /** The maximum number of bucket names in a row. */
@@ -20,8 +18,7 @@ export function Clients() {
         <Ring title="Write" share={known.writes} />
       </div>
       <p role="status">
-        {abilitiesText(known)}
-        {readOnlyCaveat(mirrors.value)}
+        {known.text}
         {isPart && " This covers only the buckets that you can access."}
       </p>
       {known.troubles.length > 0 && <Troubles troubles={known.troubles} />}

@@ -1,12 +1,12 @@
 import { computed } from "@preact/signals";
 import { NoResponse } from "../../../parts/request.ts";
-import { nodes, nodesError } from "../../node/nodes.ts";
+import { nodes, nodesError, quotaUsage } from "../../node/nodes.ts";
 import { abilitiesOf } from "./abilities.ts";
 import { healthOf } from "./reports.ts";
 import { verdictOf, type Verdict } from "./verdict.ts";
 
 /** The health according to the last response; undefined before the first one. */
-export const health = computed(() => nodes.value && healthOf(nodes.value));
+export const health = computed(() => nodes.value && healthOf(nodes.value, quotaUsage.value));
 
 export const abilities = computed(
   () =>
@@ -14,6 +14,7 @@ export const abilities = computed(
     abilitiesOf(
       health.value.effects,
       nodes.value?.nodes.some(({ state }) => state === "ready") === true,
+      health.value.restrictions,
     ),
 );
 

@@ -1,0 +1,63 @@
+import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
+import { listed } from "../names.ts";
+import type { Problem } from "../report.ts";
+
+/** A node that is starting or draining reports that state instead of `read-only`. */
+export function isDiskFull({ state, diskLacks }: ClusterStatus): boolean {
+  return state === "read-only" || typeof diskLacks === "string";
+}
+
+/** Whether the node has too little space even for copied records. Older releases report only that it is read-only. */
+export function refusesCopies(status: ClusterStatus): boolean {
+  return status.diskRefusesCopies ?? isDiskFull(status);
+}
+
+/** The members on whose full disks the rebalance has stopped. */
+export function fullParticipants(
+  statuses: readonly ClusterStatus[],
+  newest: ClusterStatus | undefined,
+): readonly string[] {
+  const awaited = new Set(newest?.transfer?.awaited?.map(({ node }) => node));
+  const full = statuses.filter((status) => awaited.has(status.node) && refusesCopies(status));
+  return [...new Set(full.map(({ node }) => node))];
+}
+
+/**
+ * Reports a full disk, and the work that has stopped because of it.
+ * @param blocksRebalance the rebalance in progress has stopped on this disk
+ */
+export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): Problem[] {
+  if (!isDiskFull(status)) return [];
+  const { node, diskLacks, resync, mirrors = [] } = status;
+  const stopped = [
+    ...(blocksRebalance ? ["the rebalance"] : []),
+    ...(resync?.cause === "lost" && refusesCopies(status) ? ["its resync"] : []),
+    ...mirrors
+      .filter(
+        ({ worker, role, state }) => worker === node && role !== "source" && state !== "paused",
+      )
+      .map(({ bucket }) => `the mirror of '${bucket}'`),
+  ];
+  const [state, remedy] =
+    diskLacks === "files"
+      ? [
+          "is out of inodes: the node rejects client writes",
+          `Check the free inodes with \`df -i\`. Remove small files from the disk of ${node}, but none from its data directory`,
+        ]
+      : [
+          "is nearly full: the node stores no client writes",
+          `Free some space on the disk that holds the data of ${node}`,
+        ];
+  const what = `the disk of ${node} ${state}`;
+  if (stopped.length === 0) {
+    const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.`;
+    return [{ what, advice }];
+  }
+  const cancel = blocksRebalance ? " To give up the rebalance instead, run `kv plan cancel`." : "";
+  return [
+    {
+      what: `${what}, and ${listed(stopped)} ${stopped.length === 1 ? "has" : "have"} stopped`,
+      advice: `${remedy}; the copy and writes then resume automatically. If the disk has space, check the node's --disk-free-bytes-min.${cancel}`,
+    },
+  ];
+}

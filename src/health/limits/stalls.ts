@@ -1,0 +1,92 @@
+import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
+import { listed, namesText } from "../names.ts";
+import type { Problem } from "../report.ts";
+import { durationText } from "../usage-text.ts";
+import { isDiskFull } from "./disks.ts";
+
+/** The reasons for a failed copy that no retry removes, each with its explanation and remedy. */
+const LASTING: ReadonlyMap<string, (source: string, node: string) => Problem> = new Map([
+  [
+    "damaged-record",
+    (source: string) => ({
+      what: `some records on ${source} are corrupt`,
+      advice: `It continues once ${source} has repaired them, which needs their other replicas to be up and in sync. If this persists, read the log of ${source}.`,
+    }),
+  ],
+  [
+    "newer-record",
+    (source: string, node: string) => ({
+      what: `some records on ${source} were written by a later release`,
+      advice: `Run the later release on ${source} and ${node} again; the copy then continues automatically.`,
+    }),
+  ],
+]);
+
+/** Reports an inbound transfer that its sources block. A source that is down has a finding of its own. */
+export function blockedCopyProblems({ node, arrivingBlockers = [] }: ClusterStatus): Problem[] {
+  return [...LASTING].flatMap(([reason, describe]) => {
+    const sources = arrivingBlockers.filter(({ why }) => why === reason).map((one) => one.node);
+    if (sources.length === 0) return [];
+    const { what, advice } = describe(listed(sources), node);
+    return { what: `the rebalance cannot copy some partitions to ${node}: ${what}`, advice };
+  });
+}
+
+/**
+ * How far the GC watermark may be behind, in multiples of `--forget-after-ms`. It is normally one, plus the time for
+ * two scrubs, which is days on a large member. So without a known obstacle the second limit applies.
+ */
+const BLOCKED_FACTOR = 6;
+const SLOW_FACTOR = 72;
+
+/** Reports tombstone garbage collection that has stalled. It is a note, because it affects no request. */
+export function tombstoneGcNotes(
+  statuses: readonly ClusterStatus[],
+  newest: ClusterStatus,
+  down: ReadonlySet<string>,
+): readonly string[] {
+  const enabled = statuses.flatMap(({ node, tombstoneGc: gc }) =>
+    gc?.enabled === true ? [{ node, ...gc }] : [],
+  );
+  const [oldest] = enabled.toSorted((a, b) => b.watermarkAgeMs - a.watermarkAgeMs);
+  if (oldest === undefined) return [];
+  const obstacles = gcObstacles(statuses, newest, down);
+  const graceMs = Math.max(...enabled.map((gc) => gc.forgetAfterMs));
+  if (oldest.watermarkAgeMs <= (obstacles.length > 0 ? BLOCKED_FACTOR : SLOW_FACTOR) * graceMs)
+    return [];
+  const scrubbedAgeMs = Math.max(...enabled.map((gc) => gc.scrubbedAgeMs));
+  const slowest = enabled
+    .filter((gc) => gc.scrubbedAgeMs >= scrubbedAgeMs - graceMs)
+    .map(({ node }) => node);
+  const why =
+    obstacles.length > 0
+      ? `${obstacles.join("; ")}. It resumes automatically once that has ended`
+      : `it waits for a complete scrub on ${namesText(slowest)}. If this persists, raise --anti-entropy-keys-per-second`;
+  return [
+    `tombstone garbage collection is ${durationText(oldest.watermarkAgeMs)} behind, so deleted and expired keys still take disk space: ${why}.`,
+  ];
+}
+
+function gcObstacles(
+  statuses: readonly ClusterStatus[],
+  { transfer }: ClusterStatus,
+  down: ReadonlySet<string>,
+): readonly string[] {
+  const each = (
+    holds: (status: ClusterStatus) => boolean,
+    text: (node: string) => string,
+  ): readonly string[] => [...new Set(statuses.filter(holds).map(({ node }) => node))].map(text);
+  return [
+    ...(down.size > 0 ? [`${namesText([...down])} cannot be reached`] : []),
+    ...each(
+      ({ resync }) => (resync ?? null) !== null,
+      (node) => `${node} is resyncing`,
+    ),
+    ...each(isDiskFull, (node) => `the disk of ${node} is full`),
+    ...each(
+      ({ tombstoneGc }) => tombstoneGc?.enabled === false,
+      (node) => `${node} runs with --forget-after-ms 0 or --anti-entropy-keys-per-second 0`,
+    ),
+    ...((transfer ?? null) === null ? [] : ["a rebalance is in progress"]),
+  ];
+}
