@@ -7,6 +7,7 @@ import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Rng } from "../ports/rng.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
+import type { Worker } from "./background/worker.ts";
 import type { ConfigChanges } from "./cluster-config/config-changes.ts";
 import type { ConfigManager } from "./cluster-config/config-manager.ts";
 import { ChangeRecovery } from "./cluster-config/change-recovery.ts";
@@ -70,20 +71,20 @@ export class Maintenance {
   readonly usage: UsageCounter;
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
-  readonly #treeBuilder: TreeBuilder;
-  readonly #treeCheck: TreeCheck;
-  readonly #valueCheck: ValueCheck;
-  readonly #removedNames: RemovedBucketNames;
+  /** Their runs wait for peers, so closing does not wait for them. */
+  readonly #remote: readonly Worker[];
+  /** Their runs use the storage, which must stay open until they have ended. */
+  readonly #local: readonly Worker[];
   readonly #damageRepair: DamageRepair;
-  readonly #leaseRevoker: LeaseRevoker;
 
   constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
     const { changes, clock, coordinator, clusterConfig, configManager, ownership } = modules;
     const { membership, releases, replicas, rng, store, telemetry } = modules;
     const { commits, storage, stored } = store;
-    const { tombstoneGc } = ownership;
+    const { clientLoad, tombstoneGc } = ownership;
     const self = options.id;
-    const repair = (key: RecordKey, count: number) => coordinator.repair(key, count);
+    const repair = repairOf(modules);
+    clientLoad.isServing = () => coordinator.isServing;
     const isUp = (member: NodeId): boolean =>
       member === self || membership.isAtLeast(member, "late");
 
@@ -96,8 +97,6 @@ export class Maintenance {
       tombstoneGc,
     });
     this.treeExchange = createTreeExchange(options, modules);
-    this.#treeBuilder = createTreeBuilder(modules, this.treeExchange);
-    this.#treeCheck = new TreeCheck(options, { clock, rng, store, telemetry });
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
     this.enrolment = new VoterEnrolment({
       self,
@@ -113,7 +112,7 @@ export class Maintenance {
     this.#hints = new Hints(options, {
       clock,
       clusterConfig,
-      isServing: () => coordinator.isServing,
+      clientLoad,
       notifyBehind: (peer) => this.treeExchange.notifyBehind(peer),
       repair,
       replicas,
@@ -130,8 +129,7 @@ export class Maintenance {
       telemetry,
       tombstoneGc,
     });
-    this.#valueCheck = new ValueCheck({ clock, commits, storage, stored, telemetry });
-    this.#removedNames = new RemovedBucketNames(options, {
+    const removedNames = new RemovedBucketNames(options, {
       changes,
       clock,
       clusterConfig,
@@ -149,10 +147,27 @@ export class Maintenance {
       telemetry,
     });
     this.#damageRepair = createDamageRepair(options, modules);
-    this.#leaseRevoker = new LeaseRevoker(options, { ...modules, repair });
     this.transfers = createTransfers(modules, this.stage, isUp);
     this.convergence = createConvergence(options, modules, this);
     this.usage = createUsageCounter(options, modules);
+    this.#remote = [
+      this.antiEntropy,
+      this.changeRecovery,
+      this.enrolment,
+      this.finaliser,
+      this.#hints,
+      this.transfers,
+      this.treeExchange,
+      removedNames,
+      new LeaseRevoker(options, { ...modules, repair }),
+    ];
+    this.#local = [
+      this.#sweeper,
+      this.usage,
+      createTreeBuilder(modules, this.treeExchange),
+      new TreeCheck(options, modules),
+      new ValueCheck({ clock, commits, storage, stored, telemetry }),
+    ];
   }
 
   /** Records a hint: the peer has missed a write of this key. */
@@ -166,50 +181,42 @@ export class Maintenance {
   }
 
   start(): void {
-    this.antiEntropy.start();
-    this.#sweeper.start();
-    this.#treeBuilder.start();
-    this.#treeCheck.start();
-    this.#valueCheck.start();
-    this.#removedNames.start();
-    this.finaliser.start();
+    for (const worker of [...this.#remote, ...this.#local]) worker.start();
     this.#damageRepair.start();
-    this.#leaseRevoker.start();
-    this.transfers.start();
   }
 
   /** Stops all tasks. Requests in flight are not cancelled. */
   async close(): Promise<void> {
     this.#damageRepair.stop();
-    this.#leaseRevoker.stop();
-    this.antiEntropy.stop();
-    this.treeExchange.stop();
-    this.#hints.stop();
-    this.enrolment.stop();
-    this.finaliser.stop();
-    this.#removedNames.stop();
-    this.transfers.stop();
-    await this.#sweeper.close();
-    await this.#treeBuilder.close();
-    await this.#treeCheck.close();
-    await this.#valueCheck.close();
-    await this.usage.close();
+    for (const worker of this.#remote) worker.stop();
+    await Promise.all(this.#local.map((worker) => worker.close()));
   }
+}
+
+/** Reads the key from this many replicas, which triggers read repair. */
+function repairOf({
+  coordinator,
+  ownership,
+}: MaintenanceModules): (key: RecordKey, replicas: number) => Promise<number> {
+  return (key, replicas) => {
+    ownership.clientLoad.onRepair();
+    return coordinator.repair(key, replicas);
+  };
 }
 
 function createTreeExchange(
   options: MaintenanceOptions,
   modules: MaintenanceModules,
 ): TreeExchange {
-  const { clock, clusterConfig, coordinator, membership, ownership } = modules;
+  const { clock, clusterConfig, membership, ownership } = modules;
   const { replicas, running, store, telemetry } = modules;
   const treeExchange = new TreeExchange(options, {
     self: options.id,
     clock,
     clusterConfig,
     isInSync: (partition) => ownership.resync.isInSync(partition),
-    isServing: () => coordinator.isServing,
-    repair: (key, count) => coordinator.repair(key, count),
+    clientLoad: ownership.clientLoad,
+    repair: repairOf(modules),
     replicas,
     running,
     store,
@@ -225,10 +232,10 @@ function createTreeBuilder(
   { clock, ownership, store, telemetry }: MaintenanceModules,
   treeExchange: TreeExchange,
 ): TreeBuilder {
-  const { inboundTransfers, resync } = ownership;
+  const { clientLoad, inboundTransfers, resync } = ownership;
   const isCopying = (): boolean => !resync.isFullyInSync || !inboundTransfers.isFullyInSync;
   const onRebuilt = (): void => treeExchange.onRebuilt();
-  return new TreeBuilder({ clock, isCopying, onRebuilt, store, telemetry });
+  return new TreeBuilder({ clientLoad, clock, isCopying, onRebuilt, store, telemetry });
 }
 
 function createDamageRepair(

@@ -17,7 +17,7 @@ import type { CopierOptions } from "./resync/copier.ts";
 import { Resync } from "./resync/resync.ts";
 import type { ResyncStateOptions } from "./resync/resync-state.ts";
 import type { Store } from "./store/store.ts";
-import { ClientLoad } from "./resync/client-load.ts";
+import { ClientLoad } from "./background/client-load.ts";
 import { EpochDrain } from "./transfer/epoch-drain.ts";
 import { InboundTransfers } from "./transfer/inbound-transfers.ts";
 import { HandoffCleanup } from "./transfer/handoff-cleanup.ts";

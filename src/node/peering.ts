@@ -164,7 +164,7 @@ export class Peering {
       onConnected: (peer) => {
         membership.connected(peer);
         this.#heartbeats.beat(peer);
-        maintenance.treeExchange.wake();
+        maintenance.treeExchange.onMissed();
         maintenance.antiEntropy.returned();
       },
     });

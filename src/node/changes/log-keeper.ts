@@ -12,7 +12,7 @@ import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ScanRange } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import { Expiries, type ExpiriesModules } from "./expiries.ts";
 import { holdsOnly, type Logged } from "../store/change-log.ts";
 
@@ -33,24 +33,22 @@ interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
 }
 
 /** Maintains this node's change log: tracks which buckets are logged, logs expired values and trims old entries. */
-export class LogKeeper {
+export class LogKeeper extends Worker {
   readonly #modules: LogKeeperModules;
-  readonly #pauses: Pauses;
   readonly #expiries: Expiries;
-  #running: Promise<void> | undefined;
   #pendingStart: Promise<void> = Promise.resolve();
   /** The entry number at which the log is next trimmed. */
   #trimAt = 0;
 
   constructor(modules: LogKeeperModules) {
+    super(modules.clock, {
+      run: () => this.#run(),
+      everyMs: POLL_MS,
+      onError: (err) => this.#failed(err),
+    });
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
-    this.#expiries = new Expiries({ ...modules, isEnding: () => this.#pauses.ended });
+    this.#expiries = new Expiries({ ...modules, isEnding: () => this.isStopped });
     this.onConfig();
-  }
-
-  start(): void {
-    this.#running = this.#run();
   }
 
   /** Starts logging the buckets that have a change feed in the current cluster configuration. */
@@ -78,24 +76,15 @@ export class LogKeeper {
     if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
   }
 
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#running;
+  override async close(): Promise<void> {
+    await super.close();
     await this.#pendingStart;
   }
 
   async #run(): Promise<void> {
-    for (;;) {
-      await this.#pauses.pause(POLL_MS);
-      if (this.#pauses.ended) return;
-      try {
-        await this.#makeReady();
-        await this.#expiries.look();
-        await this.#trim();
-      } catch (error) {
-        this.#failed(error);
-      }
-    }
+    await this.#makeReady();
+    await this.#expiries.look();
+    await this.#trim();
   }
 
   /** Retries storing the state of buckets for which that failed when their feed was enabled, such as on a full disk. */
@@ -152,7 +141,7 @@ export class LogKeeper {
       const { entries } = await storage.scan(range, PAGE);
       const [first] = entries;
       const bucket = first && parseChangeKey(first.key)?.bucket;
-      if (first === undefined || bucket === undefined || this.#pauses.ended) return;
+      if (first === undefined || bucket === undefined || this.isStopped) return;
       const from = changeLog.buckets.get(bucket)?.from ?? Infinity;
       const old = entries.filter(({ key }) => {
         const entry = parseChangeKey(key);

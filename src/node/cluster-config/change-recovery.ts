@@ -2,6 +2,7 @@ import { messageOf } from "../../core/errors.ts";
 import type { NamesChange } from "../../core/layout/bucket-change.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { Worker } from "../background/worker.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
@@ -21,39 +22,30 @@ interface ChangeRecoveryModules {
 /**
  * Completes a configuration change whose proposer died after announcing the new version but before other members
  * fetched it. Those members would otherwise wait for it and serve no requests. A majority has accepted the version, so
- * a new Paxos round recovers it.
+ * a new Paxos round recovers it. It is woken after every heartbeat response.
  */
-export class ChangeRecovery {
+export class ChangeRecovery extends Worker {
   readonly #modules: ChangeRecoveryModules;
   #missingSince: Instant | undefined;
-  #isCompleting = false;
 
   constructor(modules: ChangeRecoveryModules) {
+    super(modules.clock, {
+      run: () => this.#check(),
+      onError: (error) =>
+        modules.telemetry.log.info(
+          { why: messageOf(error) },
+          "could not recover the newest cluster configuration yet",
+        ),
+    });
     this.#modules = modules;
   }
 
-  /** Called after every heartbeat response. */
-  wake(): void {
-    const { clock, configManager } = this.#modules;
-    if (this.#isCompleting) return;
+  async #check(): Promise<void> {
+    const { changes, clock, configManager } = this.#modules;
     const isMissing = configManager.isMissingNewest && configManager.current.voters !== undefined;
     this.#missingSince = isMissing ? (this.#missingSince ?? clock.now()) : undefined;
     if (this.#missingSince === undefined || clock.now() - this.#missingSince < WAIT_MS_MAX) return;
-    void this.#complete();
-  }
-
-  async #complete(): Promise<void> {
-    const { changes, clock, telemetry } = this.#modules;
-    this.#isCompleting = true;
-    try {
-      await changes.inOrder(NO_CHANGE, clock.now() + CHANGE_MS_MAX);
-    } catch (error) {
-      telemetry.log.info(
-        { why: messageOf(error) },
-        "could not recover the newest cluster configuration yet",
-      );
-    }
     this.#missingSince = undefined;
-    this.#isCompleting = false;
+    await changes.inOrder(NO_CHANGE, clock.now() + CHANGE_MS_MAX);
   }
 }

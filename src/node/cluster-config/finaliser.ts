@@ -13,7 +13,7 @@ import type { Rng } from "../../ports/rng.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 
 /** The interval between checks of the members. A new cluster gets its identity after one or two checks. */
 const POLL_MS = 500;
@@ -39,26 +39,16 @@ interface FinaliserModules {
  * Finalisation enables the new storage formats, and so ends the rollback window. A new cluster is finalised as soon as
  * all members are connected; that also generates its cluster identity, a random id.
  */
-export class Finaliser {
+export class Finaliser extends Worker {
   readonly #options: FinaliserOptions;
   readonly #modules: FinaliserModules;
-  readonly #pauses: Pauses;
   #announcedMs: number | undefined;
   #lastFailure: string | undefined;
 
   constructor(options: FinaliserOptions, modules: FinaliserModules) {
+    super(modules.clock, { run: () => this.#check(), firstMs: 0, everyMs: POLL_MS });
     this.#options = options;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
-  }
-
-  /** Checks periodically until the cluster is finalised. */
-  start(): void {
-    void this.#run();
-  }
-
-  stop(): void {
-    this.#pauses.end();
   }
 
   get view(): UpgradeView {
@@ -66,12 +56,10 @@ export class Finaliser {
     return { releases, finalAtMs: finalAtMs(releases, this.#options) };
   }
 
-  async #run(): Promise<void> {
-    while (!this.#pauses.ended && !isFinal(this.#modules.configManager.current)) {
-      const release = this.#due();
-      if (release !== undefined) await this.#finalise(release);
-      await this.#pauses.pause(POLL_MS);
-    }
+  async #check(): Promise<void> {
+    if (isFinal(this.#modules.configManager.current)) return this.stop();
+    const release = this.#due();
+    if (release !== undefined) await this.#finalise(release);
   }
 
   /** The release at which to finalise the cluster now; undefined if finalisation is not due. */

@@ -8,7 +8,8 @@ import type { ListResponse } from "../../core/messages/list.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Pacer } from "../background/pacer.ts";
+import { Worker } from "../background/worker.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 
@@ -16,8 +17,6 @@ import type { ConfigChanges } from "./config-changes.ts";
 const NAMES_MAX = 1_000;
 /** The timeout for all members' responses about one name, and for the configuration change. */
 const RESPONSE_MS_MAX = 10_000;
-/** The pause after each check, as a multiple of its duration, so that clients are not slowed down. */
-const PAUSE_FACTOR = 4;
 
 interface RemovedBucketNamesModules {
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
@@ -38,41 +37,25 @@ interface RemovedBucketNamesModules {
  * No name is freed before the cluster is finalised, because a member rolled back to release 0.1.0 could resurrect an
  * old value under a reused name.
  */
-export class RemovedBucketNames {
-  readonly #options: TombstoneGcOptions;
+export class RemovedBucketNames extends Worker {
   readonly #modules: RemovedBucketNamesModules;
-  readonly #pauses: Pauses;
+  readonly #pacer = new Pacer(this, { isUrgent: () => false });
   #gone: ReadonlySet<BucketName> = new Set();
 
   constructor(options: TombstoneGcOptions, modules: RemovedBucketNamesModules) {
-    this.#options = options;
-    this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
-  }
-
-  /** Starts periodic checks. They run twice as often as the sweep that deletes the records of removed buckets. */
-  start(): void {
-    if (this.#options.forgetAfterMs > 0) void this.#run();
-  }
-
-  stop(): void {
-    this.#pauses.end();
-  }
-
-  async #run(): Promise<void> {
-    for (;;) {
-      await this.#pauses.pause(this.#options.forgetAfterMs / 4);
-      if (this.#pauses.ended) return;
-      try {
-        await this.#round();
-      } catch (error) {
-        // The change may fail because members are down. The next round finds the same names again.
-        this.#modules.telemetry.log.info(
+    super(modules.clock, {
+      run: () => this.#round(),
+      // Twice as often as the sweep that deletes the records of removed buckets.
+      everyMs: options.forgetAfterMs / 4,
+      isDisabled: options.forgetAfterMs === 0,
+      // The change may fail because members are down. The next round finds the same names again.
+      onError: (error) =>
+        modules.telemetry.log.info(
           { why: messageOf(error) },
           "could not free the names of removed buckets",
-        );
-      }
-    }
+        ),
+    });
+    this.#modules = modules;
   }
 
   async #round(): Promise<void> {
@@ -82,13 +65,12 @@ export class RemovedBucketNames {
     this.#gone = gone;
     if (!changes.isSequencer || clusterConfig().finality === undefined) return;
     for (const name of [...clusterConfig().removed].slice(0, NAMES_MAX)) {
-      if (this.#pauses.ended || !this.#modules.isSteady()) return;
-      const begun = clock.now();
+      if (this.isStopped || !this.#modules.isSteady()) return;
       if (await this.#isGone(name)) gone.add(name);
-      await this.#pauses.pause(PAUSE_FACTOR * (clock.now() - begun));
+      await this.#pacer.pace();
     }
     const names = [...gone].filter((name) => before.has(name));
-    if (names.length === 0 || this.#pauses.ended) return;
+    if (names.length === 0 || this.isStopped) return;
     await changes.inOrder({ kind: "forget-names", names }, clock.now() + RESPONSE_MS_MAX);
   }
 

@@ -5,7 +5,7 @@ import { nextToRetire, stays, type VoterChange } from "../../core/layout/voters.
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Membership } from "../membership/membership.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import type { Store } from "../store/store.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
@@ -29,27 +29,22 @@ interface VoterEnrolmentModules {
 /**
  * Keeps the voters in the cluster configuration up to date. Each member enrols itself after it has joined, and again
  * whenever it has a new data directory. The sequencer retires the voters that are leaving and down, and records
- * members' new addresses.
+ * members' new addresses. It is woken when a change may be due.
  */
-export class VoterEnrolment {
+export class VoterEnrolment extends Worker {
   readonly #modules: VoterEnrolmentModules;
-  readonly #pauses: Pauses;
-  #isChanging = false;
 
   constructor(modules: VoterEnrolmentModules) {
+    super(modules.clock, {
+      run: () => this.#change(),
+      retryMs: RETRY_MS,
+      onError: (error) =>
+        modules.telemetry.log.info(
+          { why: messageOf(error) },
+          "could not update the voters; will retry",
+        ),
+    });
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
-  }
-
-  /** Called when a change of the voters may be due. */
-  wake(): void {
-    if (this.#isChanging || this.#pauses.ended) return;
-    const due = this.#due();
-    if (due !== undefined) void this.#change(due);
-  }
-
-  stop(): void {
-    this.#pauses.end();
   }
 
   #due(): VoterChange | undefined {
@@ -89,19 +84,13 @@ export class VoterEnrolment {
     return undefined;
   }
 
-  async #change(change: VoterChange): Promise<void> {
-    const { changes, clock, self, store, telemetry } = this.#modules;
-    this.#isChanging = true;
-    try {
-      const { voters } = await changes.inOrder(change, clock.now() + CHANGE_MS_MAX);
-      const { directory } = store;
-      const isAdmitted = voters?.get(self) === directory.state.directoryId;
-      if (isAdmitted && directory.claims)
-        await directory.admitted((writes) => store.put(...writes));
-    } catch (error) {
-      telemetry.log.info({ why: messageOf(error) }, "could not update the voters; will retry");
-      await this.#pauses.pause(RETRY_MS);
-    }
-    this.#isChanging = false;
+  async #change(): Promise<void> {
+    const { changes, clock, self, store } = this.#modules;
+    const change = this.#due();
+    if (change === undefined) return;
+    const { voters } = await changes.inOrder(change, clock.now() + CHANGE_MS_MAX);
+    const { directory } = store;
+    const isAdmitted = voters?.get(self) === directory.state.directoryId;
+    if (isAdmitted && directory.claims) await directory.admitted((writes) => store.put(...writes));
   }
 }

@@ -7,7 +7,7 @@ import { isReceiving, type Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import { arePaired, canReplicate, enter } from "../../core/mirror/transitions.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { Controller, type ControllerModules } from "./controller.ts";
 import { TAKEOVER_MS } from "./mirror-member.ts";
@@ -40,7 +40,8 @@ export class MirrorWorker {
   readonly #bucket: BucketName;
   readonly #modules: MirrorWorkerModules;
   readonly #controller: Controller;
-  readonly #pauses: Pauses;
+  /** The tasks run independently, so that an unresponsive peer or member delays only those that need it. */
+  readonly #workers: readonly Worker[];
   readonly #startedAt: number;
   readonly #failures = new Map<Task, unknown>();
   #puller: Puller | undefined;
@@ -55,41 +56,47 @@ export class MirrorWorker {
     this.#bucket = bucket;
     this.#modules = modules;
     this.#controller = new Controller(bucket, options, modules);
-    this.#pauses = new Pauses(modules.clock);
+    this.#workers = [
+      this.#workerFor("poll", (own) => this.#poll(own)),
+      this.#workerFor("pull", (own) => this.#pull(own)),
+      this.#workerFor("advance", (own) => this.#advance(own)),
+      this.#workerFor("report", (own) => this.#report(own)),
+    ];
     this.#startedAt = modules.clock.now();
   }
 
-  /** The tasks run independently, so that an unresponsive peer or member delays only those that need it. */
   start(): void {
-    void this.#repeat("poll", (own) => this.#poll(own));
-    void this.#repeat("pull", (own) => this.#pull(own));
-    void this.#repeat("advance", (own) => this.#advance(own));
-    void this.#repeat("report", (own) => this.#report(own));
+    for (const worker of this.#workers) worker.wake();
   }
 
   stop(): void {
-    this.#pauses.end();
+    for (const worker of this.#workers) worker.stop();
+  }
+
+  get #isStopped(): boolean {
+    return this.#workers.some(({ isStopped }) => isStopped);
   }
 
   /** @param step returns the pause before its next run */
-  async #repeat(task: Task, step: (own: Mirror) => Promise<number>): Promise<void> {
-    const current = (): Mirror | undefined =>
-      this.#modules.clusterConfig().mirrors?.get(this.#bucket);
-    for (let own = current(); own !== undefined && !this.#pauses.ended; own = current()) {
-      let pauseMs = RETRY_MS;
+  #workerFor(task: Task, step: (own: Mirror) => Promise<number>): Worker {
+    const { clock, clusterConfig, telemetry } = this.#modules;
+    const current = (): Mirror | undefined => clusterConfig().mirrors?.get(this.#bucket);
+    const run = async (): Promise<number> => {
+      const own = current();
+      if (own === undefined) return Infinity;
       try {
-        pauseMs = await step(own);
+        const pauseMs = await step(own);
         this.#failures.delete(task);
+        return pauseMs;
       } catch (error) {
-        const isOvertaken =
-          hasCode(error, "mirror-refused", "mirror-not-found") && current() !== own;
-        if (isOvertaken) pauseMs = 1;
-        else this.#failures.set(task, error);
-        if (!(error instanceof KvError) && !this.#pauses.ended)
-          this.#modules.telemetry.log.error({ err: error }, "bug");
+        if (hasCode(error, "mirror-refused", "mirror-not-found") && current() !== own) return 1;
+        this.#failures.set(task, error);
+        if (!(error instanceof KvError) && !this.#isStopped)
+          telemetry.log.error({ err: error }, "bug");
+        return RETRY_MS;
       }
-      await this.#pauses.pause(pauseMs);
-    }
+    };
+    return new Worker(clock, { run });
   }
 
   get #isWorker(): boolean {
@@ -179,7 +186,7 @@ export class MirrorWorker {
   }
 
   async #change(own: Mirror, next: Mirror | undefined): Promise<number> {
-    if (next === own || this.#pauses.ended) return TICK_MS;
+    if (next === own || this.#isStopped) return TICK_MS;
     await this.#modules.local.change(this.#bucket, own, next);
     return 1;
   }

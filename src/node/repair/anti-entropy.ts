@@ -17,7 +17,8 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Pacer } from "../background/pacer.ts";
+import { Worker } from "../background/worker.ts";
 import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
 import { Repairs } from "./repairs.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
@@ -26,9 +27,6 @@ import { bucketWatermark } from "../../core/mirror/mirror.ts";
 const PAGE_KEYS = 250;
 /** The timeout for the replicas' responses for one page. */
 const PAGE_MS_MAX = 10_000;
-/** The pause after a page, as a multiple of its duration. Pages with large values or many partitions cost more. */
-const PAUSE_FACTOR = 9;
-const PAUSE_MS_MAX = 5_000;
 /** The polling interval and the time limit while waiting for reconnected peers to respond to heartbeats. */
 const RETURN_MS = 1_000;
 const RETURN_MS_MAX = 30_000;
@@ -75,56 +73,43 @@ interface PartitionGroup extends PlacedBucket {
  * Each partition is compared by the first of its replicas that is up. The replicas return record metadata page by page,
  * as for a key listing. See docs/design/003-anti-entropy.md for the rationale and the costs.
  */
-export class AntiEntropy {
-  readonly #options: AntiEntropyOptions;
+export class AntiEntropy extends Worker {
   readonly #modules: AntiEntropyModules;
-  readonly #pauses: Pauses;
   readonly #repairs: Repairs;
-  /** The pause between two passes. It ends early when a peer reconnects. */
-  #betweenPasses: Pauses;
-  /** A peer reconnected after the current pass had begun. */
-  #isDue = false;
+  readonly #pacer: Pacer;
+  /** A pass is about to begin. */
+  #isWaiting = false;
   /** So far in this pass, all replicas of every key were compared, and all differences were repaired. */
   #isComplete = true;
 
   constructor(options: AntiEntropyOptions, modules: AntiEntropyModules) {
-    this.#options = options;
+    super(modules.clock, {
+      run: () => this.#run(),
+      firstMs: 0,
+      everyMs: options.antiEntropyEveryMs,
+      isDisabled: options.antiEntropyKeysPerSecond === 0,
+    });
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
     this.#repairs = new Repairs(modules);
-    this.#betweenPasses = new Pauses(modules.clock);
-  }
-
-  start(): void {
-    if (this.#options.antiEntropyKeysPerSecond > 0) void this.#run();
+    const perSecond = (): number => options.antiEntropyKeysPerSecond;
+    this.#pacer = new Pacer(this, { isUrgent: () => false, perSecond });
   }
 
   /** Called when a peer has reconnected. Either node may have missed writes. */
   returned(): void {
-    this.#isDue = true;
-    this.#betweenPasses.end();
-  }
-
-  /** Requests in flight are not cancelled. */
-  stop(): void {
-    this.#pauses.end();
-    this.#betweenPasses.end();
+    if (!this.#isWaiting) this.wake();
   }
 
   async #run(): Promise<void> {
-    const { clock, tombstoneGc, telemetry } = this.#modules;
-    while (!this.#pauses.ended) {
-      await this.#waitForReconnected();
-      this.#isDue = false;
-      this.#isComplete = true;
-      const fence = await tombstoneGc.begin();
-      await this.#compareAll();
-      if (this.#isComplete && !this.#pauses.ended) tombstoneGc.compared(fence);
-      telemetry.metrics.antiEntropyWalks.with().add();
-      if (this.#isDue || this.#pauses.ended) continue;
-      this.#betweenPasses = new Pauses(clock);
-      await this.#betweenPasses.pause(this.#options.antiEntropyEveryMs);
-    }
+    const { tombstoneGc, telemetry } = this.#modules;
+    this.#isWaiting = true;
+    await this.#waitForReconnected();
+    this.#isWaiting = false;
+    this.#isComplete = true;
+    const fence = await tombstoneGc.begin();
+    await this.#compareAll();
+    if (this.#isComplete && !this.isStopped) tombstoneGc.compared(fence);
+    telemetry.metrics.antiEntropyWalks.with().add();
   }
 
   /**
@@ -136,9 +121,9 @@ export class AntiEntropy {
     const until = clock.now() + RETURN_MS_MAX;
     const isComing = (peer: NodeId): boolean =>
       replicas.isConnected(peer) && !replicas.isPrompt(peer);
-    do await this.#pauses.pause(RETURN_MS);
+    do await this.pause(RETURN_MS);
     while (
-      !this.#pauses.ended &&
+      !this.isStopped &&
       clock.now() < until &&
       clusterConfig().layout.others(replicas.self).some(isComing)
     );
@@ -148,7 +133,7 @@ export class AntiEntropy {
     const { buckets } = this.#modules.clusterConfig();
     for (const [bucket, properties] of buckets) {
       for (const group of this.#groupsToCompare(bucket, properties)) {
-        if (this.#pauses.ended) return;
+        if (this.isStopped) return;
         // Most buckets are small, so one page covers all their keys in these partitions.
         if ((await this.#compare(group, undefined)) !== undefined)
           await this.#compareEachPartition(group);
@@ -192,7 +177,7 @@ export class AntiEntropy {
     let after: Key | undefined;
     // The loop ends, because each page reaches further than the one before.
     do {
-      if (this.#pauses.ended) return;
+      if (this.isStopped) return;
       after = await this.#compare(group, after);
     } while (after !== undefined);
   }
@@ -204,7 +189,7 @@ export class AntiEntropy {
   async #compare(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
     const through = await this.#compareOnce(group, after);
-    if (this.#isComplete === wasComplete || this.#pauses.ended) return through;
+    if (this.#isComplete === wasComplete || this.isStopped) return through;
     await this.#waitForReconnected();
     this.#isComplete = true;
     return this.#compareOnce(group, after);
@@ -218,11 +203,9 @@ export class AntiEntropy {
     const { clock } = this.#modules;
     const begun = clock.now();
     const responses = await this.#request(group, after);
-    const pauseMs = Math.min(PAUSE_FACTOR * (clock.now() - begun), PAUSE_MS_MAX);
+    const tookMs = clock.now() - begun;
     const { keys, through } = await this.#compareResponses(group, responses);
-    await this.#pauses.pause(
-      Math.max(pauseMs, (1_000 * keys) / this.#options.antiEntropyKeysPerSecond),
-    );
+    await this.#pacer.pace(keys, tookMs);
     return through;
   }
 
@@ -309,7 +292,7 @@ export class AntiEntropy {
     await this.#repairs.run(keys, {
       repair: (key) => this.#repairKey(key, counts),
       onFailure: (key) => this.#missed(bucketOfRecordKey(key)),
-      isEnded: () => this.#pauses.ended,
+      isEnded: () => this.isStopped,
     });
   }
 

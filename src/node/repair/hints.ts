@@ -5,7 +5,9 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import type { ClientLoad } from "../background/client-load.ts";
+import { Pacer } from "../background/pacer.ts";
+import { Worker } from "../background/worker.ts";
 import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
 
 /** The hints kept for one peer, about 10 MB. Anti-entropy finds any further missed writes. */
@@ -14,7 +16,7 @@ const HINTS_MAX = 100_000;
 const RETRY_EVERY_MS = 1_000;
 /** Keys per batch. Small enough that new client requests are noticed soon. */
 const REPAIRED_AT_A_TIME = 64;
-/** Keys per batch while no client request is in flight. */
+/** Keys per batch while clients are not busy. */
 const REPAIRED_AT_A_TIME_QUIET = 512;
 /** Concurrent repairs. Higher than for anti-entropy, because concurrent repairs share an fsync on the peer. */
 const AT_ONCE_MAX = 64;
@@ -36,8 +38,7 @@ interface Missed {
 interface HintsModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  /** Whether client requests are in flight on this node. */
-  readonly isServing: () => boolean;
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   /** Reports to the peer that it has missed writes. @returns whether it will find them with its Merkle trees */
   readonly notifyBehind: (peer: NodeId) => Promise<boolean>;
   readonly replicas: Replicas;
@@ -56,50 +57,47 @@ interface HintsModules {
  * because reading its replicas yields the newest version. Anti-entropy covers whatever the hints miss, including hints
  * lost when this process exits.
  */
-export class Hints {
-  readonly #keysPerSecond: number;
+export class Hints extends Worker {
+  readonly #pacer: Pacer;
   readonly #modules: HintsModules;
-  readonly #pauses: Pauses;
   readonly #missed = new Map<NodeId, Missed>();
   readonly #repairs: Repairs;
-  #isRunning = false;
 
   constructor(options: { readonly antiEntropyKeysPerSecond: number }, modules: HintsModules) {
-    this.#keysPerSecond = options.antiEntropyKeysPerSecond;
+    super(modules.clock, {
+      run: () => this.#round(),
+      isDisabled: options.antiEntropyKeysPerSecond === 0,
+    });
+    const perSecond = (): number => PACE * options.antiEntropyKeysPerSecond;
+    this.#pacer = new Pacer(this, {
+      clientLoad: modules.clientLoad,
+      isUrgent: () => true,
+      perSecond,
+    });
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
     this.#repairs = new Repairs(modules);
   }
 
   /** The peer did not acknowledge a write of this key. */
   add(peer: NodeId, key: RecordKey): void {
-    if (this.#keysPerSecond === 0 || this.#pauses.ended) return;
+    if (this.isStopped) return;
     const missed = this.#missed.get(peer) ?? { keys: new Set(), failedAttempts: 0 };
     if (missed.keys.size >= HINTS_MAX) return;
     missed.keys.add(latin1Text(key));
     this.#missed.set(peer, missed);
     this.#updateGauge(peer, missed);
-    if (!this.#isRunning) void this.#run();
+    if (!this.isPending) this.wake(RETRY_EVERY_MS);
   }
 
-  /** Requests in flight are not cancelled. */
-  stop(): void {
-    this.#pauses.end();
-  }
-
-  async #run(): Promise<void> {
-    this.#isRunning = true;
-    while (this.#missed.size > 0 && !this.#pauses.ended) {
-      await this.#pauses.pause(RETRY_EVERY_MS);
-      for (const [peer, missed] of this.#missed) {
-        await this.#handOff(peer, missed);
-        const isGone = !this.#isMember(peer);
-        if (missed.failedAttempts >= FAILED_ATTEMPTS_MAX || isGone) missed.keys.clear();
-        if (!isGone) this.#updateGauge(peer, missed);
-        if (missed.keys.size === 0) this.#missed.delete(peer);
-      }
+  async #round(): Promise<number> {
+    for (const [peer, missed] of this.#missed) {
+      await this.#handOff(peer, missed);
+      const isGone = !this.#isMember(peer);
+      if (missed.failedAttempts >= FAILED_ATTEMPTS_MAX || isGone) missed.keys.clear();
+      if (!isGone) this.#updateGauge(peer, missed);
+      if (missed.keys.size === 0) this.#missed.delete(peer);
     }
-    this.#isRunning = false;
+    return this.#missed.size > 0 ? RETRY_EVERY_MS : Infinity;
   }
 
   /**
@@ -107,7 +105,7 @@ export class Hints {
    * next round, so that a peer that keeps missing writes does not starve the others.
    */
   async #handOff(peer: NodeId, missed: Missed): Promise<void> {
-    const { clock, isServing, replicas } = this.#modules;
+    const { replicas } = this.#modules;
     const { keys } = missed;
     // The hints have overflowed, so the peer needs a tree exchange anyway, which also repairs faster.
     const isFull = keys.size >= HINTS_MAX && replicas.isPrompt(peer);
@@ -115,7 +113,7 @@ export class Hints {
     let failed = 0;
     let left = keys.size;
     let atATime = REPAIRED_AT_A_TIME;
-    while (left > 0 && failed === 0 && replicas.isPrompt(peer) && !this.#pauses.ended) {
+    while (left > 0 && failed === 0 && replicas.isPrompt(peer) && !this.isStopped) {
       const some: RecordKey[] = [];
       for (const text of keys) {
         if (some.length === Math.min(left, atATime)) break;
@@ -123,26 +121,22 @@ export class Hints {
       }
       left -= some.length;
       for (const key of some) keys.delete(latin1Text(key));
-      const begun = clock.now();
       await this.#repairs.run(some, {
         repair: (key) => repairOnLiveReplicas(key, this.#modules),
         onFailure: (key) => {
           failed += 1;
           keys.add(latin1Text(key));
         },
-        isEnded: () => this.#pauses.ended,
+        isEnded: () => this.isStopped,
         atOnceMax: AT_ONCE_MAX,
       });
       // The peer went down meanwhile, so the reads may have reached only the other replicas.
       if (!replicas.isPrompt(peer)) for (const key of some) keys.add(latin1Text(key));
       missed.failedAttempts = failed < some.length ? 0 : missed.failedAttempts + 1;
       this.#updateGauge(peer, missed);
-      const tookMs = clock.now() - begun;
-      const paceMs = (1_000 * some.length) / (PACE * this.#keysPerSecond);
-      // Leave at least half of the time to clients, regardless of load and value sizes.
-      const isQuiet = !isServing();
-      atATime = isQuiet ? Math.min(2 * atATime, REPAIRED_AT_A_TIME_QUIET) : REPAIRED_AT_A_TIME;
-      await this.#pauses.pause(isQuiet ? paceMs - tookMs : Math.max(tookMs, paceMs));
+      await this.#pacer.pace(some.length);
+      const doubled = Math.min(2 * atATime, REPAIRED_AT_A_TIME_QUIET);
+      atATime = this.#pacer.isYielding ? REPAIRED_AT_A_TIME : doubled;
     }
   }
 

@@ -4,7 +4,7 @@ import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
 import { awakeNow, type Clock } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import { leaseIndexPages } from "../store/leases/lease-index.ts";
 import type { Store } from "../store/store.ts";
 import { Repairs } from "./repairs.ts";
@@ -27,46 +27,36 @@ interface LeaseRevokerModules {
  * Replaces ended leases with tombstones where the wall clock does not hide them: requested leases, and the others after
  * the clock was set back. Listings and the change feed then report the end, and no restart can undo it.
  */
-export class LeaseRevoker {
+export class LeaseRevoker extends Worker {
   readonly #clockOffsetMaxMs: number;
   readonly #modules: LeaseRevokerModules;
-  readonly #pauses: Pauses;
   readonly #repairs: Repairs;
 
   constructor(options: { readonly clockOffsetMaxMs: number }, modules: LeaseRevokerModules) {
+    super(modules.clock, { run: () => this.#sweep(), firstMs: 0 });
     this.#clockOffsetMaxMs = options.clockOffsetMaxMs;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
     this.#repairs = new Repairs(modules);
   }
 
-  start(): void {
-    void this.#run();
-  }
-
-  stop(): void {
-    this.#pauses.end();
-  }
-
-  async #run(): Promise<void> {
+  /** @returns the delay before the next sweep */
+  async #sweep(): Promise<number> {
     const { clock, store } = this.#modules;
     const { leases } = store;
     const { min, max } = SWEEP_INTERVAL_MS;
-    while (!this.#pauses.ended) {
-      if (leases.needsRestore && leases.hasCapacity && this.#hasStrongBucket()) {
-        leases.needsRestore = false;
-        if (!(await this.#restoreTimers())) leases.needsRestore = true;
-      }
-      const { nextEnd } = leases;
-      await this.#repairs.run(leases.sweep(this.#clockOffsetMaxMs), {
-        repair: (key) => this.#revoke(key),
-        isEnded: () => this.#pauses.ended,
-        onFailure: () => {
-          // The next sweep finds the key again.
-        },
-      });
-      await this.#pauses.pause(Math.min(max, Math.max(min, nextEnd - awakeNow(clock))));
+    if (leases.needsRestore && leases.hasCapacity && this.#hasStrongBucket()) {
+      leases.needsRestore = false;
+      if (!(await this.#restoreTimers())) leases.needsRestore = true;
     }
+    const { nextEnd } = leases;
+    await this.#repairs.run(leases.sweep(this.#clockOffsetMaxMs), {
+      repair: (key) => this.#revoke(key),
+      isEnded: () => this.isStopped,
+      onFailure: () => {
+        // The next sweep finds the key again.
+      },
+    });
+    return Math.min(max, Math.max(min, nextEnd - awakeNow(clock)));
   }
 
   #hasStrongBucket(): boolean {
@@ -80,7 +70,7 @@ export class LeaseRevoker {
     const { commits, leases, storage, stored } = this.#modules.store;
     try {
       for await (const keys of leaseIndexPages(storage)) {
-        if (this.#pauses.ended) return false;
+        if (this.isStopped) return false;
         const records = await stored.getMany(keys);
         const stale: RecordKey[] = [];
         for (const [at, key] of keys.entries()) {

@@ -5,7 +5,10 @@ import { indexKey, indexRange } from "../../core/merkle/segment-index.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ScanRange, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import type { ClientLoad } from "../background/client-load.ts";
+import { Pacer } from "../background/pacer.ts";
+import { CHECKPOINT_EVERY_MS } from "../background/resumable-scan.ts";
+import { Worker } from "../background/worker.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import { rangeOf } from "../resync/scan-server.ts";
 import type { Store } from "../store/store.ts";
@@ -13,13 +16,13 @@ import { scanTrees, TREE_PAGE } from "../store/trees/tree-scan.ts";
 
 const START_AFTER_MS = 100;
 const RETRY_MS = 5_000;
-const PAUSE_MS_MAX = 1_000;
 /** The limit of the delay between two rebuilds of a partition, which starts at `RETRY_MS` and doubles. */
 const BACKOFF_MS_MAX = 300_000;
 /** The delay is reset if the trees have stayed valid for this long after it. */
 const BACKOFF_RESET_MS = 60_000;
 
 interface TreeBuilderModules {
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   /** Whether partitions are being copied to this node. Maintaining their index meanwhile would slow the copy down. */
   readonly isCopying: () => boolean;
@@ -29,60 +32,49 @@ interface TreeBuilderModules {
   readonly telemetry: Telemetry;
 }
 
-/** Rebuilds stale Merkle trees from the records, and gives overfull ones more segments. It works half of the time. */
-export class TreeBuilder {
+/** Rebuilds stale Merkle trees from the records, and gives overfull ones more segments. */
+export class TreeBuilder extends Worker {
   readonly #modules: TreeBuilderModules;
-  readonly #pauses: Pauses;
   /** By partition. */
   readonly #backoffs = new Map<number, { readonly delayMs: number; readonly until: Instant }>();
   #hasRebuilt = false;
-  #running: Promise<void> | undefined;
-  #resumedAt: Instant = 0;
+  readonly #pacer: Pacer;
 
   constructor(modules: TreeBuilderModules) {
+    super(modules.clock, {
+      run: () => this.#run(),
+      retryMs: RETRY_MS + START_AFTER_MS,
+      onError: (err) =>
+        modules.telemetry.log.warn({ err }, "could not build a Merkle tree; will retry"),
+    });
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
+    this.#pacer = new Pacer(this, { clientLoad: modules.clientLoad, isUrgent: () => true });
   }
 
-  start(): void {
+  override start(): void {
     const { trees } = this.#modules.store;
-    const wake = (): void => {
-      this.#running ??= this.#run();
-    };
-    trees.watch(wake);
-    if (trees.unbuilt.length > 0) wake();
+    trees.watch(() => this.wake(START_AFTER_MS));
+    if (trees.unbuilt.length > 0) this.wake(START_AFTER_MS);
   }
 
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#running;
-  }
-
-  async #run(): Promise<void> {
-    const { onRebuilt, store, telemetry } = this.#modules;
-    do {
-      await this.#pauses.pause(START_AFTER_MS);
-      let isComplete = false;
-      try {
-        isComplete = await this.#buildAll();
-      } catch (error) {
-        telemetry.log.warn({ err: error }, "could not build a Merkle tree; will retry");
-      }
+  async #run(): Promise<number> {
+    const { onRebuilt, store } = this.#modules;
+    const isComplete = await this.#buildAll().finally(() => {
       if (this.#hasRebuilt) onRebuilt();
       this.#hasRebuilt = false;
-      if (!isComplete) await this.#pauses.pause(RETRY_MS);
-    } while (!this.#pauses.ended && store.trees.unbuilt.length > 0);
-    this.#running = undefined;
+    });
+    if (!isComplete) await this.pause(RETRY_MS);
+    return store.trees.unbuilt.length > 0 ? START_AFTER_MS : Infinity;
   }
 
-  /** @returns false if some work was postponed. */
+  /** The stored trees are its cursor: a restart finds only the other partitions stale. @returns false if work is left */
   async #buildAll(): Promise<boolean> {
     const { clock, isCopying, store } = this.#modules;
     const { commits, space, trees } = store;
     let isComplete = true;
-    this.#resumedAt = clock.now();
+    const begun = clock.now();
     for (const partition of trees.unbuilt) {
-      if (this.#pauses.ended || !space.admits("repair")) return false;
+      if (this.isStopped || !space.admits("repair")) return false;
       if (trees.of(partition) === undefined && !(await this.#rebuildWithBackoff(partition)))
         isComplete = false;
       const overfull = [...(trees.of(partition) ?? [])].filter(([, tree]) => tree.isOverfull);
@@ -90,6 +82,8 @@ export class TreeBuilder {
         if (isCopying() || space.readOnly) isComplete = false;
         else await this.#grow(partition, bucket, tree);
       }
+      const isLong = clock.now() - begun >= CHECKPOINT_EVERY_MS;
+      if (isLong && trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
     }
     if (trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
     return isComplete;
@@ -120,7 +114,7 @@ export class TreeBuilder {
         partition,
         range,
         segmentCountOf: () => 1,
-        isEnded: () => this.#pauses.ended,
+        isEnded: () => this.isStopped,
         onPage: () => this.#finishPage([]),
         onDone: (built) => {
           store.trees.install(partition, built);
@@ -144,7 +138,7 @@ export class TreeBuilder {
         range,
         indexes: bucket,
         segmentCountOf: () => fittingSegmentCount,
-        isEnded: () => this.#pauses.ended,
+        isEnded: () => this.isStopped,
         onPage: (keys) =>
           this.#finishPage(
             isIndexed
@@ -165,18 +159,14 @@ export class TreeBuilder {
   async #clearIndex(records: ScanRange): Promise<void> {
     const { storage } = this.#modules.store;
     for await (const entries of metadataPages(storage, indexRange(records), TREE_PAGE)) {
-      if (this.#pauses.ended || entries.length === 0) return;
+      if (this.isStopped || entries.length === 0) return;
       await this.#finishPage(entries.map(({ key }) => ({ key, value: undefined })));
     }
   }
 
-  /** Stores a page's index entries, and pauses for as long as the page took to read. */
+  /** Stores a page's index entries, and pauses. */
   async #finishPage(writes: readonly StorageWrite[]): Promise<void> {
-    const { clock, store } = this.#modules;
-    await Promise.all([
-      this.#pauses.pause(Math.min(clock.now() - this.#resumedAt, PAUSE_MS_MAX)),
-      writes.length > 0 ? store.commits.put({ kind: "local", writes }) : Promise.resolve(),
-    ]);
-    this.#resumedAt = clock.now();
+    if (writes.length > 0) await this.#modules.store.commits.put({ kind: "local", writes });
+    await this.#pacer.pace();
   }
 }

@@ -1,9 +1,10 @@
 import { MerkleTree } from "../../core/merkle/merkle-tree.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Rng } from "../../ports/rng.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Pacer } from "../background/pacer.ts";
+import { ResumableScan } from "../background/resumable-scan.ts";
+import { Worker } from "../background/worker.ts";
 import { rangeOf } from "../resync/scan-server.ts";
 import type { Store } from "../store/store.ts";
 import { scanTrees } from "../store/trees/tree-scan.ts";
@@ -14,46 +15,37 @@ const EVERY_MS_MIN = 3_600_000;
 
 interface TreeCheckModules {
   readonly clock: Clock;
-  readonly rng: Rng;
-  readonly store: Pick<Store, "storage" | "trees">;
+  readonly store: Pick<Store, "commits" | "storage" | "trees">;
   readonly telemetry: Telemetry;
 }
 
 /** The local part of the scrub: it slowly recomputes this node's Merkle trees from the records, to find wrong ones. */
-export class TreeCheck {
-  readonly #options: AntiEntropyOptions;
+export class TreeCheck extends Worker {
   readonly #modules: TreeCheckModules;
-  readonly #pauses: Pauses;
-  #running: Promise<void> | undefined;
+  readonly #pacer: Pacer;
+  readonly #scan: ResumableScan<{ partition: number }>;
 
   constructor(options: AntiEntropyOptions, modules: TreeCheckModules) {
-    this.#options = options;
+    super(modules.clock, {
+      run: () => this.#checkAll(),
+      everyMs: Math.max(EVERY_MS_MIN, options.antiEntropyEveryMs),
+      isDisabled: options.antiEntropyKeysPerSecond === 0,
+      onError: (err) => modules.telemetry.log.warn({ err }, "could not check a Merkle tree"),
+    });
+    const perSecond = (): number => options.antiEntropyKeysPerSecond;
+    this.#pacer = new Pacer(this, { isUrgent: () => false, perSecond });
+    this.#scan = new ResumableScan("trees", this, modules.store);
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
   }
 
-  start(): void {
-    if (this.#options.antiEntropyKeysPerSecond > 0) this.#running = this.#run();
-  }
-
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#running;
-  }
-
-  async #run(): Promise<void> {
-    const { rng, telemetry } = this.#modules;
-    for (;;) {
-      await this.#pauses.pause(Math.max(EVERY_MS_MIN, this.#options.antiEntropyEveryMs));
-      if (this.#pauses.ended) return;
-      // With a fixed start, a node that restarts often would never check the last partitions.
-      const first = Math.floor(rng.fraction() * PARTITION_COUNT);
-      try {
-        for (let i = 0; i < PARTITION_COUNT; i++) await this.#check((first + i) % PARTITION_COUNT);
-      } catch (error) {
-        telemetry.log.warn({ err: error }, "could not check a Merkle tree");
-      }
-    }
+  async #checkAll(): Promise<void> {
+    await this.#scan.run({ partition: 0 }, async (cursor) => {
+      // A partition that cannot be read must not block the others.
+      await this.#check(cursor.partition).finally(() => {
+        if (!this.isStopped) cursor.partition = (cursor.partition + 1) % PARTITION_COUNT;
+      });
+      return this.isStopped || cursor.partition > 0;
+    });
   }
 
   #check(partition: number): Promise<void> {
@@ -63,9 +55,8 @@ export class TreeCheck {
         partition,
         range: rangeOf(partition, undefined),
         segmentCountOf: (bucket) => store.trees.of(partition)?.get(bucket)?.segmentCount ?? 1,
-        isEnded: () => this.#pauses.ended,
-        onPage: (keys) =>
-          this.#pauses.pause((1_000 * keys.length) / this.#options.antiEntropyKeysPerSecond),
+        isEnded: () => this.isStopped,
+        onPage: (keys) => this.#pacer.pace(keys.length),
         onDone: (actual) => {
           const kept = store.trees.of(partition);
           if (kept !== undefined && !areEqual(kept, actual))

@@ -10,7 +10,9 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { ConvergenceView, PeerConvergence } from "../../ports/convergence.ts";
 import type { WatchedTransport } from "../membership/watched-transport.ts";
-import { Pauses } from "../pauses.ts";
+import type { ClientLoad } from "../background/client-load.ts";
+import { Pacer } from "../background/pacer.ts";
+import { Worker } from "../background/worker.ts";
 import { requestPeer } from "../request-peer.ts";
 import type { AntiEntropyOptions } from "./anti-entropy.ts";
 import { RecordPuller, type Difference, type RecordPullerModules } from "./record-puller.ts";
@@ -29,9 +31,6 @@ const CATCHING_UP_KEYS = 1_000;
 const REPAIR_PACE = 100;
 /** A routine round lists keys at up to this multiple. After a sweep of tombstones it may have to list all of them. */
 const ROUTINE_LIST_PACE = 10;
-/** While clients are being served, each step is followed by a pause of this multiple of its duration. */
-const PAUSE_FACTOR = 2;
-const PAUSE_MS_MAX = 1_000;
 /** Failures after which the peer may still serve other partitions. */
 const PARTITION_FAILURES: ReadonlySet<string> = new Set([
   "damaged-record",
@@ -41,8 +40,7 @@ const PARTITION_FAILURES: ReadonlySet<string> = new Set([
 
 interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "reader"> {
   readonly transport: Pick<WatchedTransport, "probe" | "send">;
-  /** Whether client requests are in flight on this node. */
-  readonly isServing: () => boolean;
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
 }
 
 /**
@@ -50,21 +48,21 @@ interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "rea
  * and pulls the records that it lacks. A round only speeds up repair: tombstone garbage collection never depends on it.
  * See docs/design/003-anti-entropy.md.
  */
-export class TreeExchange {
+export class TreeExchange extends Worker {
   readonly #options: AntiEntropyOptions;
   readonly #modules: TreeExchangeModules;
   readonly #reader: TreeReader;
   readonly #puller: RecordPuller;
-  readonly #pauses: Pauses;
   readonly #peers = new Map<NodeId, PeerConvergence>();
   readonly #known = new Map<NodeId, KnownDifferences>();
   /** The peers that have writes that this node has missed. */
   readonly #ahead = new Set<NodeId>();
-  #next: { readonly at: number; readonly cancel: () => void } | undefined;
+  readonly #pacer: Pacer;
   #begunRound = 0;
   #completedRound = 0;
   #repairedKeysTotal = 0;
-  #isDue = false;
+  /** A further round is wanted, for a reason that arose during this one. */
+  #isWoken = false;
   /** There is a reason to expect missed writes, or an operator is waiting. */
   #isUrgent = false;
   /** A rebalance has kept an exchange from covering all of this node's partitions. */
@@ -73,21 +71,27 @@ export class TreeExchange {
   #progress = { done: 0, total: 0, repairedKeys: 0 };
   /** Keys repaired since this node last had to wait for a peer. So two nodes never wait for each other. */
   #streak = 0;
-  /** The earliest time for the next step. */
-  #pacedUntil = 0;
+  /** The work since the last pause, as a number of keys that the scrub compares. */
+  #cost = 0;
 
   constructor(
     options: AntiEntropyOptions & { readonly requestTimeoutMaxMs: number },
     modules: TreeExchangeModules,
   ) {
+    super(modules.clock, { run: () => this.#run() });
     this.#options = options;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
+    const perSecond = (): number => options.antiEntropyKeysPerSecond || Infinity;
+    this.#pacer = new Pacer(this, {
+      clientLoad: modules.clientLoad,
+      isUrgent: () => true,
+      perSecond,
+    });
     this.#reader = new TreeReader(modules);
     this.#puller = new RecordPuller(options, {
       ...modules,
       reader: this.#reader,
-      isEnded: () => this.#pauses.ended,
+      isEnded: () => this.isStopped,
     });
   }
 
@@ -106,16 +110,17 @@ export class TreeExchange {
   }
 
   /** Schedules a round, because this node may have missed writes. */
-  wake(): void {
+  onMissed(): void {
     this.#isUrgent = true;
+    this.#isWoken = true;
     this.#retryMs = SETTLE_MS;
-    this.#schedule(SETTLE_MS);
+    if (this.#isEnabled) this.wake(SETTLE_MS);
   }
 
   /** Schedules a round here and, once no tree is stale, on the peers. Their retries may have backed off for minutes. */
   onRebuilt(): void {
-    if (!this.#isEnabled || this.#pauses.ended) return;
-    this.wake();
+    if (!this.#isEnabled || this.isStopped) return;
+    this.onMissed();
     for (const peer of this.#others()) {
       if (this.#modules.replicas.isConnected(peer)) void this.notifyBehind(peer);
     }
@@ -125,21 +130,16 @@ export class TreeExchange {
   onConfigChanged(): void {
     if (!this.#awaitsRebalance || this.#isGaining()) return;
     this.#awaitsRebalance = false;
-    this.wake();
+    this.onMissed();
   }
 
   /** Starts a round now, or after the running one. @returns its number */
   runNow(): number {
     const round = this.#begunRound + 1;
     this.#isUrgent = true;
-    this.#begin();
+    this.#isWoken = true;
+    this.wake();
     return round;
-  }
-
-  /** Requests in flight are not cancelled. */
-  stop(): void {
-    this.#pauses.end();
-    this.#next?.cancel();
   }
 
   /** Reports to a peer that it may have missed writes. @returns whether it will pull them. */
@@ -151,9 +151,9 @@ export class TreeExchange {
 
   /** Serves a peer's request. Never rejects. */
   async respond(request: TreeRequest): Promise<ReplicaResponse<TreeResponse>> {
-    if (this.#pauses.ended) return { kind: "refused", reason: "stopping" };
+    if (this.isStopped) return { kind: "refused", reason: "stopping" };
     if (request.kind === "behind") {
-      this.wake();
+      this.onMissed();
       const canPull =
         this.#isEnabled && this.#state !== "building" && !this.#modules.store.space.readOnly;
       return canPull
@@ -196,41 +196,22 @@ export class TreeExchange {
     return false;
   }
 
-  /** Keeps an earlier schedule. */
-  #schedule(delayMs: number): void {
-    const { clock } = this.#modules;
-    const at = clock.now() + delayMs;
-    if (!this.#isEnabled || this.#pauses.ended || (this.#next?.at ?? Infinity) <= at) return;
-    this.#next?.cancel();
-    const timer = clock.after(delayMs, () => {
-      this.#next = undefined;
-      this.#begin();
-    });
-    this.#next = { at, cancel: () => timer.cancel() };
-  }
-
-  #begin(): void {
-    this.#isDue = true;
-    if (!this.#isRunning) void this.#run();
-  }
-
-  async #run(): Promise<void> {
-    while (this.#isDue && !this.#pauses.ended) {
-      this.#isDue = false;
-      this.#begunRound += 1;
-      await this.#round();
-      this.#completedRound += 1;
-    }
+  /** @returns the delay before the next round */
+  async #run(): Promise<number> {
+    this.#isWoken = false;
+    this.#begunRound += 1;
+    await this.#round();
+    this.#completedRound += 1;
     const everyMs = Math.max(EVERY_MS_MIN, this.#options.antiEntropyEveryMs);
     // A peer that is not connected triggers a round when it returns.
     const needsRetry = this.view.peers.some(
       ({ id, result }) =>
         result !== "verified" && result !== "unsupported" && this.#modules.replicas.isConnected(id),
     );
-    const isWoken = (this.#next?.at ?? Infinity) <= this.#modules.clock.now() + SETTLE_MS;
-    this.#isUrgent &&= needsRetry || isWoken;
-    this.#schedule(needsRetry ? this.#retryMs : everyMs);
+    this.#isUrgent &&= needsRetry || this.#isWoken;
+    const delayMs = needsRetry ? this.#retryMs : everyMs;
     this.#retryMs = needsRetry ? Math.min(2 * this.#retryMs, everyMs) : SETTLE_MS;
+    return this.#isEnabled ? delayMs : Infinity;
   }
 
   /** One peer at a time, so that a missed write is pulled only once. */
@@ -281,18 +262,18 @@ export class TreeExchange {
       },
       throttled: (step) => this.#throttled(step),
       onListed: (keys) => {
-        if (!this.#isUrgent && this.#ahead.size === 0) this.#charge(keys / ROUTINE_LIST_PACE);
+        if (!this.#isUrgent && this.#ahead.size === 0) this.#cost += keys / ROUTINE_LIST_PACE;
       },
       onProgress: (partitions) => void (this.#progress.done += partitions),
     });
     const isComplete = await descent.run(self);
     this.#known.set(peer, descent.known);
-    return isComplete && !isGaining && !this.#pauses.ended ? "verified" : "incomplete";
+    return isComplete && !isGaining && !this.isStopped ? "verified" : "incomplete";
   }
 
   async #repair(peer: NodeId, differences: readonly Difference[]): Promise<boolean> {
     this.#modules.telemetry.metrics.antiEntropyKeys.with("different").add(differences.length);
-    this.#charge(differences.length / REPAIR_PACE);
+    this.#cost += differences.length / REPAIR_PACE;
     const failed = await this.#puller.pull(peer, differences);
     const repaired = Math.max(0, differences.filter(({ isNewer }) => isNewer).length - failed);
     this.#repairedKeysTotal += repaired;
@@ -301,19 +282,12 @@ export class TreeExchange {
     return failed === 0;
   }
 
-  /** Delays further steps by the time that the scrub takes for this many keys. */
-  #charge(keys: number): void {
-    if (!this.#isEnabled) return;
-    const delayMs = (1_000 * keys) / this.#options.antiEntropyKeysPerSecond;
-    this.#pacedUntil = Math.max(this.#pacedUntil, this.#modules.clock.now()) + delayMs;
-  }
-
   async #throttled<T>(step: () => Promise<T>): Promise<T> {
-    const { clock, isServing } = this.#modules;
-    const begun = clock.now();
+    const begun = this.clock.now();
     const result = await step();
-    const yieldMs = isServing() ? Math.min(PAUSE_FACTOR * (clock.now() - begun), PAUSE_MS_MAX) : 0;
-    await this.#pauses.pause(Math.max(yieldMs, this.#pacedUntil - clock.now()));
+    const cost = this.#cost;
+    this.#cost = 0;
+    await this.#pacer.pace(cost, this.clock.now() - begun);
     return result;
   }
 
@@ -324,12 +298,12 @@ export class TreeExchange {
   ): Promise<ReplicaResponse<TreeResponseTo<R>> | undefined> {
     const { clock } = this.#modules;
     const until = clock.now() + BUSY_MS_MAX;
-    while (!this.#pauses.ended && clock.now() < until) {
+    while (!this.isStopped && clock.now() < until) {
       const response = await this.#send(peer, request);
       if (response.kind === "ok" || PARTITION_FAILURES.has(response.reason)) return response;
       if (response.reason !== "overloaded") break;
       this.#streak = 0;
-      await this.#pauses.pause(SETTLE_MS);
+      await this.pause(SETTLE_MS);
     }
     return undefined;
   }

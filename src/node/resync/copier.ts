@@ -9,7 +9,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { CopyView } from "../../ports/node-view.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { SerialQueue } from "../serial-queue.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import { mayHoldCollected, MissedKeys, type MissedKeysModules } from "./missed-keys.ts";
 import {
   PageCopier,
@@ -96,10 +96,9 @@ interface Range {
  * either the coordinator has given up or enough other replicas have the write. An inbound transfer waits for
  * `EpochDrain` instead.
  */
-export class Copier {
+export class Copier extends Worker {
   readonly #options: CopierOptions;
   readonly #modules: CopierModules;
-  readonly #pauses: Pauses;
   readonly #pages: PageCopier;
   /** Why the last attempt to copy from each peer failed. */
   readonly #blockers = new Map<NodeId, string>();
@@ -109,13 +108,12 @@ export class Copier {
   readonly #ending = new SerialQueue();
   /** undefined while nothing is being copied. */
   #progress: CopyProgress | undefined;
-  #running: Promise<void> | undefined;
 
   constructor(options: CopierOptions, modules: CopierModules) {
+    super(modules.clock, { run: () => this.#run().finally(() => (this.#progress = undefined)) });
     this.#options = options;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
-    this.#pages = new PageCopier(options, modules, this.#pauses);
+    this.#pages = new PageCopier(options, modules, this);
   }
 
   get obstacles(): ReadonlyMap<NodeId, string> {
@@ -125,27 +123,17 @@ export class Copier {
   /** undefined while nothing is being copied. */
   progress(partitionsLeft: number): CopyView | undefined {
     if (this.#progress === undefined || partitionsLeft === 0) return undefined;
-    const { bytesPerSecond, isYielding } = this.#pages.throttle;
+    const { perSecond, isYielding } = this.#pages.pacer;
     return {
       ...this.#progress.estimate({ partitionsLeft, now: this.#modules.clock.now() }),
-      limitBytesPerSecond: bytesPerSecond,
+      limitBytesPerSecond: perSecond,
       yielding: isYielding,
     };
   }
 
   /** Called when there may be something to copy. */
-  wake(): void {
-    if (this.#running !== undefined || this.#pauses.ended) return;
-    if (this.#modules.missingPartitions.checkToCopy().length === 0) return;
-    this.#running = this.#run().finally(() => {
-      this.#running = undefined;
-      this.#progress = undefined;
-    });
-  }
-
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#running;
+  override wake(): void {
+    if (!this.isPending && this.#modules.missingPartitions.checkToCopy().length > 0) super.wake();
   }
 
   async #run(): Promise<void> {
@@ -158,13 +146,12 @@ export class Copier {
     let waitedFor: number | undefined;
     let lastLogged = "";
     let isLossAccepted = false;
-    while (!this.#pauses.ended && missingPartitions.checkToCopy().length > 0) {
+    while (!this.isStopped && missingPartitions.checkToCopy().length > 0) {
       if (waitedFor !== missingPartitions.generation) {
         waitedFor = missingPartitions.generation;
         this.#incomplete.clear();
         this.#progress = undefined;
-        if (!missingPartitions.areInbound)
-          await this.#pauses.pause(this.#options.requestTimeoutMaxMs);
+        if (!missingPartitions.areInbound) await this.pause(this.#options.requestTimeoutMaxMs);
         continue;
       }
       this.#progress ??= new CopyProgress(this.#modules.clock.now());
@@ -173,7 +160,7 @@ export class Copier {
       const before = missingPartitions.checkToCopy().length;
       const left = missingPartitions.checkToCopy().values();
       await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, () => this.#copyEach(left)));
-      if (this.#pauses.ended) return;
+      if (this.isStopped) return;
       const madeProgress = missingPartitions.checkToCopy().length < before;
       const waitsFor = [...this.#blockers].map((blocker) => blocker.join(" "));
       if (!madeProgress && waitsFor.join() !== lastLogged) {
@@ -181,7 +168,7 @@ export class Copier {
         telemetry.log.warn({ for: waitsFor }, "copying partitions is blocked");
       }
       pauseMs = madeProgress ? PASS_PAUSE_MS : Math.min(2 * pauseMs, PASS_PAUSE_MS_MAX);
-      if (missingPartitions.checkToCopy().length > 0) await this.#pauses.pause(pauseMs);
+      if (missingPartitions.checkToCopy().length > 0) await this.pause(pauseMs);
     }
     if (!missingPartitions.isFullyInSync) return;
     await this.#modules.onCopied({ isLossAccepted });
@@ -193,7 +180,7 @@ export class Copier {
     const { generation } = missingPartitions;
     for (const partition of left) {
       // A new generation may need other sources, so the delay before copying starts again.
-      if (this.#pauses.ended || generation !== missingPartitions.generation) return;
+      if (this.isStopped || generation !== missingPartitions.generation) return;
       try {
         await this.#copyPartition(partition);
       } catch (error) {
@@ -211,7 +198,7 @@ export class Copier {
     const { acceptedLoss, areInbound: isInbound, generation } = missingPartitions;
     const at = { clusterConfig: clusterConfig(), partition, node: this.#options.id, isInbound };
     const missed = (await mayHoldCollected(partition, this.#modules))
-      ? new MissedKeys(this.#options.id, this.#modules, this.#pauses)
+      ? new MissedKeys(this.#options.id, this.#modules, this)
       : undefined;
     this.#progress?.begin(partition);
     const copied =
@@ -258,7 +245,7 @@ export class Copier {
         this.#blockers.set(peer, reason);
         failed.set(peer, blockers?.get(peer) ?? clock.now());
       }
-      if (this.#pauses.ended) return undefined;
+      if (this.isStopped) return undefined;
     }
     if (!areEnough(copied, at, away)) {
       this.#incomplete.set(
@@ -300,7 +287,7 @@ export class Copier {
     // Read before the copy: a later watermark may cover records that the source received only after its scan.
     const watermarks = new Map(sources.map((peer) => [peer, watermarkOf(peer) ?? NO_TIMESTAMP]));
     const failures = await this.#copyFrom(sources, at.partition, missed);
-    if (this.#pauses.ended) return undefined;
+    if (this.isStopped) return undefined;
     const copied = without(failures, sources);
     if (areEnough(copied, at)) return copied;
     for (const peer of failures.keys()) watermarks.delete(peer);

@@ -10,7 +10,7 @@ import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { NO_BALLOT, type Ballot } from "../../core/version/strong/ballot.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
-import type { Pauses } from "../pauses.ts";
+import type { Worker } from "../background/worker.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { MaintenanceTask } from "../store/commit-requests.ts";
@@ -78,10 +78,10 @@ export async function mayHoldCollected(
 export class MissedKeys {
   readonly #self: NodeId;
   readonly #modules: MissedKeysModules;
-  readonly #copy: Pick<Pauses, "ended">;
+  readonly #copy: Pick<Worker, "isStopped">;
   readonly #missed = new Map<string, Missed>();
 
-  constructor(self: NodeId, modules: MissedKeysModules, copy: Pick<Pauses, "ended">) {
+  constructor(self: NodeId, modules: MissedKeysModules, copy: Pick<Worker, "isStopped">) {
     this.#self = self;
     this.#modules = modules;
     this.#copy = copy;
@@ -137,7 +137,7 @@ export class MissedKeys {
     const before = through === undefined ? whole.before : Uint8Array.of(...through, 0);
     const range = { after: after ?? whole.after, before };
     for await (const page of metadataPages(storage, range, OWN_PAGE)) {
-      if (this.#copy.ended) return;
+      if (this.#copy.isStopped) return;
       for (const { key: bytes, value } of page) {
         const key = parseRecordKey(bytes);
         if (key === undefined) continue;

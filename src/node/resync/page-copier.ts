@@ -14,10 +14,16 @@ import { recordOf } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { SerialQueue } from "../serial-queue.ts";
-import type { Pauses } from "../pauses.ts";
+import type { Pacer } from "../background/pacer.ts";
+import type { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { CopiedRange } from "../store/commit-requests.ts";
-import { Throttle, type ThrottleModules, type ThrottleOptions } from "./throttle.ts";
+import {
+  pageCost,
+  transferPacer,
+  type TransferPaceModules,
+  type TransferPaceOptions,
+} from "./transfer-pace.ts";
 import { rangeOf } from "./scan-server.ts";
 
 /** A page must arrive and be stored within this time. */
@@ -37,12 +43,12 @@ const FINAL: ReadonlySet<string> = new Set([
   "stopping",
 ]);
 
-export interface PageCopierOptions extends ThrottleOptions {
+export interface PageCopierOptions extends TransferPaceOptions {
   readonly id: NodeId;
   readonly commitQueueMax: number;
 }
 
-export interface PageCopierModules extends ThrottleModules {
+export interface PageCopierModules extends TransferPaceModules {
   readonly commits: Pick<CommitQueue, "copy" | "write">;
   readonly scan: (
     peer: NodeId,
@@ -77,38 +83,38 @@ export interface CopiedPage extends ScanPage {
  * so a source whose page equals that of the previous source only confirms its digest.
  */
 export class PageCopier {
-  readonly throttle: Throttle;
+  readonly pacer: Pacer;
   readonly #options: PageCopierOptions;
   readonly #modules: PageCopierModules;
-  readonly #pauses: Pauses;
+  readonly #worker: Worker;
   /** Each source gets one request at a time, because other nodes may be copying from it too. */
   readonly #fetching = new Map<NodeId, SerialQueue>();
 
-  /** @param pauses shared with the copier; fetching stops when they end */
-  constructor(options: PageCopierOptions, modules: PageCopierModules, pauses: Pauses) {
-    this.throttle = new Throttle(options, modules, pauses);
+  /** @param worker the copier; fetching ends when it is stopped */
+  constructor(options: PageCopierOptions, modules: PageCopierModules, worker: Worker) {
+    this.pacer = transferPacer(worker, options, modules);
     this.#options = options;
     this.#modules = modules;
-    this.#pauses = pauses;
+    this.#worker = worker;
   }
 
   /** Fetches and stores one page. Retries a few times after a transient failure. */
   async copy(request: PageRequest): Promise<ReplicaResponse<CopiedPage>> {
     for (let attempt = 1; ; attempt++) {
-      const response = await this.throttle.run(
+      const response = await this.pacer.step(
         () => this.#page(request),
         (copied) => {
-          if (copied.kind !== "ok") return { bytes: 0, limitedBytes: 0 };
+          if (copied.kind !== "ok") return pageCost(0);
           const { bytes, wasSent } = copied.value;
-          return { bytes, limitedBytes: wasSent ? bytes : 0 };
+          return pageCost(bytes, wasSent ? bytes : 0);
         },
       );
       const result = response.kind === "ok" ? "ok" : response.reason;
       this.#modules.telemetry.metrics.resyncPages.with(request.peer, result).add();
-      if (result === "overloaded") this.throttle.onBusy();
+      if (result === "overloaded") this.pacer.onBusy();
       const isFinal = response.kind === "ok" || FINAL.has(response.reason);
-      if (isFinal || attempt === PAGE_ATTEMPTS_MAX || this.#pauses.ended) return response;
-      await this.#pauses.pause(PAGE_PAUSE_MS * 2 ** attempt);
+      if (isFinal || attempt === PAGE_ATTEMPTS_MAX || this.#worker.isStopped) return response;
+      await this.#worker.pause(PAGE_PAUSE_MS * 2 ** attempt);
     }
   }
 
@@ -118,7 +124,7 @@ export class PageCopier {
     const { response, deadline } = await this.#fetch(request);
     if (response.kind !== "ok") return response;
     const { page: sent, isBusy } = response.value;
-    if (isBusy) this.throttle.onBusy();
+    if (isBusy) this.pacer.onBusy();
     const wasSent = sent !== "same";
     const page = wasSent ? { ...sent, bytes: pageBytes(sent), digest: pageDigest(sent) } : expected;
     if (page === undefined) return { kind: "unknown", reason: "damaged-answer" };
@@ -145,7 +151,7 @@ export class PageCopier {
     this.#fetching.set(peer, queue);
     return queue.run(async () => {
       const deadline = clock.now() + PAGE_MS_MAX;
-      if (this.#pauses.ended)
+      if (this.#worker.isStopped)
         return { response: { kind: "refused", reason: "stopping" }, deadline };
       const hint = { through, digest: expected?.digest };
       return { response: await scan(peer, { ...range, hint }, deadline), deadline };
@@ -161,8 +167,8 @@ export class PageCopier {
       const failure = await this.#storeAll(some, deadline);
       if (failure === undefined) at += some.length;
       else if (failure.reason !== "overloaded" || clock.now() >= deadline) return failure;
-      else if (this.#pauses.ended) return failure;
-      else await this.#pauses.pause(PAGE_PAUSE_MS);
+      else if (this.#worker.isStopped) return failure;
+      else await this.#worker.pause(PAGE_PAUSE_MS);
     }
     return undefined;
   }

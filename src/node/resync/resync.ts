@@ -14,7 +14,7 @@ import type { ResyncView } from "../../ports/node-view.ts";
 import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Directory } from "../store/directory.ts";
-import type { ClientLoad } from "./client-load.ts";
+import type { ClientLoad } from "../background/client-load.ts";
 import type { MissingPartitions } from "./copier.ts";
 import { PeerDirectories } from "./peer-directories.ts";
 import { ScanServer } from "./scan-server.ts";

@@ -21,7 +21,7 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Storage, StoragePage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { NEWER } from "../store/stored-records.ts";
-import type { ClientLoad } from "./client-load.ts";
+import type { ClientLoad } from "../background/client-load.ts";
 
 /** Pages are small enough not to delay client requests. A larger record gets a page of its own. */
 const SCAN_BYTES_MAX = 256 * 1024;

@@ -15,9 +15,11 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Pacer } from "../background/pacer.ts";
+import { ResumableScan } from "../background/resumable-scan.ts";
+import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
-import { metadataPages } from "../replica/metadata-pages.ts";
+import { nextMetadataPage, type KeyCursor } from "../replica/metadata-pages.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
 import { bucketWatermark, retainsTombstones, type Mirror } from "../../core/mirror/mirror.ts";
 
@@ -26,13 +28,13 @@ const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
 interface SweeperModules {
   readonly clock: Clock;
-  readonly commits: Pick<CommitQueue, "maintain">;
+  readonly commits: Pick<CommitQueue, "maintain" | "put">;
   /** The cluster GC watermark (see `TombstoneGc`): tombstones up to this timestamp can be garbage-collected. */
   readonly clusterWatermarkNow: () => HlcTimestamp;
   readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "mirrors" | "removed" | "version">;
   /** There may be buckets that this node does not know yet. */
   readonly isBehind: () => boolean;
-  readonly storage: Pick<MetadataStorage, "scanMetadata">;
+  readonly storage: Pick<MetadataStorage, "getMany" | "scanMetadata">;
   readonly telemetry: Telemetry;
   readonly tombstoneGc: Pick<TombstoneGc, "watermarkFor">;
 }
@@ -40,11 +42,21 @@ interface SweeperModules {
 /** The size of the records that a sweep has kept only for the peer of a mirror, by {@link retentionId}. */
 type Retained = Map<string, number>;
 
+interface Cursor extends KeyCursor {
+  /** The GC watermark and the configuration version with which the sweep began. */
+  readonly watermark: HlcTimestamp;
+  readonly version: number;
+  retained: readonly (readonly [string, number])[];
+  /** Some record was left that the sweep should have deleted. */
+  hasGaps: boolean;
+}
+
 /** Deletes collectable tombstones, expired values and empty registers, and the records of removed buckets. */
-export class Sweeper {
+export class Sweeper extends Worker {
   readonly #options: TombstoneGcOptions;
   readonly #modules: SweeperModules;
-  readonly #pauses: Pauses;
+  readonly #pacer: Pacer;
+  readonly #scan: ResumableScan<Cursor>;
   /**
    * The GC watermark and the configuration version of the last complete sweep. Removed buckets are tracked by version,
    * not by name, because a name can be removed a second time.
@@ -52,23 +64,20 @@ export class Sweeper {
   #swept = NO_TIMESTAMP;
   #versionSwept = 0;
   #retained: Retained = new Map();
-  #sweeping: Promise<void> | undefined;
 
   constructor(options: TombstoneGcOptions, modules: SweeperModules) {
+    super(modules.clock, {
+      run: () => this.#sweep(),
+      // A sweep reads all stored records, so it runs only twice per `forgetAfterMs`.
+      everyMs: options.forgetAfterMs / 2,
+      isDisabled: options.forgetAfterMs === 0,
+      onError: (err) => modules.telemetry.log.warn({ err }, "tombstone garbage collection failed"),
+    });
     this.#options = options;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
-  }
-
-  /** Starts the periodic sweeps. */
-  start(): void {
-    if (this.#options.forgetAfterMs > 0) this.#sweeping = this.#run();
-  }
-
-  /** Resolves when the sweep in progress has stopped. */
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#sweeping;
+    const perSecond = (): number => Math.max(1, this.#options.antiEntropyKeysPerSecond);
+    this.#pacer = new Pacer(this, { isUrgent: () => false, perSecond });
+    this.#scan = new ResumableScan("sweep", this, modules);
   }
 
   /** The size of the bucket's records that the last sweep kept only for the peer of its mirror. */
@@ -78,19 +87,6 @@ export class Sweeper {
     return this.#retained.get(retentionId(mirror)) ?? 0;
   }
 
-  /** A sweep reads all stored records, so it runs only twice per `forgetAfterMs`. */
-  async #run(): Promise<void> {
-    for (;;) {
-      await this.#pauses.pause(this.#options.forgetAfterMs / 2);
-      if (this.#pauses.ended) return;
-      try {
-        await this.#sweep();
-      } catch (error) {
-        this.#modules.telemetry.log.warn({ err: error }, "tombstone garbage collection failed");
-      }
-    }
-  }
-
   async #sweep(): Promise<void> {
     const { clusterConfig, clusterWatermarkNow, storage, telemetry } = this.#modules;
     const clusterWatermark = clusterWatermarkNow();
@@ -98,20 +94,25 @@ export class Sweeper {
     const isDue = (removed.size > 0 || mirrors !== undefined) && version > this.#versionSwept;
     if (clusterWatermark <= this.#swept && !isDue) return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
-    const retained: Retained = new Map();
-    let isSwept = true;
-    for await (const entries of metadataPages(storage, range, PAGE)) {
-      const { dropped, left } = await this.#drop(entries, clusterWatermark, retained);
-      if (left > 0) isSwept = false;
+    const first = { watermark: clusterWatermark, version, retained: [], hasGaps: false };
+    const swept = await this.#scan.run(first, async (cursor) => {
+      const { entries, after } = await nextMetadataPage(storage, range, PAGE, cursor);
+      // A sweep can take a day, during which the watermark rises.
+      const watermark = Math.max(clusterWatermark, clusterWatermarkNow()) as HlcTimestamp;
+      const retained: Retained = new Map(cursor.retained);
+      const { dropped, left } = await this.#drop(entries, watermark, retained);
       telemetry.metrics.forgottenRecords.with().add(dropped);
-      const pace = Math.max(1, this.#options.antiEntropyKeysPerSecond);
-      await this.#pauses.pause((1_000 * entries.length) / pace);
-      if (this.#pauses.ended) return;
-    }
-    this.#retained = retained;
-    if (!isSwept) return;
-    this.#swept = clusterWatermark;
-    this.#versionSwept = version;
+      cursor.hasGaps ||= left > 0 || watermark < cursor.watermark;
+      cursor.retained = [...retained];
+      cursor.after = after;
+      await this.#pacer.pace(entries.length);
+      return after !== undefined;
+    });
+    if (swept === undefined) return;
+    this.#retained = new Map(swept.retained);
+    if (swept.hasGaps) return;
+    this.#swept = swept.watermark;
+    this.#versionSwept = swept.version;
   }
 
   async #drop(

@@ -6,7 +6,7 @@ import type { WatermarkState, HeartbeatResponse } from "../../core/messages/hear
 import { awakeNow, type Clock, type Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { GcWatermark } from "../store/gc-watermark.ts";
 
@@ -68,11 +68,10 @@ const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIMESTA
  * The lowest `local` is the cluster GC watermark, up to which `Sweeper` deletes. Steps 1 and 3 run on a timer, so one
  * complete pass suffices. Nothing advances while a member is down or out of sync. See docs/design/005-tombstone-gc.md.
  */
-export class TombstoneGc {
+export class TombstoneGc extends Worker {
   readonly #options: TombstoneGcOptions;
   readonly #modules: TombstoneGcModules;
   readonly #peerStates = new Map<NodeId, ReceivedHeartbeat>();
-  readonly #pauses: Pauses;
   #announced: Omit<WatermarkState, "highestFence"> = NOTHING;
   #clusterWatermark = NO_TIMESTAMP;
   #highestFence: HlcTimestamp;
@@ -91,22 +90,16 @@ export class TombstoneGc {
   #adoptedFence = NO_TIMESTAMP;
 
   constructor(options: TombstoneGcOptions, modules: TombstoneGcModules) {
+    super(modules.clock, {
+      run: () => this.#tick(),
+      everyMs: tickMsOf(options),
+      isDisabled: options.forgetAfterMs === 0 || options.antiEntropyKeysPerSecond === 0,
+    });
     this.#options = options;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
     this.#generation = modules.generation();
     this.#highestFence = modules.watermark.fence;
     this.#announce({ ...NOTHING, local: modules.watermark.local });
-  }
-
-  start(): void {
-    const { antiEntropyKeysPerSecond, forgetAfterMs } = this.#options;
-    if (forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0) void this.#run();
-  }
-
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#step;
   }
 
   get state(): WatermarkState {
@@ -236,17 +229,11 @@ export class TombstoneGc {
     }
   }
 
-  async #run(): Promise<void> {
-    const stepMs = this.#options.forgetAfterMs / FENCE_STEPS;
-    const tickMs = Math.min(Math.max(stepMs, TICK_MS_MIN), TICK_MS_MAX);
-    for (;;) {
-      await this.#pauses.pause(tickMs);
-      if (this.#pauses.ended) return;
-      // Counted in ticks, not by the clock: a process that was paused has yet to handle the messages of that time.
-      if (this.#pending !== undefined) this.#pending.leftMs -= tickMs;
-      this.#step = this.#advance();
-      await this.#step;
-    }
+  #tick(): Promise<void> {
+    // Counted in ticks, not by the clock: a process that was paused has yet to handle the messages of that time.
+    if (this.#pending !== undefined) this.#pending.leftMs -= tickMsOf(this.#options);
+    this.#step = this.#advance();
+    return this.#step;
   }
 
   /** Raises the watermark and the fence if they are due. */
@@ -368,4 +355,8 @@ export class TombstoneGc {
     const others = peers().map((peer) => this.#peerStates.get(peer)?.state[which] ?? NO_TIMESTAMP);
     return Math.min(this.#announced[which], ...others) as HlcTimestamp;
   }
+}
+
+function tickMsOf({ forgetAfterMs }: TombstoneGcOptions): number {
+  return Math.min(Math.max(forgetAfterMs / FENCE_STEPS, TICK_MS_MIN), TICK_MS_MAX);
 }

@@ -11,11 +11,18 @@ import {
 } from "../../core/record-key.ts";
 import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import type { Pacer } from "../background/pacer.ts";
+import { ResumableScan } from "../background/resumable-scan.ts";
+import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
-import { metadataPages } from "../replica/metadata-pages.ts";
+import { nextMetadataPage, type KeyCursor } from "../replica/metadata-pages.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
-import { Throttle, type ThrottleModules, type ThrottleOptions } from "../resync/throttle.ts";
+import {
+  pageCost,
+  transferPacer,
+  type TransferPaceModules,
+  type TransferPaceOptions,
+} from "../resync/transfer-pace.ts";
 
 const CLEARED_KEY = metaKey("cleared");
 /** Pages are small because processing one blocks the event loop. */
@@ -23,13 +30,13 @@ const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 /** The pause after a failed write. */
 const RETRY_MS = 5_000;
 
-export interface HandoffCleanupOptions extends ThrottleOptions {
+export interface HandoffCleanupOptions extends TransferPaceOptions {
   readonly id: NodeId;
   readonly commitQueueMax: number;
 }
 
-interface HandoffCleanupModules extends ThrottleModules {
-  readonly commits: Pick<CommitQueue, "maintain">;
+interface HandoffCleanupModules extends TransferPaceModules {
+  readonly commits: Pick<CommitQueue, "maintain" | "put">;
   /** Whether the current cluster configuration is in effect on all nodes. */
   readonly checkInEffect: () => boolean;
   /** Whether all operations that use an earlier layout have ended, on all nodes. */
@@ -42,35 +49,42 @@ interface HandoffCleanupModules extends ThrottleModules {
   readonly telemetry: Telemetry;
 }
 
-interface Cleared {
-  readonly dropped: number;
-  readonly failure: Failure["reason"] | undefined;
+interface Cursor extends KeyCursor {
+  /** The layout epoch that the pass cleans up after. */
+  readonly epoch: number;
+  partition: number;
+  dropped: number;
+  failure?: Failure["reason"] | undefined;
 }
 
 /**
  * Deletes the records of partitions that this node no longer owns. No further membership change starts until that is
  * done: if a partition moved back, its stale records would resurrect keys that have been deleted since.
  */
-export class HandoffCleanup {
+export class HandoffCleanup extends Worker {
   readonly #options: HandoffCleanupOptions;
   readonly #modules: HandoffCleanupModules;
-  readonly #pauses: Pauses;
-  readonly #throttle: Throttle;
+  readonly #pacer: Pacer;
+  readonly #scan: ResumableScan<Cursor>;
   /** The newest layout epoch for which the cleanup is complete. */
   #cleared: number;
   /** The newest layout epoch for which the cleanup has renewed the actor. */
   #renewed = 0;
-  #running: Promise<void> | undefined;
 
   private constructor(
     options: HandoffCleanupOptions,
     modules: HandoffCleanupModules,
     cleared: number,
   ) {
+    super(modules.clock, {
+      run: () => this.#run(),
+      retryMs: RETRY_MS,
+      onError: (err) => modules.telemetry.log.warn({ err }, "handoff cleanup failed; will retry"),
+    });
     this.#options = options;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
-    this.#throttle = new Throttle(options, modules, this.#pauses);
+    this.#pacer = transferPacer(this, options, modules);
+    this.#scan = new ResumableScan("handoff", this, modules);
     this.#cleared = cleared;
   }
 
@@ -100,77 +114,60 @@ export class HandoffCleanup {
     return layout.transfer === undefined || isOverdue;
   }
 
-  /** Called when there may be something to delete. */
-  wake(): void {
-    if (this.#running !== undefined || this.#pauses.ended || this.isDone) return;
-    // A node that was declared dead by mistake keeps its data, which may still be needed.
-    if (this.#modules.clusterConfig().layout.isDead(this.#options.id)) return;
-    if (!this.#modules.checkInEffect()) return;
-    if (this.needsDrain && !this.#modules.checkDrained()) return;
-    this.#running = this.#run().finally(() => {
-      this.#running = undefined;
-    });
-  }
-
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#running;
-  }
-
+  /** Runs whenever there may be something to delete. */
   async #run(): Promise<void> {
-    const { clusterConfig, put, telemetry } = this.#modules;
+    const { checkDrained, checkInEffect, clusterConfig, put, telemetry } = this.#modules;
     const begunUnder = clusterConfig();
+    // A node that was declared dead by mistake keeps its data, which may still be needed.
+    if (this.isDone || begunUnder.layout.isDead(this.#options.id)) return;
+    if (!checkInEffect() || (this.needsDrain && !checkDrained())) return;
     const epoch = lastUnmoved(begunUnder.layout);
-    try {
-      const cleared = await this.#clear(begunUnder);
-      if (cleared === undefined) return;
-      const { dropped, failure } = cleared;
-      if (failure !== undefined) throw new Error(`could not delete a record: ${failure}`);
-      await put({ key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, epoch) });
-      this.#cleared = epoch;
-      telemetry.log.info(
-        { records: dropped },
-        "handoff cleanup complete: deleted the records that moved to other members",
-      );
-    } catch (error) {
-      telemetry.log.warn({ err: error }, "handoff cleanup failed; will retry");
-      await this.#pauses.pause(RETRY_MS);
-    }
+    const cleared = await this.#scan.run(
+      { epoch, partition: 0, dropped: 0 },
+      (cursor) => this.#clearPage(cursor, begunUnder),
+      (cursor) => cursor.epoch === epoch,
+    );
+    if (cleared === undefined) return;
+    const { dropped, failure } = cleared;
+    if (failure !== undefined) throw new Error(`could not delete a record: ${failure}`);
+    await put({ key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, epoch) });
+    this.#cleared = epoch;
+    telemetry.log.info(
+      { records: dropped },
+      "handoff cleanup complete: deleted the records that moved to other members",
+    );
   }
 
   /**
-   * Deletes all that it can. Partitions that move away meanwhile are left to the next run, which waits for their drain.
-   * @returns the count and the first failure; undefined if this node is stopping.
+   * Deletes what it can of the next page. Partitions that move away meanwhile are left to the next run, which waits for
+   * their drain.
+   * @returns whether more is left
    */
-  async #clear(begunUnder: ClusterConfig): Promise<Cleared | undefined> {
-    const { clusterConfig, storage } = this.#modules;
-    const epoch = lastUnmoved(begunUnder.layout);
+  async #clearPage(cursor: Cursor, begunUnder: ClusterConfig): Promise<boolean> {
+    const { partitionCount } = begunUnder.layout;
+    while (cursor.partition < partitionCount && this.#isOwn(cursor.partition))
+      cursor.partition += 1;
+    const { epoch, partition } = cursor;
+    if (partition === partitionCount) return false;
     // A larger page would overflow the commit queue, and each overflow delays the cleanup by a retry.
     const page = { ...PAGE, entriesMax: Math.min(PAGE.entriesMax, this.#options.commitQueueMax) };
-    let dropped = 0;
-    let failure: Failure["reason"] | undefined;
-    for (let partition = 0; partition < clusterConfig().layout.partitionCount; partition++) {
-      if (this.#isOwn(partition)) continue;
-      const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
-      for await (const entries of metadataPages(storage, range, page)) {
-        const keys = entries
-          .flatMap(({ key }) => parseRecordKey(key) ?? [])
-          .filter((key) => this.#isForeign(key, begunUnder) && this.#isForeign(key));
-        if (keys.length > 0) await this.#renewActor(epoch);
-        const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
-        const responses = await this.#throttle.run(
-          () => Promise.all(keys.map((key) => this.#drop(key))),
-          () => ({ bytes, limitedBytes: bytes }),
-        );
-        const failures = responses.flatMap((response) =>
-          response.kind === "ok" ? [] : [response.reason],
-        );
-        failure ??= failures[0];
-        dropped += keys.length - failures.length;
-        if (this.#pauses.ended) return undefined;
-      }
+    const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
+    const { entries, after } = await nextMetadataPage(this.#modules.storage, range, page, cursor);
+    const keys = entries
+      .flatMap(({ key }) => parseRecordKey(key) ?? [])
+      .filter((key) => this.#isForeign(key, begunUnder) && this.#isForeign(key));
+    if (keys.length > 0) await this.#renewActor(epoch);
+    const responses = await this.#pacer.step(
+      () => Promise.all(keys.map((key) => this.#drop(key))),
+      () => pageCost(entries.reduce((sum, { value }) => sum + value.length, 0)),
+    );
+    for (const response of responses) {
+      if (response.kind === "ok") cursor.dropped += 1;
+      else cursor.failure ??= response.reason;
     }
-    return { dropped, failure };
+    cursor.after = after;
+    if (after === undefined) cursor.partition += 1;
+    return true;
   }
 
   /**

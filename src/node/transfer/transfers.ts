@@ -8,7 +8,7 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ConfigChanges } from "../cluster-config/config-changes.ts";
 import type { ConfigManager } from "../cluster-config/config-manager.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import type { Stage } from "./stage.ts";
 
 /** The timeout for the configuration change that starts the next stage. */
@@ -37,43 +37,36 @@ interface TransfersModules {
  * Advances a rebalance through its stages. One member starts each stage as soon as all participants have finished the
  * previous one. A rebalance survives any restart, because its stage is part of the cluster configuration.
  */
-export class Transfers {
+export class Transfers extends Worker {
   readonly #modules: TransfersModules;
-  readonly #pauses: Pauses;
-  #isAdvancing = false;
   /** When this node first found the current stage finished. */
   #doneSince: Instant | undefined;
 
   constructor(modules: TransfersModules) {
+    super(modules.clock, {
+      run: () => this.#advance(),
+      everyMs: POLL_MS,
+      retryMs: RETRY_MS,
+      onError: (err) => {
+        const { log } = modules.telemetry;
+        if (err instanceof KvError)
+          log.warn({ err }, "could not advance the rebalance; will retry");
+        else log.error({ err }, "bug");
+      },
+    });
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
   }
 
-  start(): void {
-    void this.#run();
-  }
-
-  /** Called when a stage may have finished. */
-  wake(): void {
-    const { clock, configManager, stage } = this.#modules;
-    if (this.#isAdvancing || this.#pauses.ended) return;
+  /** Runs whenever a stage may have finished. */
+  async #advance(): Promise<void> {
+    const { changes, clock, configManager, stage, wakeOwnership } = this.#modules;
+    wakeOwnership();
     const isDone = configManager.current.layout.transfer !== undefined && stage.checkDone();
     this.#doneSince = isDone ? (this.#doneSince ?? clock.now()) : undefined;
     const next = isDone && this.#isDriving ? this.#next() : undefined;
-    if (next !== undefined) void this.#change(next);
-  }
-
-  stop(): void {
-    this.#pauses.end();
-  }
-
-  async #run(): Promise<void> {
-    while (!this.#pauses.ended) {
-      await this.#pauses.pause(POLL_MS);
-      if (this.#pauses.ended) return;
-      this.#modules.wakeOwnership();
-      this.wake();
-    }
+    if (next === undefined) return;
+    this.#doneSince = undefined;
+    await changes.inOrder(next, clock.now() + ADVANCE_MS_MAX);
   }
 
   /** With majority voting, it is harmless if two members start the same stage. */
@@ -83,20 +76,6 @@ export class Transfers {
     return (
       changes.isSequencer || (configManager.current.voters !== undefined && forMs >= WAIT_MS_MAX)
     );
-  }
-
-  async #change(next: AdvanceChange | RetireChange): Promise<void> {
-    const { changes, clock, telemetry } = this.#modules;
-    this.#isAdvancing = true;
-    try {
-      await changes.inOrder(next, clock.now() + ADVANCE_MS_MAX);
-    } catch (error) {
-      if (!(error instanceof KvError)) telemetry.log.error({ err: error }, "bug");
-      else telemetry.log.warn({ err: error }, "could not advance the rebalance; will retry");
-      await this.#pauses.pause(RETRY_MS);
-    }
-    this.#isAdvancing = false;
-    this.#doneSince = undefined;
   }
 
   /**

@@ -9,13 +9,14 @@ import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { ScanRange } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Pacer } from "../background/pacer.ts";
+import { Worker } from "../background/worker.ts";
 import type { PartitionCount } from "../store/quotas/stored-sizes.ts";
 import type { Store } from "../store/store.ts";
 
 /** Pages are small because commits wait for them. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
-const RECORDS_PER_MS = 50;
+const RECORDS_PER_SECOND = 50_000;
 const RETRY_MS = 5_000;
 
 interface QuotaCounterModules {
@@ -31,14 +32,13 @@ interface QuotaCounterModules {
  * Reports what this member stores of the buckets that have a quota. It scans a bucket when the node starts or the
  * bucket gets a quota. Nothing is persisted, so the sums also hold for a restored or salvaged data directory.
  */
-export class QuotaCounter {
+export class QuotaCounter extends Worker {
   readonly #modules: QuotaCounterModules;
-  readonly #pauses: Pauses;
-  #counting: Promise<void> | undefined;
+  readonly #pacer = new Pacer(this, { isUrgent: () => true, perSecond: () => RECORDS_PER_SECOND });
 
   constructor(modules: QuotaCounterModules) {
+    super(modules.clock, { run: () => this.#count() });
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
   }
 
   /** To be called at the start, and whenever the cluster configuration changes. */
@@ -48,7 +48,7 @@ export class QuotaCounter {
       ([, { quotaBytes }]) => quotaBytes !== undefined,
     );
     store.commits.sizes.track(new Set(limited.map(([name]) => name)));
-    if (limited.length > 0) this.#wake();
+    if (limited.length > 0) this.wake();
   }
 
   /** Empty for a bucket without a quota. */
@@ -57,7 +57,7 @@ export class QuotaCounter {
     const { buckets, layout } = clusterConfig();
     const [bucket, counts] = [buckets.get(name), store.commits.sizes.buckets.get(name)];
     if (bucket === undefined || counts === undefined) return [];
-    if (counts.some(({ covers }) => covers !== "all")) this.#wake();
+    if (counts.some(({ covers }) => covers !== "all")) this.wake();
     return counts.map(({ bytes, covers }, partition) => {
       const isReplica = layout.present(partition, bucket).includes(self) && isInSync(partition);
       return isReplica && covers === "all" ? bytes : null;
@@ -69,17 +69,6 @@ export class QuotaCounter {
     return { kind: "ok", value: utf8(JSON.stringify(this.sizesOf(name))) };
   }
 
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#counting;
-  }
-
-  #wake(): void {
-    this.#counting ??= this.#count().finally(() => {
-      this.#counting = undefined;
-    });
-  }
-
   /** The buckets take turns page by page, so that a large one does not delay the others. */
   async #count(): Promise<void> {
     const { store, telemetry } = this.#modules;
@@ -88,18 +77,18 @@ export class QuotaCounter {
       for (const [name, counts] of store.commits.sizes.buckets) {
         const partition = counts.findIndex(({ covers }) => covers !== "all");
         const count = counts[partition];
-        if (count === undefined || this.#pauses.ended) continue;
+        if (count === undefined || this.isStopped) continue;
         isDone = false;
         try {
           const range = recordKeysOf(partition, name);
           const records = await store.commits.betweenCommits(() => this.#countPage(count, range));
-          await this.#pauses.pause(Math.floor(records / RECORDS_PER_MS));
+          await this.#pacer.pace(records);
         } catch (error) {
           telemetry.log.warn(
             { err: error, bucket: name },
             "a bucket's size could not be counted; will retry",
           );
-          await this.#pauses.pause(RETRY_MS);
+          await this.pause(RETRY_MS);
         }
       }
     }

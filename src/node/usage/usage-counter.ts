@@ -5,7 +5,7 @@ import type { MemberUsage, QuotaUsage } from "../../core/usage/usage.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pauses } from "../pauses.ts";
+import { Worker } from "../background/worker.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import { UsageScan, type ScannedUsage } from "./usage-scan.ts";
 import type { PartitionSizes } from "../../core/usage/quota.ts";
@@ -35,29 +35,23 @@ interface Count extends ScannedUsage {
  * Counts the keys and bytes that this member stores. It counts only on request, and only if something has changed since
  * the last count. Nothing is persisted and writes do no bookkeeping, so the figures cannot drift.
  */
-export class UsageCounter {
+export class UsageCounter extends Worker {
   readonly #id: NodeId;
   readonly #modules: UsageCounterModules;
-  readonly #pauses: Pauses;
   #last: Count | undefined;
-  #counting: Promise<void> | undefined;
   #nextCountAt: Instant = -Infinity;
 
   constructor({ id }: { readonly id: NodeId }, modules: UsageCounterModules) {
+    super(modules.clock, { run: () => this.#count() });
     this.#id = id;
     this.#modules = modules;
-    this.#pauses = new Pauses(modules.clock);
   }
 
   /** The last figures; undefined before the first count has finished. Schedules a count if they are outdated. */
   latest(): MemberUsage | undefined {
     const last = this.#last;
     const isCurrent = last !== undefined && this.#isCurrent(last);
-    if (!isCurrent) {
-      this.#counting ??= this.#count().finally(() => {
-        this.#counting = undefined;
-      });
-    }
+    if (!isCurrent && !this.isPending) this.wake(this.delayMs);
     if (last === undefined) return undefined;
     const ageMs = isCurrent ? 0 : Math.max(1, Math.ceil(this.#modules.clock.now() - last.begunAt));
     const quotas = this.#quotas();
@@ -72,12 +66,6 @@ export class UsageCounter {
   /** How long the rate limit delays the next count; 0 if it may start now, or is running. */
   get delayMs(): number {
     return Math.max(0, Math.ceil(this.#nextCountAt - this.#modules.clock.now()));
-  }
-
-  /** Resolves when the count in progress has stopped. */
-  async close(): Promise<void> {
-    this.#pauses.end();
-    await this.#counting;
   }
 
   #quotas(): readonly QuotaUsage[] {
@@ -105,8 +93,7 @@ export class UsageCounter {
 
   async #count(): Promise<void> {
     const { clock, clusterConfig, isInSync, storage, telemetry } = this.#modules;
-    const isStopped = (): boolean => this.#pauses.ended;
-    await this.#pauses.pause(this.delayMs);
+    const isStopped = (): boolean => this.isStopped;
     const begun = { begunAt: clock.now(), fingerprint: this.#fingerprint() };
     const scan = new UsageScan(
       {

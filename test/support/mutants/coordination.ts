@@ -64,8 +64,8 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     also: [
       {
         file: "src/node/tombstone-gc/sweeper",
-        find: "pause(this.#options.forgetAfterMs / 2)",
-        replace: "pause(100)",
+        find: "everyMs: options.forgetAfterMs / 2",
+        replace: "everyMs: 100",
       },
     ],
   },

@@ -166,8 +166,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 200,
     checkers: ["liveness"],
     file: "src/node/repair/anti-entropy",
-    find: "antiEntropyKeysPerSecond > 0",
-    replace: "antiEntropyKeysPerSecond < 0",
+    find: "antiEntropyKeysPerSecond === 0",
+    replace: "antiEntropyKeysPerSecond >= 0",
     also: [
       {
         file: "src/node/repair/tree-exchange",

@@ -26,8 +26,8 @@ export const TREES: Readonly<Record<string, Mutant>> = {
     also: [
       {
         file: "src/node/maintenance",
-        find: "this.antiEntropy.start();",
-        replace: "this.antiEntropy.trees = this.treeExchange; this.antiEntropy.start();",
+        find: "this.#damageRepair.start();",
+        replace: "this.antiEntropy.trees = this.treeExchange; this.#damageRepair.start();",
       },
     ],
   },

@@ -1,7 +1,7 @@
 import { open, readdir, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../../ports/clock.ts";
-import { Pauses } from "../../pauses.ts";
+import { Worker } from "../../background/worker.ts";
 import { TABLE_OR_LOG } from "./level-options.ts";
 
 /** The newest files are held. They include the logs and the tables of level 0, which are by far the largest. */
@@ -16,17 +16,15 @@ const ACTIVE_BYTES = 4 * 1024 * 1024;
  * compaction's input, and a file system can take a second to free that much. Deleting an open file is instant, so this
  * class keeps the files open, and frees their space by closing them in the thread pool.
  */
-export class FileReaper {
+export class FileReaper extends Worker {
   readonly #path: string;
-  readonly #pauses: Pauses;
   readonly #held = new Map<string, FileHandle>();
   #bytes = 0;
   #pollsLeft = 0;
-  #running: Promise<void> | undefined;
 
   constructor(path: string, clock: Clock) {
+    super(clock, { run: () => this.#poll() });
     this.#path = path;
-    this.#pauses = new Pauses(clock);
   }
 
   written(bytes: number): void {
@@ -34,25 +32,22 @@ export class FileReaper {
     if (this.#bytes < ACTIVE_BYTES) return;
     this.#bytes = 0;
     this.#pollsLeft = ACTIVE_POLLS;
-    this.#running ??= this.#run();
+    if (!this.isPending) this.wake();
   }
 
-  async stop(): Promise<void> {
-    this.#pauses.end();
-    await this.#running;
+  override async close(): Promise<void> {
+    await super.close();
+    await this.#holdOnly(new Set());
   }
 
   /** Errors are ignored: a file that is not held only takes LevelDB longer to delete. */
-  async #run(): Promise<void> {
-    while (this.#pollsLeft-- > 0 && !this.#pauses.ended) {
-      const names = await readdir(this.#path).catch(() => []);
-      const files = names.filter((name) => TABLE_OR_LOG.test(name));
-      files.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));
-      await this.#holdOnly(new Set(files.slice(0, HELD_FILES_MAX)));
-      await this.#pauses.pause(POLL_MS);
-    }
-    await this.#holdOnly(new Set());
-    this.#running = undefined;
+  async #poll(): Promise<number> {
+    const isActive = this.#pollsLeft-- > 0;
+    const names = isActive ? await readdir(this.#path).catch(() => []) : [];
+    const files = names.filter((name) => TABLE_OR_LOG.test(name));
+    files.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));
+    await this.#holdOnly(new Set(files.slice(0, HELD_FILES_MAX)));
+    return this.#pollsLeft >= 0 ? POLL_MS : Infinity;
   }
 
   /** Handles one file at a time, because LevelDB's reads and writes share the thread pool. */

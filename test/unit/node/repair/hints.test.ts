@@ -75,7 +75,7 @@ describe("hints for a peer", () => {
       {
         clock: cluster.time.clock(),
         clusterConfig: () => cluster.node(1).clusterConfig,
-        isServing,
+        clientLoad: { checkBusy: isServing },
         notifyBehind: async () => peer.canPull,
         replicas: replicas as unknown as Replicas,
         repair,
@@ -134,7 +134,7 @@ describe("hints for a peer", () => {
     },
   );
 
-  test("are delivered at half the rate when repairs are slow and clients are waiting", async () => {
+  test("are delivered at a third of the rate when repairs are slow and clients are waiting", async () => {
     const repairsWhile = async (isServing: boolean): Promise<number> => {
       let repaired = 0;
       const slow = async () => {
@@ -149,8 +149,8 @@ describe("hints for a peer", () => {
     };
     const [quiet, busy] = [await repairsWhile(false), await repairsWhile(true)];
     expect(quiet).toBeGreaterThan(1_000);
-    expect(busy / quiet).toBeGreaterThan(0.4);
-    expect(busy / quiet).toBeLessThan(0.6);
+    expect(busy / quiet).toBeGreaterThan(0.25);
+    expect(busy / quiet).toBeLessThan(0.4);
   });
 
   test("are not starved by another peer that keeps missing writes", async () => {

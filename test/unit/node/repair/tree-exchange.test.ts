@@ -1,7 +1,7 @@
 // In a tree exchange, a replica compares its Merkle trees with a peer's and pulls the records of the
 // segments (groups of keys) whose hashes differ.
 
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { AntiEntropy } from "../../../../src/node/repair/anti-entropy.ts";
 import {
@@ -20,9 +20,10 @@ const ANTI_ENTROPY_ON = {
 
 /** Only n3 repairs, and only with its trees: n1 and n2 keep no hints, and the key-by-key pass (scrub) is off. */
 async function restartN3AndExchangeTrees(cluster: VirtualCluster): Promise<void> {
-  const scrub = vi.spyOn(AntiEntropy.prototype, "start").mockReturnValue();
+  const scrub = vi.spyOn(AntiEntropy.prototype, "wake").mockReturnValue();
+  onTestFinished(() => scrub.mockRestore());
   cluster.requests.length = 0;
-  await cluster.run(cluster.node(3).start(ANTI_ENTROPY_ON)).finally(() => scrub.mockRestore());
+  await cluster.run(cluster.node(3).start(ANTI_ENTROPY_ON));
   await cluster.time.advance(3_000);
 }
 

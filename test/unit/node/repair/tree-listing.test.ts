@@ -26,7 +26,12 @@ test("listing a Merkle tree segment returns all of its keys, whether it has none
     store: harness.store,
     telemetry: harness.telemetry,
   };
-  new TreeBuilder({ ...modules, isCopying: () => false, onRebuilt: () => {} }).start();
+  new TreeBuilder({
+    ...modules,
+    clientLoad: { checkBusy: () => false },
+    isCopying: () => false,
+    onRebuilt: () => {},
+  }).start();
   for (const key of KEYS) harness.write(writeOf(key, "v"));
   await harness.time.advance(1_000);
   const reader = new TreeReader({

@@ -13,7 +13,7 @@ import { pageBytes, type ScanPage } from "../../../../src/core/messages/scan.ts"
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { Copier, type CopierModules } from "../../../../src/node/resync/copier.ts";
 import { ScanServer } from "../../../../src/node/resync/scan-server.ts";
-import { ClientLoad } from "../../../../src/node/resync/client-load.ts";
+import { ClientLoad } from "../../../../src/node/background/client-load.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Storage } from "../../../../src/ports/storage.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";

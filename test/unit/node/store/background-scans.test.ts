@@ -5,14 +5,18 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { TreeBuilder } from "../../../../src/node/repair/tree-builder.ts";
 import { TreeCheck } from "../../../../src/node/repair/tree-check.ts";
 import { QuotaCounter } from "../../../../src/node/usage/quota-counter.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { ReplicaHarness } from "../support.ts";
 
 const HOUR_MS = 3_600_000;
 
 function startTreeBuilder({ store, telemetry, time }: ReplicaHarness): TreeBuilder {
   const modules = { clock: time.clock(), store, telemetry };
-  const builder = new TreeBuilder({ ...modules, isCopying: () => false, onRebuilt: () => {} });
+  const builder = new TreeBuilder({
+    ...modules,
+    clientLoad: { checkBusy: () => false },
+    isCopying: () => false,
+    onRebuilt: () => {},
+  });
   store.trees.invalidate(0);
   builder.start();
   return builder;
@@ -21,7 +25,7 @@ function startTreeBuilder({ store, telemetry, time }: ReplicaHarness): TreeBuild
 function startTreeCheck({ store, telemetry, time }: ReplicaHarness): TreeCheck {
   const check = new TreeCheck(
     { antiEntropyKeysPerSecond: 1_000, antiEntropyEveryMs: HOUR_MS },
-    { clock: time.clock(), rng: new SeededRng(1), store, telemetry },
+    { clock: time.clock(), store, telemetry },
   );
   check.start();
   return check;

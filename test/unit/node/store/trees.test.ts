@@ -33,9 +33,9 @@ async function open(disk = new MemoryDisk()): Promise<ReplicaHarness> {
   const { store, telemetry, time } = harness;
   const modules = {
     clock: time.clock(),
+    clientLoad: { checkBusy: () => false },
     isCopying: () => false,
     onRebuilt: () => {},
-    rng: new SeededRng(1),
     store,
     telemetry,
   };

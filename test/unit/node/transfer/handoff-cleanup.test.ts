@@ -68,6 +68,7 @@ async function firstDeleteAt({
       clientLoad: { checkBusy: () => false },
       clock: time.clock(),
       commits: {
+        put: () => Promise.resolve(),
         maintain: () => {
           deleteTimes.push(time.now());
           return Promise.resolve({ kind: "ok", value: "applied" });

@@ -2,7 +2,8 @@ import { join } from "node:path";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
 import type { Clock, Instant } from "../../../../ports/clock.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
-import { Pauses } from "../../../pauses.ts";
+import { Pacer } from "../../../background/pacer.ts";
+import { Worker } from "../../../background/worker.ts";
 import { SerialQueue } from "../../../serial-queue.ts";
 import { filesIn, orDamage } from "../format/files.ts";
 import { readManifest } from "../format/manifest.ts";
@@ -30,15 +31,17 @@ export class TableScrubber {
   readonly #database: string;
   readonly #modules: TableScrubberModules;
   readonly #held: HeldTables;
-  readonly #pauses: Pauses;
+  readonly #poller: Worker;
+  readonly #verifier: Worker;
+  readonly #pacer: Pacer;
   readonly #polls = new SerialQueue();
   /** When each table that is not held yet was first seen. */
   #seenAt = new Map<number, Instant>();
-  #nextPassAt: number;
+  /** The tables that the next pass is limited to. */
+  #unverified: readonly number[] | undefined;
   #hurriedAt = -Infinity;
   #isUrgent = false;
-  #pass: Promise<void> | undefined;
-  #running: Promise<void> | undefined;
+  #isNextUrgent = false;
   #isDamaged = false;
   #hasWarned = false;
 
@@ -46,8 +49,15 @@ export class TableScrubber {
     this.#database = database;
     this.#modules = modules;
     this.#held = held;
-    this.#pauses = new Pauses(modules.clock);
-    this.#nextPassAt = modules.clock.now() + PASS_EVERY_MS;
+    const onError = (error: unknown): void => this.#warn(error);
+    const poll = (): Promise<void> => this.#polls.run(() => this.#poll());
+    this.#poller = new Worker(modules.clock, { run: poll, everyMs: POLL_MS, onError });
+    const verify = (): Promise<void> => this.#verify();
+    this.#verifier = new Worker(modules.clock, { run: verify, everyMs: PASS_EVERY_MS, onError });
+    this.#pacer = new Pacer(this.#verifier, {
+      isUrgent: () => this.#isUrgent,
+      perSecond: () => BYTES_PER_SECOND[this.#isUrgent ? "urgent" : "routine"],
+    });
   }
 
   /** Call this before LevelDB opens the database, because it may begin to compact at once. */
@@ -61,12 +71,14 @@ export class TableScrubber {
     return scrubber;
   }
 
+  /** A pass needs no stored cursor, because every start verifies all tables. */
   start({ unverified }: CheckedTables): void {
-    if (unverified.length > 0) {
-      this.#isUrgent = true;
-      this.#beginPass((number) => unverified.includes(number));
-    }
-    this.#running = this.#run();
+    this.#poller.start();
+    this.#verifier.start();
+    if (unverified.length === 0) return;
+    this.#unverified = unverified;
+    this.#isNextUrgent = true;
+    this.#verifier.wake();
   }
 
   /** Verifies all tables soon and quickly. Corruption with valid checksums would repeat the call forever, so it is limited. */
@@ -75,7 +87,9 @@ export class TableScrubber {
     if (now - this.#hurriedAt < PASS_EVERY_MS) return;
     this.#hurriedAt = now;
     this.#isUrgent = true;
-    this.#nextPassAt = 0;
+    // The current pass may be past the corrupt table.
+    this.#isNextUrgent = true;
+    this.#verifier.wake();
   }
 
   /** Call this before LevelDB reopens the database. It releases the tables that are not live, and holds no more for now. */
@@ -90,8 +104,7 @@ export class TableScrubber {
 
   /** Call this after LevelDB has closed the database. The links are removed, so that a copy does not double in size. */
   async close(): Promise<void> {
-    this.#pauses.end();
-    await Promise.all([this.#running, this.#pass]);
+    await Promise.all([this.#poller.close(), this.#verifier.close()]);
     try {
       await this.#polls.run(() => this.#releaseDeleted());
       if (this.#isDamaged) return;
@@ -99,14 +112,6 @@ export class TableScrubber {
       await resetUnverifiedRuns(this.#database);
     } catch (error) {
       this.#warn(error);
-    }
-  }
-
-  async #run(): Promise<void> {
-    for (;;) {
-      await this.#pauses.pause(POLL_MS);
-      if (this.#pauses.ended) return;
-      await this.#polls.run(() => this.#poll()).catch((error: unknown) => this.#warn(error));
     }
   }
 
@@ -122,7 +127,6 @@ export class TableScrubber {
       this.#seenAt.set(number, now);
       if (await isComplete(join(this.#database, name))) await this.#hold([[number, name]]);
     }
-    if (this.#pass === undefined && now >= this.#nextPassAt) this.#beginPass(() => true);
   }
 
   async #releaseDeleted(): Promise<void> {
@@ -137,42 +141,35 @@ export class TableScrubber {
     }
   }
 
-  #beginPass(isWanted: (table: number) => boolean): void {
-    this.#nextPassAt = Infinity;
-    this.#pass = this.#verify(isWanted)
-      .catch((error: unknown) => this.#warn(error))
-      .finally(() => {
-        this.#pass = undefined;
-        // `hurry` was called during the pass, which may have been past the corrupt table.
-        if (this.#nextPassAt === 0) return;
-        this.#isUrgent = false;
-        this.#nextPassAt = this.#modules.clock.now() + PASS_EVERY_MS;
-      });
-  }
-
-  async #verify(isWanted: (table: number) => boolean): Promise<void> {
-    const database = this.#database;
+  async #verify(): Promise<void> {
+    const [database, wanted] = [this.#database, this.#unverified];
+    this.#isUrgent = this.#isNextUrgent;
+    this.#isNextUrgent = false;
+    this.#unverified = undefined;
     const pace = async (bytes: number): Promise<boolean> => {
-      const rate = BYTES_PER_SECOND[this.#isUrgent ? "urgent" : "routine"];
-      await this.#pauses.pause((1_000 * bytes) / rate);
-      return !this.#pauses.ended;
+      await this.#pacer.pace(bytes);
+      return !this.#verifier.isStopped;
     };
     for (const [number, name] of await filesIn(database, "table")) {
-      if (this.#pauses.ended) return;
-      if (!isWanted(number) || (await findTableDamage(database, name, pace)) === undefined)
+      if (this.#verifier.isStopped) return;
+      if (
+        wanted?.includes(number) === false ||
+        (await findTableDamage(database, name, pace)) === undefined
+      )
         continue;
       // It may have been incomplete while it was read, or compacted before. Only a live table that fails again counts.
       if (!(await isLive(database, number))) continue;
       const damage = await findTableDamage(database, name, pace);
       if (await isLive(database, number)) this.#report(damage);
     }
-    if (!this.#pauses.ended) await resetUnverifiedRuns(database);
+    if (!this.#verifier.isStopped) await resetUnverifiedRuns(database);
   }
 
   #report(damage: string | undefined): void {
     if (damage === undefined || this.#isDamaged) return;
     this.#isDamaged = true;
-    this.#pauses.end();
+    this.#poller.stop();
+    this.#verifier.stop();
     this.#modules.onDamage(damage);
   }
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import { Pauses } from "../../../../src/node/pauses.ts";
-import { Throttle } from "../../../../src/node/resync/throttle.ts";
+import { Worker } from "../../../../src/node/background/worker.ts";
+import { pageCost, transferPacer } from "../../../../src/node/resync/transfer-pace.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -22,10 +22,10 @@ test.each([
   async ({ clients, bytes, tookMs, pauseMs }) => {
     const time = new VirtualTime({ drain });
     const clock = time.clock();
-    const throttle = new Throttle(
+    const pacer = transferPacer(
+      new Worker(clock, { run: async () => {} }),
       { resyncBytesPerSecond: 1_000_000 },
       { clientLoad: { checkBusy: () => clients === "busy" }, clock, clusterConfig: () => CONFIG },
-      new Pauses(clock),
     );
     const transferPage = async (): Promise<number> => {
       const startedAt = clock.now();
@@ -33,7 +33,7 @@ test.each([
       return startedAt;
     };
     const nextStart = (): Promise<number> =>
-      time.settled(throttle.run(transferPage, () => ({ bytes, limitedBytes: bytes })));
+      time.settled(pacer.step(transferPage, () => pageCost(bytes)));
     const [first, second] = [await nextStart(), await nextStart()];
     expect(second - first).toBe(tookMs + pauseMs);
   },

@@ -1,0 +1,117 @@
+import type { Instant } from "../../ports/clock.ts";
+import { SerialQueue } from "../serial-queue.ts";
+import type { ClientLoad } from "./client-load.ts";
+import type { Worker } from "./worker.ts";
+
+/** The pause after a step, as a multiple of the time that the step took, and its limit. */
+const ROUTINE = { factor: 9, pauseMsMax: 5_000 };
+const YIELDING = { factor: 2, pauseMsMax: 1_000 };
+/** How long one sign of client load makes urgent work yield. */
+const YIELD_MS = 1_000;
+/** The time within which a changed rate limit applies. */
+const RATE_POLL_MS = 1_000;
+/** The token bucket holds the units of this time, which makes up for late timers. */
+const BURST_MS = 50;
+
+interface Pace {
+  /**
+   * Routine work takes at most a tenth of the time. Urgent work, which restores redundancy or which somebody waits for,
+   * takes a third while clients are busy, and otherwise all of it.
+   */
+  readonly isUrgent: () => boolean;
+  /** The rate limit, in the job's own unit, such as keys or bytes. */
+  readonly perSecond?: () => number;
+  readonly clientLoad?: Pick<ClientLoad, "checkBusy"> | undefined;
+}
+
+export interface StepCost {
+  /** What counts towards the rate limit. */
+  readonly units: number;
+  /** The share of the step's time that was load, not latency. */
+  readonly weight: number;
+}
+
+/**
+ * Paces the steps of a background job. A token bucket enforces its rate limit, and each step is followed by a pause in
+ * proportion to its duration. So the more loaded the CPUs, disks or network are, the slower the job gets, but it never
+ * stops. Nothing is delayed once the worker is stopped.
+ */
+export class Pacer {
+  readonly #worker: Worker;
+  readonly #pace: Pace;
+  readonly #yielding = new SerialQueue();
+  #yieldsUntil: Instant = -Infinity;
+  /** Negative after a step, whose cost is not known in advance. */
+  #tokens = 0;
+  #refilledAt: Instant = -Infinity;
+
+  constructor(worker: Worker, pace: Pace) {
+    this.#worker = worker;
+    this.#pace = pace;
+  }
+
+  get perSecond(): number {
+    return this.#pace.perSecond?.() ?? Infinity;
+  }
+
+  get isYielding(): boolean {
+    return this.#worker.clock.now() < this.#yieldsUntil;
+  }
+
+  /** Called when a node that takes part in the work is busy. */
+  onBusy(): void {
+    this.#yieldsUntil = this.#worker.clock.now() + YIELD_MS;
+  }
+
+  /** Pauses after a step. By default, the step is all that the worker has done since its last pause. */
+  async pace(units = 0, tookMs = this.#worker.clock.now() - this.#worker.resumedAt): Promise<void> {
+    this.#refill(this.#worker.clock.now() - tookMs);
+    this.#tokens -= units;
+    await this.#worker.pause(Math.max(this.#pauseAfter(tookMs), this.#checkDebtMs()));
+    await this.#awaitTokens();
+  }
+
+  /** Runs one of several concurrent steps when it is due. While the job yields, they run one at a time. */
+  async step<T>(work: () => Promise<T>, costOf: (result: T) => StepCost): Promise<T> {
+    const { clock } = this.#worker;
+    const paced = async (): Promise<T> => {
+      const begun = clock.now();
+      const result = await work();
+      const { units, weight } = costOf(result);
+      this.#tokens -= units;
+      await this.#worker.pause(this.#pauseAfter((clock.now() - begun) * weight));
+      return result;
+    };
+    await this.#awaitTokens();
+    return this.#checkYielding() ? this.#yielding.run(paced) : paced();
+  }
+
+  #checkYielding(): boolean {
+    if (this.#pace.clientLoad?.checkBusy() === true) this.onBusy();
+    return this.isYielding;
+  }
+
+  #pauseAfter(tookMs: number): number {
+    const isUrgent = this.#pace.isUrgent();
+    if (isUrgent && !this.#checkYielding()) return 0;
+    const { factor, pauseMsMax } = isUrgent ? YIELDING : ROUTINE;
+    return Math.min(Math.round(factor * tookMs), pauseMsMax);
+  }
+
+  async #awaitTokens(): Promise<void> {
+    for (let ms = this.#checkDebtMs(); ms > 0 && !this.#worker.isStopped; ms = this.#checkDebtMs())
+      await this.#worker.pause(ms);
+  }
+
+  #checkDebtMs(): number {
+    this.#refill(this.#worker.clock.now());
+    return Math.min(Math.ceil((-1_000 * this.#tokens) / this.perSecond), RATE_POLL_MS) || 0;
+  }
+
+  #refill(until: Instant): void {
+    const perMs = this.perSecond / 1_000;
+    if (until <= this.#refilledAt) return;
+    this.#tokens = Math.min(this.#tokens + (until - this.#refilledAt) * perMs, BURST_MS * perMs);
+    this.#refilledAt = until;
+  }
+}

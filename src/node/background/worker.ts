@@ -1,0 +1,115 @@
+import type { Clock, Instant, Timer } from "../../ports/clock.ts";
+
+export interface Job {
+  /** One run. A long one checks `isStopped` between its steps. @returns the delay before the next, if not `everyMs` */
+  readonly run: () => Promise<number | void>;
+  /** The delay after each run. Without it, the job runs only when it is woken. */
+  readonly everyMs?: number;
+  /** The delay between `start` and the first run. Default: `everyMs`. */
+  readonly firstMs?: number;
+  /** The delay after a failed run, which `wake` does not shorten. */
+  readonly retryMs?: number;
+  /** Without it, a failed run is a bug, and its error is left unhandled. */
+  readonly onError?: (error: unknown) => void;
+  readonly isDisabled?: boolean;
+}
+
+/** Runs a background job, periodically or on demand, and one run at a time. A class with one job extends it. */
+export class Worker {
+  readonly clock: Clock;
+  /** When the current run began, or its last pause ended. */
+  resumedAt: Instant = 0;
+  readonly #job: Job;
+  readonly #pauses = new Map<Timer, () => void>();
+  #timer: Timer | undefined;
+  #nextAt: Instant = Infinity;
+  #running: Promise<void> = Promise.resolve();
+  #isRunning = false;
+  #isStopped: boolean;
+
+  constructor(clock: Clock, job: Job) {
+    this.clock = clock;
+    this.#job = job;
+    this.#isStopped = job.isDisabled === true;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  /** A run is in progress or scheduled. */
+  get isPending(): boolean {
+    return this.#isRunning || this.#nextAt < Infinity;
+  }
+
+  start(): void {
+    this.wake(this.#job.firstMs ?? this.#job.everyMs ?? Infinity);
+  }
+
+  /** Begins a run within this delay, or as soon after it as the current run has ended. */
+  wake(delayMs = 0): void {
+    const at = this.clock.now() + delayMs;
+    if (this.#isStopped || at >= this.#nextAt) return;
+    this.#nextAt = at;
+    if (!this.#isRunning) this.#schedule(delayMs);
+  }
+
+  /** Sleeps within a run. Returns early once the worker is stopped. */
+  async pause(delayMs: number): Promise<void> {
+    if (!this.#isStopped && delayMs > 0) {
+      await new Promise<void>((resolve) => {
+        const timer = this.clock.after(delayMs, () => {
+          this.#pauses.delete(timer);
+          resolve();
+        });
+        this.#pauses.set(timer, resolve);
+      });
+    }
+    this.resumedAt = this.clock.now();
+  }
+
+  /** Ends all pauses, and begins no further run. Requests in flight are not cancelled. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    for (const [timer, resolve] of this.#pauses) {
+      timer.cancel();
+      resolve();
+    }
+    this.#pauses.clear();
+  }
+
+  /** Stops, and waits for the current run. A job that uses the storage must be closed before it. */
+  async close(): Promise<void> {
+    this.stop();
+    await this.#running;
+  }
+
+  #schedule(delayMs: number): void {
+    this.#timer?.cancel();
+    if (this.#isStopped || delayMs === Infinity) return;
+    if (delayMs > 0) this.#timer = this.clock.after(delayMs, () => this.#schedule(0));
+    else this.#running = this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const { everyMs = Infinity, onError, retryMs, run } = this.#job;
+    this.#isRunning = true;
+    this.#nextAt = Infinity;
+    this.resumedAt = this.clock.now();
+    let delayMs = everyMs;
+    try {
+      delayMs = (await run()) ?? everyMs;
+    } catch (error) {
+      if (onError === undefined) throw error;
+      onError(error);
+      if (retryMs !== undefined) delayMs = 0;
+      await this.pause(retryMs ?? 0);
+    }
+    const now = this.clock.now();
+    delayMs = Math.min(delayMs, this.#nextAt - now);
+    this.#isRunning = false;
+    this.#nextAt = now + delayMs;
+    this.#schedule(delayMs);
+  }
+}
