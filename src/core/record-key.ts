@@ -152,10 +152,14 @@ export function partitionOfRecordKey(address: RecordKey): number {
   return ((address[PARTITION_OFFSET] ?? 0) << 8) | (address[PARTITION_OFFSET + 1] ?? 0);
 }
 
+/** Each operation asks for its bucket several times. Reusing the string saves decoding it, and hashing it for a Map. */
+let lastBucket: BucketName | undefined;
+
 export function bucketOfRecordKey(address: RecordKey): BucketName {
+  if (lastBucket !== undefined && isInBucket(address, lastBucket)) return lastBucket;
   const end = bucketNameEnd(address);
   assert(end > BUCKET_OFFSET, "a record key names its bucket");
-  return latin1Text(address.subarray(BUCKET_OFFSET, end)) as BucketName;
+  return (lastBucket = latin1Text(address.subarray(BUCKET_OFFSET, end)) as BucketName);
 }
 
 /** Compares the bucket name without decoding it to a string. */

@@ -151,9 +151,9 @@ export class LocalSequencer implements Sequencer {
         this.#inflight.add(tenant, -1);
         this.#log.ended({
           op: "mint",
-          mode: this.#modules.clusterConfig().buckets.get(bucketOfRecordKey(request.key))?.mode,
+          mode: this.#modules.clusterConfig().buckets.get(tenant)?.mode,
           key: request.key,
-          request: { bucket: bucketOfRecordKey(request.key) },
+          request: { bucket: tenant },
           durationMs: clock.now() - begun,
           deadline: until,
           error: value.kind === "failed" ? value.error : undefined,

@@ -106,7 +106,7 @@ export class Proposal {
     const ballot = ballotOf({ timestamp, actor: timestamps.actor });
     const { key, mirror } = this.#plan;
     const { purpose, writes = [] } = this.#batch;
-    const asked = writes.filter(({ sentAfter }) => sentAfter !== undefined);
+    const asked = writes.every(isDated) ? writes : writes.filter(isDated);
     const idHashes = asked.length === 0 ? undefined : asked.map(({ identity }) => identity.idHash);
     const quorum = await this.#vote({ kind: "promise", key, ballot, purpose, idHashes });
     if (quorum === undefined) return undefined;
@@ -123,6 +123,7 @@ export class Proposal {
       history: reportedHistory(asked, quorum.histories, { recent, clock }),
       proposerSince: isOwn ? last.proposerSince : isFull(recent) ? now : Number.NEGATIVE_INFINITY,
     };
+    if (!isFull(recent)) return prepared;
     // A replica that has just resynced cannot vouch for a write, but one that has yet to respond may.
     const isOpen = (): boolean =>
       quorum.histories.length < this.#order.length &&
@@ -251,6 +252,10 @@ export class Proposal {
       detail,
     });
   }
+}
+
+function isDated({ sentAfter }: ForwardPlan): boolean {
+  return sentAfter !== undefined;
 }
 
 /** By when the lease in the proposed value ends. A new one starts now, and an existing one keeps its end. */

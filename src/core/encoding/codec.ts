@@ -207,6 +207,11 @@ export class ByteReader {
     this.#advance(length);
   }
 
+  /** The bytes that {@link at} refers to. */
+  get source(): Uint8Array {
+    return this.#buffer;
+  }
+
   /** Offset of the next field. */
   get at(): number {
     return this.#at;

@@ -16,16 +16,17 @@ export interface QuorumSize {
  * still counted.
  */
 export class Tally {
-  readonly #replicas: readonly NodeId[];
   readonly #needed: number;
   /** An array, because searching a handful is faster than making a Set. */
-  readonly #responded: NodeId[] = [];
+  /** In no order. */
+  readonly #outstanding: NodeId[];
+  #responded = 0;
   #yes = 0;
   #refused = 0;
 
   constructor({ replicas, needed }: QuorumSize) {
     assert(needed >= 1 && needed <= replicas.length, "1 <= needed <= N");
-    this.#replicas = replicas;
+    this.#outstanding = replicas.slice();
     this.#needed = needed;
   }
 
@@ -40,13 +41,15 @@ export class Tally {
 
   /** Replicas that have not responded, including those not yet contacted. */
   get outstanding(): number {
-    return this.#replicas.length - this.#responded.length;
+    return this.#outstanding.length;
   }
 
   add(node: NodeId, kind: ReplicaResponse<unknown>["kind"]): void {
-    assert(this.#replicas.includes(node), "who answers is in the preference list");
-    assert(!this.#responded.includes(node), "each replica answers once");
-    this.#responded.push(node);
+    const at = this.#outstanding.indexOf(node);
+    assert(at >= 0, "only the replicas respond, and each of them once");
+    const last = this.#outstanding.pop() ?? node;
+    if (last !== node) this.#outstanding[at] = last;
+    this.#responded += 1;
     if (kind === "ok") this.#yes += 1;
     if (kind === "refused") this.#refused += 1;
   }
@@ -57,7 +60,7 @@ export class Tally {
 
   /** All responses so far, successful or not. */
   get responded(): number {
-    return this.#responded.length;
+    return this.#responded;
   }
 
   verdict(): Verdict {

@@ -24,7 +24,12 @@ import {
   recordKey,
   type RecordKey,
 } from "../../core/record-key.ts";
-import { lastBallotAt, NO_BALLOT, type Ballot } from "../../core/version/strong/ballot.ts";
+import {
+  lastBallotAt,
+  NO_BALLOT,
+  timestampOfBallot,
+  type Ballot,
+} from "../../core/version/strong/ballot.ts";
 import { findRecent, newestListed } from "../../core/version/recent-writes.ts";
 import { digestOf, type KvRecord } from "../../core/version/record.ts";
 import { accept, asRegister, promise } from "../../core/version/strong/strong.ts";
@@ -343,12 +348,10 @@ export class Replica implements PeerHandler {
     let vote: Vote | undefined;
     const next = (stored: KvRecord | undefined): KvRecord | undefined => {
       const register = asRegister(stored);
-      const fenced = lastBallotAt(fence());
-      const promised = register?.promised ?? NO_BALLOT;
-      const granted = ballot > fenced ? decide(register) : undefined;
+      const granted = timestampOfBallot(ballot) > fence() ? decide(register) : undefined;
       vote =
         granted === undefined
-          ? { kind: "outbid", promised: promised > fenced ? promised : fenced }
+          ? preemption(register, fence())
           : this.#granted(key, record === undefined ? granted : undefined, idHashes);
       return granted ?? stored;
     };
@@ -411,6 +414,11 @@ export class Replica implements PeerHandler {
       onResponse(isInSync(partition) ? response : RESYNCHRONISING),
     );
   }
+}
+
+function preemption(register: StrongRecord | undefined, fence: HlcTimestamp): Vote {
+  const [promised, fenced] = [register?.promised ?? NO_BALLOT, lastBallotAt(fence)];
+  return { kind: "outbid", promised: promised > fenced ? promised : fenced };
 }
 
 interface VoteStep {

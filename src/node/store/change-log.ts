@@ -7,7 +7,6 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import {
   bucketOfRecordKey,
-  isInBucket,
   keyOfRecordKey,
   parseRecordKey,
   recordKeysOf,
@@ -89,7 +88,6 @@ export class ChangeLog {
   /** The last number assigned. Its entry may not be stored yet. */
   #last: number;
   #end: number;
-  #lastBucket: BucketName | undefined;
   /** Returns the timestamp up to which all other replicas store the same. */
   #watermarkOfOthers: () => HlcTimestamp = () => NO_TIMESTAMP;
 
@@ -251,7 +249,7 @@ export class ChangeLog {
     for (const commit of commits) {
       const { key, isCopy, isNews, merged } = commit;
       if (!isNews || merged === undefined) continue;
-      const bucket = this.#bucketOf(key);
+      const bucket = bucketOfRecordKey(key);
       if (!this.#logged.has(bucket)) continue;
       writes.push(...expiriesOf(key, merged));
       // Only in an `lww` bucket does every change increase the record's timestamp.
@@ -263,7 +261,7 @@ export class ChangeLog {
       else writes.push(this.#entry(bucket, key, isLww ? merged.timestamp : now, isMirrored));
     }
     for (const key of expired) {
-      const bucket = this.#bucketOf(key);
+      const bucket = bucketOfRecordKey(key);
       // Each site expires values by its own clock.
       const isMirrored = this.#mirrorOf(bucket)?.role === "two-way";
       if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now, isMirrored));
@@ -282,13 +280,6 @@ export class ChangeLog {
   stored(): void {
     this.#end = this.#last;
     this.#storedLease = this.#announcedLease ?? this.#storedLease;
-  }
-
-  /** Caches the last bucket, because consecutive writes usually go to the same one. */
-  #bucketOf(key: RecordKey): BucketName {
-    const last = this.#lastBucket;
-    if (last !== undefined && isInBucket(key, last)) return last;
-    return (this.#lastBucket = bucketOfRecordKey(key));
   }
 
   #entry(

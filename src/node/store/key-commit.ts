@@ -62,7 +62,7 @@ export class KeyCommit {
   readonly key: RecordKey;
   /** The key as text, for use in Maps. */
   readonly id: string;
-  readonly writers: QueuedWrite[] = [];
+  readonly writers: QueuedWrite[];
   /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
   #late: Set<QueuedWrite> | undefined;
   merged: KvRecord | undefined;
@@ -83,9 +83,10 @@ export class KeyCommit {
 
   readonly #modules: KeyCommitModules;
 
-  private constructor(key: RecordKey, id: string, modules: KeyCommitModules) {
+  private constructor(first: QueuedWrite, id: string, modules: KeyCommitModules) {
     this.#modules = modules;
-    this.key = key;
+    this.key = first.key;
+    this.writers = [first];
     this.id = id;
   }
 
@@ -93,9 +94,9 @@ export class KeyCommit {
     const byKey = new Map<string, KeyCommit>();
     for (const writer of writers) {
       const id = latin1Text(writer.key);
-      let commit = byKey.get(id);
-      if (commit === undefined) byKey.set(id, (commit = new KeyCommit(writer.key, id, modules)));
-      commit.writers.push(writer);
+      const commit = byKey.get(id);
+      if (commit === undefined) byKey.set(id, new KeyCommit(writer, id, modules));
+      else commit.writers.push(writer);
     }
     return [...byKey.values()];
   }
@@ -223,5 +224,5 @@ function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
 
 function isSameToReaders(before: KvRecord | undefined, after: KvRecord | undefined): boolean {
   if (before?.mode !== "strong" || after?.mode !== "strong") return false;
-  return before.held?.digest === after.held?.digest;
+  return before.timestamp === after.timestamp && before.held?.digest === after.held?.digest;
 }

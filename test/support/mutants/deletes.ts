@@ -61,7 +61,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     breaks:
       "a replica that has collected a register accepts a ballot that it had promised to reject",
     file: "src/node/replica/replica",
-    find: "ballot > fenced ?",
+    find: "timestampOfBallot(ballot) > fence() ?",
     replace: "true ?",
   },
   "registers-not-compared": {

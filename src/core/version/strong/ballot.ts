@@ -1,4 +1,4 @@
-import { hex, latin1, latin1Text } from "../../encoding/bytes.ts";
+import { hex, latin1 } from "../../encoding/bytes.ts";
 import { ACTOR_BYTES } from "../../causal/causal-context.ts";
 import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
@@ -21,7 +21,7 @@ export function ballotOf({ timestamp, actor }: Dot): Ballot {
   const writer = new ByteWriter(BALLOT_BYTES);
   writer.u64(timestamp);
   writer.hex(actor);
-  return latin1Text(writer.written()) as Ballot;
+  return readBallot(new ByteReader(writer.written()));
 }
 
 export function dotOfBallot(ballot: Ballot): Dot {
@@ -64,7 +64,14 @@ export function writeBallot(writer: ByteWriter, ballot: Ballot): void {
   for (let at = 0; at < BALLOT_BYTES; at++) writer.u8(ballot.charCodeAt(at));
 }
 
-/** @throws DecodeError */
+/** A `strong` write decodes about twenty ballots, and this takes a quarter of the time of `reader.text`. @throws DecodeError */
 export function readBallot(reader: ByteReader): Ballot {
-  return reader.text(BALLOT_BYTES) as Ballot;
+  const { at, source } = reader;
+  reader.skip(BALLOT_BYTES);
+  const byte = (offset: number): number => source[at + offset] ?? 0;
+  // oxfmt-ignore
+  return String.fromCharCode(
+    byte(0), byte(1), byte(2), byte(3), byte(4), byte(5), byte(6), byte(7), byte(8), byte(9),
+    byte(10), byte(11), byte(12), byte(13), byte(14), byte(15), byte(16), byte(17), byte(18), byte(19),
+  ) as Ballot;
 }

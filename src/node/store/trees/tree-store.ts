@@ -5,7 +5,6 @@ import { NO_HASH, recordHash } from "../../../core/merkle/record-hash.ts";
 import { indexKey } from "../../../core/merkle/segment-index.ts";
 import {
   bucketOfRecordKey,
-  isInBucket,
   partitionOfRecordKey,
   type RecordKey,
 } from "../../../core/record-key.ts";
@@ -51,7 +50,6 @@ export class TreeStore {
   /** A batch has failed, so it is unknown what the disk holds. */
   #isSuspended = false;
   #staged: readonly KeyUpdate[] = [];
-  #lastBucket: BucketName | undefined;
   /** The partitions whose checkpoint goes into the next batch. */
   readonly #unsaved = new Set<number>();
   readonly #observers = new Set<Observer>();
@@ -136,9 +134,10 @@ export class TreeStore {
     const forest = this.#forest;
     const updates: KeyUpdate[] = [];
     for (const { key, merged, replacedHash } of changes) {
-      const update = this.#updateOf(key, merged, replacedHash ?? NO_HASH);
+      const hash = recordHash(key, merged);
+      if (hash === replacedHash) continue;
+      const update = updateOf(key, hash, replacedHash ?? NO_HASH);
       if (replacedHash === undefined) this.invalidate(update.partition);
-      else if (update.delta === 0) continue;
       updates.push(update);
       this.#apply(update, writes);
     }
@@ -160,23 +159,6 @@ export class TreeStore {
     this.#staged = [];
   }
 
-  #updateOf(key: RecordKey, record: KvRecord | undefined, replacedHash: number): KeyUpdate {
-    // Decoding the name for every key would cost more than the rest of the update.
-    if (this.#lastBucket === undefined || !isInBucket(key, this.#lastBucket)) {
-      this.#lastBucket = bucketOfRecordKey(key);
-    }
-    const hash = recordHash(key, record);
-    return {
-      key,
-      hash,
-      partition: partitionOfRecordKey(key),
-      bucket: this.#lastBucket,
-      slot: slotOf(key),
-      delta: hash ^ replacedHash,
-      addedKeys: Number(hash !== NO_HASH) - Number(replacedHash !== NO_HASH),
-    };
-  }
-
   #apply(update: KeyUpdate, writes: StorageWrite[]): void {
     const { key, partition, bucket, slot, addedKeys } = update;
     const tree = this.#forest.of(partition).update(update);
@@ -191,4 +173,16 @@ export class TreeStore {
     }
     if (tree.isOverfull) this.#onBuildNeeded();
   }
+}
+
+function updateOf(key: RecordKey, hash: number, replacedHash: number): KeyUpdate {
+  return {
+    key,
+    hash,
+    partition: partitionOfRecordKey(key),
+    bucket: bucketOfRecordKey(key),
+    slot: slotOf(key),
+    delta: hash ^ replacedHash,
+    addedKeys: Number(hash !== NO_HASH) - Number(replacedHash !== NO_HASH),
+  };
 }

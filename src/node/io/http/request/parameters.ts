@@ -141,9 +141,22 @@ const REQUEST_ID = /^[A-Za-z0-9._:-]{1,64}$/;
 const DOT = /^[0-9a-f]{24}-[0-9a-z]{1,11}$/;
 const HEADER_TEXT = /^[\x20-\x7e]*$/;
 
+type RequestKind = KeyOperation | keyof typeof ALLOWED;
+
+/** A client sends the same timeout with most of its requests. */
+const lastQueries = new Map<RequestKind, { readonly query: string; readonly parsed: Parameters }>();
+
 /** @throws KvError `parameter-invalid` naming the parameter */
-export function parseQuery(query: string, kind: KeyOperation | keyof typeof ALLOWED): Parameters {
+export function parseQuery(query: string, kind: RequestKind): Parameters {
   if (query === "") return NONE;
+  const last = lastQueries.get(kind);
+  if (last?.query === query) return last.parsed;
+  const parsed = parametersOf(query, kind);
+  lastQueries.set(kind, { query, parsed });
+  return parsed;
+}
+
+function parametersOf(query: string, kind: RequestKind): Parameters {
   const allowed: readonly string[] = isKeyOperation(kind)
     ? KEY_OPERATIONS[kind].query
     : ALLOWED[kind];
