@@ -17,6 +17,7 @@ if (!existsSync(core)) {
 }
 const { ERRORS } = await import(join(core, "errors.js"));
 const { ERROR_DOCS } = await import(join(core, "error-docs.js"));
+const { byteSizeText } = await import(join(core, "config", "byte-size.js"));
 const { addressText } = await import(join(core, "address.js"));
 const { OPTIONS, OPTION_NAMES, flagOf, variableOf } = await import(
   join(core, "config", "config.js")
@@ -40,7 +41,10 @@ const proxyConfig = (proxy, ...flags) =>
 
 const pages = [
   ["docs/errors.md", renderErrors(ERRORS, ERROR_DOCS)],
-  ["docs/options.md", renderOptions(OPTIONS, OPTION_DOCS, { flagOf, variableOf, addressText })],
+  [
+    "docs/options.md",
+    renderOptions(OPTIONS, OPTION_DOCS, { flagOf, variableOf, addressText, byteSizeText }),
+  ],
   [
     "docs/kv.md",
     renderKv(program, {

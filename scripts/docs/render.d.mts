@@ -19,6 +19,7 @@ export function renderOptions(
     flagOf: (name: OptionName) => string;
     variableOf: (name: OptionName) => string;
     addressText: (address: Address) => string;
+    byteSizeText: (bytes: number) => string;
   },
 ): string;
 

@@ -32,9 +32,10 @@ export function renderErrors(errors, docs) {
 }
 
 /** docs/options.md: the order of precedence, then a table of all options except the internal ones. */
-export function renderOptions(options, docs, { flagOf, variableOf, addressText }) {
-  const defaultText = (value) => {
+export function renderOptions(options, docs, { flagOf, variableOf, addressText, byteSizeText }) {
+  const defaultText = (value, placeholder) => {
     if (value === undefined) return "–";
+    if (placeholder === "SIZE") return `\`${byteSizeText(value)}\``;
     const isAddress = typeof value === "object" && "host" in value;
     return `\`${isAddress ? addressText(value) : String(value)}\``;
   };
@@ -42,6 +43,7 @@ export function renderOptions(options, docs, { flagOf, variableOf, addressText }
     GENERATED,
     "# Node options",
     "`kv serve` accepts each option as a flag, an environment variable, or a key in the JSON file given by `--config`. A flag overrides the variable, and the variable overrides the file. With an unknown key, a value out of range or conflicting options, the node does not start: it reports [`option-invalid`](errors.md#option-invalid) and names the option.",
+    "A `SIZE`, here and in every `kv` command, is a number of bytes or a number with a unit, such as `500MB` or `1.5GiB`. `kB`, `MB`, `GB` and `TB` are powers of 1,000, and `KiB`, `MiB`, `GiB` and `TiB` powers of 1,024. The `B` may be omitted, as in Kubernetes.",
     table(
       ["flag", "variable", "file key", "value", "default", "meaning"],
       Object.entries(options)
@@ -51,7 +53,7 @@ export function renderOptions(options, docs, { flagOf, variableOf, addressText }
           `\`${variableOf(name)}\``,
           `\`${name}\``,
           `\`${placeholder}\``,
-          defaultText(value),
+          defaultText(value, placeholder),
           docs[name],
         ]),
     ),

@@ -2,6 +2,7 @@ import { Argument, InvalidArgumentError, Option } from "commander";
 import type { QuorumChoice } from "../client/calls/call-options.ts";
 import type { Durability } from "../core/buckets/bucket.ts";
 import { fromBase64url, utf8 } from "../core/encoding/bytes.ts";
+import { hasCode } from "../core/errors.ts";
 import { TTL_FORM, ttlSecondsOf } from "../core/version/ttl-text.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { GlobalFlags } from "./settings/global-flags.ts";
@@ -144,6 +145,18 @@ export function ttlSeconds(text: string): number {
   const seconds = ttlSecondsOf(text);
   if (seconds !== undefined) return seconds;
   throw new InvalidArgumentError(`It must be ${TTL_FORM}.`);
+}
+
+/** Turns the parser of a node option into that of a flag. */
+export function flagParser<T>(parse: (text: string) => T): (text: string) => T {
+  return (text) => {
+    try {
+      return parse(text);
+    } catch (error) {
+      if (!hasCode(error, "option-invalid")) throw error;
+      throw new InvalidArgumentError(`${error.message}.`);
+    }
+  };
 }
 
 export function wholeNumber(text: string): number {

@@ -1,5 +1,6 @@
 import { Option, type Command } from "commander";
 import { addressText } from "../core/address.ts";
+import { byteSizeText } from "../core/config/byte-size.ts";
 import {
   OPTIONS,
   OPTION_NAMES,
@@ -29,6 +30,7 @@ export function addOptionTable(command: Command): void {
 function defaultText(name: OptionName): string {
   const value = OPTIONS[name].default;
   if (value === undefined) return "";
+  if (OPTIONS[name].placeholder === "SIZE") return `default ${byteSizeText(Number(value))}`;
   if (typeof value !== "object") return `default ${value}`;
   return "host" in value ? `default ${addressText(value)}` : "";
 }

@@ -34,6 +34,7 @@ import {
   type AdmissionOptions,
   type AdmissionRequest,
 } from "./admission/admission.ts";
+import { LeadingSlashLog } from "./admission/leading-slash-log.ts";
 import { checkLease } from "./admission/lease-check.ts";
 import { Quotas, type QuotasModules } from "./admission/quotas.ts";
 import { WriteBudget } from "./admission/write-budget.ts";
@@ -78,6 +79,7 @@ export class Coordinator implements Operations {
   readonly #admission: Admission;
   readonly #batches: Batches;
   readonly #changeFeed: ChangeFeed;
+  readonly #leadingSlashes: LeadingSlashLog;
   readonly #listings: Listings;
   readonly #quotas: Quotas;
   readonly #watcher: Watcher;
@@ -93,6 +95,7 @@ export class Coordinator implements Operations {
     this.#admission = new Admission(options, modules);
     this.#writeBudget = new WriteBudget(options, modules);
     const shared = { ...modules, admission: this.#admission, writeBudget: this.#writeBudget };
+    this.#leadingSlashes = new LeadingSlashLog(modules);
     this.#listings = new Listings(shared);
     const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
     this.#quotas = new Quotas({ ...shared, read });
@@ -180,6 +183,7 @@ export class Coordinator implements Operations {
     request: Omit<WriteRequest, "content">,
     { content, timeoutMs }: Received,
   ): Promise<WriteResult> {
+    if (content !== undefined) this.#leadingSlashes.observe(request);
     if (request.wait !== undefined) {
       return this.waitingWrites.write({ ...request, content, timeoutMs });
     }
@@ -285,6 +289,9 @@ export class Coordinator implements Operations {
   }
 
   batch(request: BatchRequest): Promise<readonly BatchResult[]> {
+    for (const item of request.items) {
+      if (item.kind === "write" && item.content !== undefined) this.#leadingSlashes.observe(item);
+    }
     return this.#quotas.batch(request, (admitted) => this.#batches.run(admitted));
   }
 

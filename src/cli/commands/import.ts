@@ -11,6 +11,7 @@ import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exitCodeAfter, importRows, type ImportTally } from "../rows/import-rows.ts";
+import { LeadingSlashWarning } from "../rows/leading-slash-warning.ts";
 import { Progress } from "../rows/progress.ts";
 import { nameOf } from "../rows/reading/foreign.ts";
 import type { Choice } from "../rows/reading/reading.ts";
@@ -116,18 +117,28 @@ async function importFrom(
     client === undefined
       ? new DryWriter(note)
       : new RowWriter(client, { w, durability, timeoutMs });
-  const tally = await importRows(rows.entries, writer, {
-    buckets,
-    concurrency,
-    signal,
-    onDone: (entry) => progress.row(entry),
-    onRefused: (entry, error) => errors.report(entry, error),
-  });
+  const slashes = new LeadingSlashWarning();
+  const write = (row: BucketRow): Promise<RowResult> => {
+    slashes.add(row.bucket, row.key);
+    return writer.write(row);
+  };
+  const tally = await importRows(
+    rows.entries,
+    { write },
+    {
+      buckets,
+      concurrency,
+      signal,
+      onDone: (entry) => progress.row(entry),
+      onRefused: (entry, error) => errors.report(entry, error),
+    },
+  );
   progress.close();
   await errors.end();
   // Not even the first row could be read, so this is probably the wrong file.
   if (tally.stopped instanceof CliError && isUntouched(tally)) throw tally.stopped;
   await report(output, tally, { dryRun, rowsPerSecond: progress.rowsPerSecond() });
+  if (!dryRun && tally.imported > 0) await slashes.print(flags, output, signal);
   return exitCodeAfter(tally);
 }
 

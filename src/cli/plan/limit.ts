@@ -1,11 +1,11 @@
-import { InvalidArgumentError, type Command } from "commander";
+import type { Command } from "commander";
+import { byteRate } from "../../core/config/byte-size.ts";
 import { hasCode } from "../../core/errors.ts";
-import { isTransferLimit } from "../../core/limits/transfer-limit.ts";
+import { TRANSFER_LIMITS } from "../../core/limits/transfer-limit.ts";
 import { bytesText } from "../../health/usage-text.ts";
-import { byteSizeOf } from "../byte-size.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
-import { addTimeout, CHANGE_MS_MAX } from "../key-options.ts";
+import { addTimeout, CHANGE_MS_MAX, flagParser } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { openClient } from "../open-client.ts";
 import type { Shell } from "../shell.ts";
@@ -49,12 +49,7 @@ export function addLimit(group: KvCommand, shell: Shell): void {
 }
 
 function parseRate(text: string): Rate {
-  if (text === "default") return text;
-  const rate = byteSizeOf(text.replace(/\/s$/, ""));
-  if (isTransferLimit(rate)) return rate;
-  throw new InvalidArgumentError(
-    "It must be from 1KiB to 64GiB, such as 50MiB or 80MB, or the word default.",
-  );
+  return text === "default" ? text : flagParser(byteRate(TRANSFER_LIMITS))(text);
 }
 
 function explainOlderRelease(error: unknown): never {

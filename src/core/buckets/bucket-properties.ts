@@ -6,7 +6,7 @@ import {
   type Mode,
 } from "./bucket.ts";
 import { KvError, excerpt } from "../errors.ts";
-import { integer, oneOf } from "../config/option-values.ts";
+import { integer, oneOf, type Limits } from "../config/option-values.ts";
 import { TTL_SECONDS_MAX } from "../version/version.ts";
 import { PARTITION_SEGMENTS_MAX } from "../partition-key.ts";
 
@@ -14,6 +14,8 @@ interface PropertySpec<T> {
   /** The property's type in JSON; `null` stands for the text `none`. */
   readonly json: "number" | "text";
   readonly parse: (text: string) => T;
+  /** The limits of a number of bytes, which takes a unit on the command line. */
+  readonly size?: Limits;
   /** The allowed values of an enumeration. */
   readonly choices?: readonly string[];
   /** The value when none is given at creation; `n` is then already the new bucket's own. */
@@ -34,7 +36,9 @@ const words = <const T extends string>(...choices: readonly T[]) =>
   ({ json: "text", parse: oneOf(...choices), choices }) as const;
 const replicas = integer({ min: 1, max: REPLICAS_MAX });
 const segments = integer({ min: 1, max: PARTITION_SEGMENTS_MAX });
-const quota = integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
+const QUOTA_BYTES: Limits = { min: 1, max: Number.MAX_SAFE_INTEGER };
+const VALUE_BYTES: Limits = { min: 0, max: VALUE_BYTES_MAX };
+const quota = integer(QUOTA_BYTES);
 const seconds = integer({ min: 1, max: TTL_SECONDS_MAX });
 
 /** The bucket properties. Parsing, validation and documentation all derive from this table. */
@@ -88,12 +92,14 @@ export const PROPERTIES: {
   },
   valueBytesMax: {
     json: "number",
-    parse: integer({ min: 0, max: VALUE_BYTES_MAX }),
+    size: VALUE_BYTES,
+    parse: integer(VALUE_BYTES),
     default: () => VALUE_BYTES_MAX,
-    doc: "maximum size of a value in bytes",
+    doc: "maximum size of a value",
   },
   quotaBytes: {
     json: "number",
+    size: QUOTA_BYTES,
     parse: (text) => (text === "none" ? undefined : quota(text)),
     default: () => undefined,
     isLater: true,
@@ -130,7 +136,7 @@ export const PROPERTIES: {
     parse: (text) => (text === "none" ? undefined : segments(text)),
     default: () => undefined,
     fixed: true,
-    doc: "how many leading segments of a key are its partition key: with 2, all keys under user/42/ share their replicas, and one quorum lists them; none: the entire key places it",
+    doc: "how many leading segments of a key are its partition key: with 2, all keys under user/42/ share their replicas, and one quorum lists them; a leading slash ends an empty first segment; none: the entire key places it",
   },
 };
 

@@ -11,6 +11,7 @@ import {
 import { divideStorageMemory, STORAGE_MEMORY_BYTES } from "../limits/storage-memory.ts";
 import { TRANSFER_LIMITS } from "../limits/transfer-limit.ts";
 import { hasPassword, redactUrl } from "../redact-url.ts";
+import { byteRate, byteSize } from "./byte-size.ts";
 import { flag, integer, nonEmpty, oneOf, orZero, type Limits } from "./option-values.ts";
 import { parseHostNames, parseOrigins } from "../access/origins.ts";
 
@@ -141,8 +142,8 @@ export const OPTIONS = {
   }),
   diskFreeBytesMin: option<number | undefined>({
     default: undefined,
-    parse: integer({ min: 0, max: 1024 * 1024 * MiB }),
-    placeholder: "BYTES",
+    parse: byteSize({ min: 0, max: 1024 * 1024 * MiB }),
+    placeholder: "SIZE",
   }),
   diskPollMs: internal(milliseconds(1_000, { min: 10, max: 60_000 })),
   peerQueueBytesMax: bytes(32 * MiB, { min: 2 * MiB, max: 1024 * MiB }),
@@ -156,7 +157,7 @@ export const OPTIONS = {
   peerSuspectInFlightMax: internal(count(16, { min: 1, max: 10_000_000 })),
   clockOffsetMaxMs: milliseconds(500, { min: 10, max: 86_400_000 }),
   peerReconnectDelayMs: internal(milliseconds(100, { min: 1, max: 60_000 })),
-  resyncBytesPerSecond: bytes(256 * MiB, TRANSFER_LIMITS),
+  resyncBytesPerSecond: { ...bytes(256 * MiB, TRANSFER_LIMITS), parse: byteRate(TRANSFER_LIMITS) },
   antiEntropyKeysPerSecond: count(1_000, { min: 0, max: 1_000_000 }),
   antiEntropyEveryMs: milliseconds(600_000, { min: 10, max: 86_400_000 }),
   forgetAfterMs: option<number>({
@@ -213,7 +214,7 @@ function count(value: number, bounds: Limits): OptionSpec<number> {
 }
 
 function bytes(value: number, bounds: Limits): OptionSpec<number> {
-  return { default: value, parse: integer(bounds), placeholder: "BYTES" };
+  return { default: value, parse: byteSize(bounds), placeholder: "SIZE" };
 }
 
 /** `n1=host:port,n2@zoneB=host:port` */

@@ -26,7 +26,7 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () =>
     ["replica=5", "'replica' not allowed"],
     ["resources.limit.cpu=1", "'limit' not allowed"],
     ["replicas=0", "'/replicas': minimum: got 0, want 1"],
-    ["storage.size=20GB", "'20GB' does not match"],
+    ["storage.size=20Gb", "'20Gb' does not match"],
     ["backup.keep=0", "'/backup/keep': minimum"],
     ["disruptionBudget.maxUnavailable=2", "leaves no majority of 3 members"],
     ["tls.clients=verified", "need tls.existingSecret"],
@@ -36,6 +36,11 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () =>
     ["extraEnv[0].name=KV_PEERS", "cannot set KV_PEERS"],
   ])("rejects the values %s", (values, message) => {
     expect(() => render(values)).toThrow(message);
+  });
+
+  test("takes the sizes of volumes in the units of kv too", () => {
+    const rendered = render("storage.size=30GiB,backup.enabled=true,backup.storage.size=70GB");
+    expect(rendered.match(/(?<=storage: )\w+/g)?.toSorted()).toEqual(["30Gi", "70G"]);
   });
 
   test("renders the same objects every time, without a Secret or a hook", () => {

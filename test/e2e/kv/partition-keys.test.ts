@@ -85,3 +85,19 @@ describe.each(["lww", "siblings", "strong"])("a %s bucket with partition keys", 
     }
   });
 });
+
+test("kv put, kv import and the node warn if keys with a leading slash share one partition key", async () => {
+  const env = { KV_ENDPOINTS: cluster.node("n1").url, KV_BUCKET: "slashes" };
+  await run("bucket create slashes --partition-segments 1");
+  const warning = "all keys with a leading slash share the empty partition key";
+  expect((await kv(["put", "a/b", "v"], { env })).stderr).not.toContain(warning);
+  const stdin = '{"key":"/a","value":"v"}\n{"key":"/b","value":"v"}\n';
+  expect((await kv(["import", "-"], { env, stdin })).stderr).toContain(warning);
+  expect((await kv(["put", "/a/b", "v"], { env })).stderr).toContain(warning);
+  const logged = () =>
+    cluster
+      .node("n1")
+      .log()
+      .match(/keys with a leading slash/g);
+  await expect.poll(logged, { timeout: 30_000 }).toHaveLength(1);
+});

@@ -12,7 +12,7 @@ function bucket(name: string, mode: Mode) {
 }
 
 test("kv bucket ls and show omit properties that do not apply to the bucket's mode", async () => {
-  const locks = bucket("locks", "strong");
+  const locks = { ...bucket("locks", "strong"), partitionSegments: 2 };
   const list = { documentVersion: 1, buckets: [bucket("default", "lww"), locks], removed: [] };
   await using node = await FakeNode.open(({ path }) => ({
     status: 200,
@@ -20,14 +20,16 @@ test("kv bucket ls and show omit properties that do not apply to the bucket's mo
   }));
   const env = { KV_ENDPOINTS: node.url };
   expect((await kv(["bucket", "ls"], { env })).stdout.toString().split("\n")).toEqual([
-    "BUCKET   MODE    N  R  W  DURABILITY  READ REPAIR  TTL  VALUE MAX  CHANGES",
-    "default  lww     3  2  2  sync        blocking     -    1048576 B  off",
-    "locks    strong  3  -  -  -           -            -    1048576 B  off",
+    "BUCKET   MODE    N  R  W  DURABILITY  READ REPAIR  TTL  VALUE MAX  CHANGES  PARTITION SEGMENTS",
+    "default  lww     3  2  2  sync        blocking     -    1MiB       off      -",
+    "locks    strong  3  -  -  -           -            -    1MiB       off      2",
     "",
   ]);
   const shown = (await kv(["bucket", "show", "locks"], { env })).stdout.toString();
   const names = [...shown.matchAll(/^[a-z]\w*/gm)].map(([name]) => name);
-  expect(names.join(" ")).toBe("mode n ttlSeconds valueBytesMax changes deletesKeptSeconds");
+  expect(names.join(" ")).toBe(
+    "mode n ttlSeconds valueBytesMax changes deletesKeptSeconds partitionSegments",
+  );
 });
 
 test("kv bucket ls and show handle an older node that lacks some bucket properties", async () => {
@@ -38,10 +40,26 @@ test("kv bucket ls and show handle an older node that lacks some bucket properti
   }));
   const env = { KV_ENDPOINTS: node.url };
   const { stdout } = await kv(["bucket", "ls"], { env });
-  expect(stdout.toString()).toMatch(/^old .* off$/m);
+  expect(stdout.toString()).toMatch(/^old .* off +-$/m);
   const shown = (await kv(["bucket", "show", "old"], { env })).stdout.toString();
   expect(shown).toMatch(/^valueBytesMax/m);
   expect(shown).not.toMatch(/^changes|^deletesKept/m);
+});
+
+test("kv bucket create sends sizes as bytes, and rejects an unknown unit", async () => {
+  await using node = await FakeNode.open(() => ({
+    status: 200,
+    body: JSON.stringify(bucket("b", "lww")),
+  }));
+  const create = (...flags: string[]) => kv(["bucket", "create", "b", "-e", node.url, ...flags]);
+  await create("--quota-bytes", "10GB", "--value-bytes-max", "64KiB");
+  await create("--quota-bytes", "none", "--value-bytes-max", "100");
+  const { exitCode, stderr } = await create("--quota-bytes", "10gb");
+  expect([exitCode, stderr]).toEqual([2, expect.stringContaining("unknown unit")]);
+  expect(node.requests.map(({ body }) => JSON.parse(body.toString()))).toEqual([
+    { quotaBytes: 1e10, valueBytesMax: 65_536 },
+    { quotaBytes: null, valueBytesMax: 100 },
+  ]);
 });
 
 describe("kv bucket restore", () => {

@@ -6,6 +6,7 @@ import {
   renderMetrics,
   renderOptions,
 } from "../../../scripts/docs/render.mjs";
+import { byteSizeText } from "../../../src/core/config/byte-size.ts";
 import { addressText } from "../../../src/core/address.ts";
 import { flagOf, OPTION_NAMES, OPTIONS, variableOf } from "../../../src/core/config/config.ts";
 import { OPTION_DOCS } from "../../../src/core/config/option-docs.ts";
@@ -18,7 +19,12 @@ import { METRICS } from "../../../src/ports/metrics.ts";
 import { idleShell } from "../../support/processes/shell.ts";
 
 const errorsPage = renderErrors(ERRORS, ERROR_DOCS);
-const optionsPage = renderOptions(OPTIONS, OPTION_DOCS, { flagOf, variableOf, addressText });
+const optionsPage = renderOptions(OPTIONS, OPTION_DOCS, {
+  flagOf,
+  variableOf,
+  addressText,
+  byteSizeText,
+});
 const kvPage = renderKv(
   buildProgram(idleShell(), () => async () => undefined),
   { exit: EXIT, exitDoc: EXIT_DOC, settings: SETTINGS, nodeFlags: OPTION_NAMES.map(flagOf) },

@@ -52,6 +52,6 @@ spec:
   {{- end }}
   resources:
     requests:
-      storage: {{ .Values.backup.storage.size }}
+      storage: {{ trimSuffix "B" .Values.backup.storage.size }}
 {{- end }}
 {{- end }}

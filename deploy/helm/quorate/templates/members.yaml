@@ -116,7 +116,7 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size }}
+            storage: {{ trimSuffix "B" .Values.storage.size }}
 {{- if .Values.disruptionBudget.enabled }}
 ---
 # Limits evictions, so that draining machines leaves every key a quorum.

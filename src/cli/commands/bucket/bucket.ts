@@ -1,11 +1,12 @@
 import { Option, type Command } from "commander";
 import { hasProperty, PROPERTIES } from "../../../core/buckets/bucket-properties.ts";
+import { byteSize, byteSizeText } from "../../../core/config/byte-size.ts";
 import type { Bucket, BucketExpectation, BucketSettings } from "../../../client/client.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
 import { openClient } from "../../open-client.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
-import { addTimeout, CHANGE_MS_MAX } from "../../key-options.ts";
+import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
@@ -54,14 +55,17 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
             "copies; r and w are adjusted to it unless they are given.",
     );
   for (const name of NAMES) {
-    const { doc, fixed, choices, modes } = PROPERTIES[name];
+    const { doc, fixed, choices, modes, size } = PROPERTIES[name];
     const facts = [
       ...(modes === undefined ? [] : [`mode ${modes.join(" or ")}`]),
       ...(isNew ? [`${defaultOf(name)} unless given`] : []),
     ];
     const where = facts.length === 0 ? "" : ` (${facts.join("; ")})`;
     // Accepted even where it cannot change: the nodes say why, while "unknown option" would not.
-    const option = new Option(`--${dashed(name)} <VALUE>`, `${doc}${where}`);
+    const option = new Option(`--${dashed(name)} <${size ? "SIZE" : "VALUE"}>`, `${doc}${where}`);
+    // The HTTP API takes no units.
+    if (size)
+      option.argParser(flagParser((text) => (text === "none" ? text : `${byteSize(size)(text)}`)));
     option.hideHelp(!isNew && fixed === true && name !== "n");
     // For completion and help only: `choices()` would reject values that the nodes should validate.
     if (choices !== undefined) option.argChoices = [...choices];
@@ -219,7 +223,8 @@ function dashed(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-const HEAD = "BUCKET|MODE|N|R|W|DURABILITY|READ REPAIR|TTL|VALUE MAX|CHANGES".split("|");
+const HEAD =
+  "BUCKET|MODE|N|R|W|DURABILITY|READ REPAIR|TTL|VALUE MAX|CHANGES|PARTITION SEGMENTS".split("|");
 
 function row(bucket: Bucket): readonly string[] {
   const { name, mode, n, r, w, durability, readRepair, ttlSeconds, valueBytesMax } = bucket;
@@ -229,7 +234,8 @@ function row(bucket: Bucket): readonly string[] {
   );
   // Nodes of release 0.3 do not report this property.
   const { changes = "off" } = bucket as Partial<Bucket>;
-  return [name, mode, `${n}`, ...chosen, ttl, `${valueBytesMax} B`, changes];
+  const segments = String(bucket.partitionSegments ?? "-");
+  return [name, mode, `${n}`, ...chosen, ttl, byteSizeText(valueBytesMax), changes, segments];
 }
 
 async function show(output: Output, bucket: Bucket): Promise<void> {
@@ -250,7 +256,7 @@ const CREATE_EXAMPLES = [
 ];
 const SET_EXAMPLES = [
   "kv bucket set sessions --ttl-seconds 7200",
-  "kv bucket set logs --quota-bytes 10000000000",
+  "kv bucket set logs --quota-bytes 10GB",
   "kv bucket set carts --n 5 --dry-run        # shows what that moves",
   "kv bucket set sessions --ttl-seconds none  # what is written from now on does not expire",
 ];
@@ -259,5 +265,6 @@ const SET_EXAMPLES = [
 function defaultOf(name: Name): string {
   if (name === "r" || name === "w") return "a majority of n";
   const value = PROPERTIES[name].default({ members: Infinity, n: 0 });
-  return value === undefined ? "none" : String(value);
+  if (value === undefined) return "none";
+  return PROPERTIES[name].size ? byteSizeText(Number(value)) : String(value);
 }

@@ -1,9 +1,9 @@
-import { InvalidArgumentError, Option, type Command } from "commander";
+import { Option, type Command } from "commander";
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
 import { MIRROR_RESPONSE_BYTES_MAX } from "../../../ports/mirrors.ts";
-import { byteSizeOf } from "../../byte-size.ts";
+import { byteSize } from "../../../core/config/byte-size.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import { addTimeout, CHANGE_MS_MAX } from "../../key-options.ts";
+import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { MirrorClient } from "../../mirror/mirror-client.ts";
 import { cancelPromotion, forcePromotion, promote } from "../../mirror/promote.ts";
@@ -244,7 +244,5 @@ function urls(text: string): readonly string[] {
 }
 
 function size(text: string): number {
-  const bytes = byteSizeOf(text);
-  if (Number.isSafeInteger(bytes) && bytes > 0) return bytes;
-  throw new InvalidArgumentError("It must be a size such as 500MB or 10GiB.");
+  return flagParser(byteSize({ min: 1, max: Number.MAX_SAFE_INTEGER }))(text);
 }

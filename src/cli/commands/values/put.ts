@@ -17,6 +17,7 @@ import {
   type WriteFlags,
 } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
+import { LeadingSlashWarning } from "../../rows/leading-slash-warning.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
 
@@ -85,6 +86,9 @@ export function addPut(program: KvCommand, shell: Shell): void {
         client.put(key, value, { ...options, ...limits, ...identity }),
       );
       await reportWritten(output, { bucket, key, written, note: `stored ${keyName(key)}` });
+      const slashes = new LeadingSlashWarning();
+      slashes.add(bucket, key);
+      await slashes.print(flags, output, shell.signal);
       return EXIT.ok;
     },
   );

@@ -31,15 +31,18 @@ test.each([
   expect(JSON.parse(stdout.toString())).toEqual({ bytesPerSecond });
 });
 
-test.each(["0", "50", "50Mb", "65GiB", "fast"])(
-  "kv plan limit rejects the rate %s without sending a request",
-  async (rate) => {
-    await using node = await nodeWith({});
-    const { exitCode, stderr } = await kv(["plan", "limit", rate, "-e", node.url]);
-    expect([exitCode, node.requests.length]).toEqual([2, 0]);
-    expect(stderr).toContain("such as 50MiB");
-  },
-);
+test.each([
+  ["0", "less than 1KiB"],
+  ["50", "without a unit means bytes"],
+  ["50Mb", "unknown unit"],
+  ["65GiB", "more than 64GiB"],
+  ["fast", "not a size"],
+])("kv plan limit rejects the rate %s without sending a request", async (rate, message) => {
+  await using node = await nodeWith({});
+  const { exitCode, stderr } = await kv(["plan", "limit", rate, "-e", node.url]);
+  expect([exitCode, node.requests.length]).toEqual([2, 0]);
+  expect(stderr).toContain(message);
+});
 
 test("kv status shows the progress of a joining node that is not among the endpoints", async () => {
   const awaited = [{ node: "n3", why: "copying" }];

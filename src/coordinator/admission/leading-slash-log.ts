@@ -1,0 +1,37 @@
+import type { BucketProperties } from "../../core/buckets/bucket.ts";
+import { hasLeadingSlash, LeadingSlashes } from "../../core/buckets/leading-slashes.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { WriteRequest } from "../../ports/operations.ts";
+import type { RoundModules } from "../rounds/round.ts";
+
+interface LeadingSlashModules extends Pick<RoundModules, "telemetry"> {
+  readonly clusterConfig: () => ClusterConfig;
+}
+
+/** Logs a warning if the keys that clients write to a bucket share one partition key because of a leading slash. */
+export class LeadingSlashLog {
+  /** By the bucket's properties, so that a removed bucket is forgotten, and a changed one is reported again. */
+  readonly #buckets = new WeakMap<BucketProperties, LeadingSlashes | "reported">();
+  readonly #modules: LeadingSlashModules;
+
+  constructor(modules: LeadingSlashModules) {
+    this.#modules = modules;
+  }
+
+  observe({ bucket, key }: Pick<WriteRequest, "bucket" | "key">): void {
+    if (!hasLeadingSlash(key)) return;
+    const properties = this.#modules.clusterConfig().buckets.get(bucket);
+    if (properties?.partitionSegments === undefined) return;
+    const keys = this.#buckets.get(properties) ?? new LeadingSlashes();
+    if (keys === "reported") return;
+    keys.add(key);
+    // The log must not contain parts of keys.
+    const isShared = keys.warning(bucket, properties.partitionSegments) !== undefined;
+    this.#buckets.set(properties, isShared ? "reported" : keys);
+    if (!isShared) return;
+    this.#modules.telemetry.log.warn(
+      { bucket, partitionSegments: properties.partitionSegments },
+      "keys with a leading slash share one partition key, because the slash ends an empty first segment; omit it, or use a new bucket with one segment more",
+    );
+  }
+}

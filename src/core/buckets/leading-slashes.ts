@@ -1,0 +1,48 @@
+import { copyBytes, utf8Text } from "../encoding/bytes.ts";
+import { excerpt } from "../errors.ts";
+import { partitionKeyOfPrefix } from "../partition-key.ts";
+
+const SLASH = 0x2f;
+/** Fewer keys may share a partition key by chance. */
+export const SAMPLE_MIN = 1_000;
+
+export function hasLeadingSlash(key: Uint8Array): boolean {
+  return key[0] === SLASH;
+}
+
+/**
+ * Detects a common mistake with keys in the style of etcd. A leading slash ends an empty first segment, so the partition
+ * key has one name less than its user expects: none with one segment, and `/user` for `/user/42/cart` with two.
+ */
+export class LeadingSlashes {
+  #count = 0;
+  #firstLength = 0;
+  #common: Uint8Array = Uint8Array.of(SLASH);
+
+  /** @param key has a leading slash */
+  add(key: Uint8Array): void {
+    if (this.#count === 0) [this.#common, this.#firstLength] = [copyBytes(key), key.length];
+    const common = this.#common;
+    let length = 1;
+    while (length < common.length && common[length] === key[length]) length += 1;
+    if (length < common.length) this.#common = common.subarray(0, length);
+    // Rewriting the first key proves nothing.
+    if (this.#count === 0 || length < Math.max(this.#firstLength, key.length)) this.#count += 1;
+  }
+
+  /** @returns undefined unless the keys so far show that all such keys have one partition key */
+  warning(bucket: string, partitionSegments: number | undefined): string | undefined {
+    const common = this.#count < SAMPLE_MIN ? Uint8Array.of(SLASH) : this.#common;
+    const shared = partitionKeyOfPrefix(common, partitionSegments);
+    if (shared === undefined) return undefined;
+    const what =
+      shared.length === 0
+        ? "all keys with a leading slash share the empty partition key"
+        : `all keys with a leading slash that were just written share the partition key ${excerpt(utf8Text(shared) ?? "/…")}`;
+    return (
+      `in bucket '${bucket}', ${what}, so the same replicas store and serve them all. ` +
+      `The slash ends an empty first segment, which counts towards partitionSegments=${partitionSegments}: ` +
+      "omit the slash, or use a new bucket with one segment more"
+    );
+  }
+}
