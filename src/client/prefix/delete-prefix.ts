@@ -23,6 +23,12 @@ type Key = string | Uint8Array;
 
 /** The scan ends at this many failed deletes. It passes fewer, so that one bad key does not shield all keys after it. */
 const FAILURES_MAX = 100;
+/**
+ * The most pages that are listed in a row, before any of their keys is deleted. Replicas read about 16 pages ahead, and
+ * every write discards that, so alternating single pages with their deletes would make the listing several times as
+ * expensive as the deletes. A page has at most 256 KiB of keys.
+ */
+const BURST_PAGES_MAX = 32;
 /** How long a page may wait for all replicas, if a majority is the alternative. */
 const ALL_REPLICAS_MS_MAX = 5_000;
 const NO_QUORUM = ["read-unavailable", "read-timeout"] as const;
@@ -36,7 +42,7 @@ export interface DeletePrefixOptions
   readonly dryRun?: boolean | undefined;
   /** The replicas to list from. Default: max(R, N − W + 1), which finds every acknowledged write. */
   readonly r?: QuorumChoice | undefined;
-  /** Receives the totals after each page of keys, and once more before the call rejects. */
+  /** Receives the totals after each page of keys. If the call rejects, the last totals are final. */
   readonly onProgress?: ((progress: DeletePrefixProgress) => void) | undefined;
 }
 
@@ -116,9 +122,17 @@ function checkSelection(prefix: Key, options: DeletePrefixOptions): void {
   );
 }
 
+/** One page, without its values. */
 interface Listed {
-  readonly page: Page;
+  /** The keys to delete. */
+  readonly targets: readonly Target[];
+  readonly leases: number;
   readonly degraded: boolean;
+}
+
+interface Target {
+  readonly key: Key;
+  readonly context: string | undefined;
 }
 
 /** Lists with what each mode needs: causal contexts, which come only with the values, or the labels of leases. */
@@ -160,10 +174,40 @@ async function* pagesOf(
     }
     const [first] = page.entries ?? [];
     if (first !== undefined) values = first.context !== undefined;
-    yield { page, degraded };
+    const targets = targetsOf(page);
+    yield { targets, leases: page.keys.length - targets.length, degraded };
     ({ cursor } = page);
     if (cursor === undefined) return;
   }
+}
+
+/** Omits leases: the holder of a deleted one would go on until its next renewal, beside the next holder. */
+function targetsOf({ keys, entries, metadata }: Page): readonly Target[] {
+  return keys.flatMap((key, at) => {
+    const entry = entries?.[at];
+    const { contentType, expiresAt } = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
+    const isLease = expiresAt !== undefined && isLabelled(contentType);
+    return isLease ? [] : { key, context: entry?.context };
+  });
+}
+
+/** The first burst is one page, so that a rejected delete shows at once. Pages before a failed one are still yielded. */
+async function* burstsOf(
+  pages: AsyncIterable<Listed>,
+  pagesMax: number,
+): AsyncGenerator<readonly Listed[], void> {
+  let [burst, size]: [Listed[], number] = [[], 1];
+  try {
+    for await (const page of pages) {
+      if (burst.push(page) < size) continue;
+      yield burst;
+      [burst, size] = [[], pagesMax];
+    }
+  } catch (error) {
+    yield burst;
+    throw error;
+  }
+  yield burst;
 }
 
 /** Deletes the keys of a listing, and keeps the totals. */
@@ -178,48 +222,51 @@ class Deletion {
     this.#modules = modules;
   }
 
-  /** At most two pages are being deleted at a time. It returns or throws only when no delete is running any more. */
+  /** Returns or throws only when no delete is running any more. */
   async run(pages: AsyncIterable<Listed>): Promise<DeletePrefixResult> {
-    const { onProgress, signal } = this.#options;
-    const totals = this.#totals;
-    let running: Promise<unknown> | undefined;
+    const { dryRun, signal } = this.#options;
     try {
-      for await (const { page, degraded } of pages) {
-        if (totals.failed + totals.unknown >= FAILURES_MAX) break;
-        signal?.throwIfAborted();
-        totals.degraded = degraded;
-        const previous = running;
-        running = this.#deletePage(page);
-        if (previous === undefined) continue;
-        await previous;
-        onProgress?.({ ...totals });
+      for await (const burst of burstsOf(pages, dryRun === true ? 1 : BURST_PAGES_MAX)) {
+        await this.#deleteBurst(burst);
+        if (this.#mustStop) break;
       }
     } catch (error) {
       this.#firstError ??= error;
     }
-    await running;
-    onProgress?.({ ...totals });
-    const { deleted, leasesKept, degraded } = totals;
-    if (this.#firstError === undefined) return { deleted, leasesKept, degraded };
     signal?.throwIfAborted();
-    throw this.#failure(this.#firstError);
+    if (this.#firstError !== undefined) throw this.#failure(this.#firstError);
+    const { deleted, leasesKept, degraded } = this.#totals;
+    return { deleted, leasesKept, degraded };
   }
 
-  /** Never rejects. */
-  #deletePage({ keys, entries, metadata }: Page): Promise<unknown> {
-    const deletes: Promise<void>[] = [];
-    for (const [at, key] of keys.entries()) {
-      const entry = entries?.[at];
-      const { contentType, expiresAt } = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
-      // Its holder would go on until the next renewal, beside the next holder.
-      if (expiresAt !== undefined && isLabelled(contentType)) this.#totals.leasesKept += 1;
-      else if (this.#options.dryRun === true) this.#totals.deleted += 1;
-      else deletes.push(this.#deleteKey(key, entry?.context));
-    }
-    return Promise.all(deletes);
+  get #mustStop(): boolean {
+    const { failed, unknown } = this.#totals;
+    return failed + unknown >= FAILURES_MAX || this.#options.signal?.aborted === true;
   }
 
-  async #deleteKey(key: Key, context: string | undefined): Promise<void> {
+  /** Two pages at a time, so that the slowest delete of one does not leave the cluster idle. */
+  async #deleteBurst(burst: readonly Listed[]): Promise<void> {
+    const pages = burst.values();
+    const deleteNext = async (): Promise<void> => {
+      for (const page of pages) {
+        if (!this.#mustStop) await this.#deletePage(page);
+      }
+    };
+    const ends = await Promise.allSettled([deleteNext(), deleteNext()]);
+    for (const end of ends) if (end.status === "rejected") throw end.reason;
+  }
+
+  async #deletePage({ targets, leases, degraded }: Listed): Promise<void> {
+    const { dryRun, onProgress } = this.#options;
+    const totals = this.#totals;
+    totals.leasesKept += leases;
+    totals.degraded = degraded;
+    if (dryRun === true) totals.deleted += targets.length;
+    else await Promise.all(targets.map((target) => this.#deleteKey(target)));
+    onProgress?.({ ...totals });
+  }
+
+  async #deleteKey({ key, context }: Target): Promise<void> {
     const { bucket, w, durability, timeoutMs, signal } = this.#options;
     const { client, inOrder } = this.#modules;
     const send = (previous: KvError | undefined): Promise<unknown> => {

@@ -1,5 +1,4 @@
 // `deletePrefix` and `countKeys` against scripted calls. test/e2e/kv/del-prefix.test.ts has real nodes and proxies.
-import { EventEmitter, once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { Bucket, DeleteOptions, ListOptions } from "../../../../src/client/client.ts";
@@ -95,16 +94,31 @@ test("behind a proxy it lists all replicas, and a majority once that fails", asy
   expect(lists.map(({ r }) => r)).toEqual(["all", "all", "quorum", "quorum", "quorum"]);
 });
 
-test("the listing waits while two pages are being deleted", async () => {
-  const gate = new EventEmitter();
-  const opened = once(gate, "open");
-  const { run, lists, progress } = scripted({ keys: 50, onDelete: () => opened });
-  const result = run();
-  await nextTurn();
-  expect(lists).toHaveLength(2);
-  gate.emit("open");
-  await result;
-  expect(progress.at(-1)).toMatchObject({ deleted: 50, failed: 0, unknown: 0 });
+test("it lists one page, and then 32 at a time while no delete runs; two pages are deleted at a time", async () => {
+  const listedAtDelete = new Set<number>();
+  let [running, runningMax] = [0, 0];
+  const { run, lists, progress } = scripted({
+    keys: 700,
+    onList: () => expect(running).toBe(0),
+    onDelete: async () => {
+      listedAtDelete.add(lists.length);
+      runningMax = Math.max(runningMax, ++running);
+      await nextTurn();
+      running -= 1;
+    },
+  });
+  await run();
+  expect([...listedAtDelete]).toEqual([1, 33, 65, 70]);
+  expect(runningMax).toBe(2 * PAGE);
+  expect(progress.at(-1)).toMatchObject({ deleted: 700, failed: 0, unknown: 0 });
+});
+
+test("if a page cannot be listed, the keys before it are deleted", async () => {
+  const { run, deleted } = scripted({
+    onList: ({ cursor }) => cursor === "30" && fail(new KvError("read-unavailable", "")),
+  });
+  expect(await errorOf(run())).toMatchObject({ code: "read-unavailable", outcome: "unknown" });
+  expect(deleted).toHaveLength(30);
 });
 
 test("a key that cannot be deleted does not shield later keys, and the error has the totals", async () => {
