@@ -185,7 +185,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "context-too-large": {
     title: "The key was written by too many actors",
-    doc: "The key's causal context would exceed 4 KiB. It cannot be pruned, because superseded versions would reappear. Store the value under another key.",
+    doc: "The key's version vector would have more than 16,384 actors. Each crash of a node adds one, and tombstone garbage collection prunes them. The key accepts writes again once that advances, which needs all members, the bucket's mirror and a finalised upgrade: see `kv status`. A node of release 0.7.0 or earlier has a limit of about 150.",
   },
   "too-many-siblings": {
     title: "Too many siblings for one key",

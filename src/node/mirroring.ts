@@ -110,7 +110,13 @@ export class Mirroring {
       isDiskLow: () => store.space.readOnly,
       isUp: (node) => node === self || membership.isAtLeast(node, "late"),
       member: this.member,
-      writer: new RecordWriter(options, { ...parts, ...environment, ...guards, running }),
+      writer: new RecordWriter(options, {
+        ...parts,
+        ...environment,
+        ...guards,
+        running,
+        pruningWatermark: () => ownership.tombstoneGc.pruningWatermark,
+      }),
     };
   }
 

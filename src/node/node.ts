@@ -295,6 +295,7 @@ function createRequestParts(
         : NO_TIMESTAMP,
     leaseLeftMs: (key, version) => store.leases.leftMs(key, version),
     isReadOnly: () => store.space.readOnly,
+    pruningWatermark: () => tombstoneGc.pruningWatermark,
     refusalOf: (record) => store.commits.refusalOf({ record }, "client"),
     renewActor: () => store.renewActor(),
     replicas,

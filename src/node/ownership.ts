@@ -106,7 +106,7 @@ export class Ownership {
       isInSync: (peer) => membership.isInSync(peer),
       generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
       isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
-      isFinal: () => isFinal(clusterConfig(), FEATURES["register-gc"].since),
+      isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
     });
     changeLog.watchOthers(() => tombstoneGc.watermarkOfOthers);
     const changes = new LogKeeper({

@@ -4,16 +4,19 @@ import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, WriteId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { BATCH_ITEMS_MAX, GROUP_BYTES_MAX } from "../../core/limits/batch-limits.ts";
-import { isReceiving, type Mirror } from "../../core/mirror/mirror.ts";
+import { isReceiving, prunableUpTo, type Mirror } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
+import { inboundSiblings, needsLocalRecord } from "../../core/mirror/inbound-siblings.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import type { AdmissionModules } from "../admission/admission.ts";
 import { checkLease } from "../admission/lease-check.ts";
 import { replicateGroup, SubgroupWrite, type PlannedRecord } from "../batching/replicate-group.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import { Deadline } from "../rounds/deadline.ts";
+import { read } from "../rounds/quorum-read.ts";
 import type { RoundModules } from "../rounds/round.ts";
 import { propertiesOf } from "../target.ts";
 
@@ -42,6 +45,8 @@ const NO_REQUEST = {
 interface RecordWriterModules
   extends RoundModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
   readonly clusterConfig: () => ClusterConfig;
+  /** As `TombstoneGc.pruningWatermark`. */
+  readonly pruningWatermark: () => HlcTimestamp | undefined;
   readonly sequencer: {
     proposeMirrored(
       plan: SequencerPlan,
@@ -105,8 +110,14 @@ export class RecordWriter {
   }
 
   /** The fence is read in the same step as the records are sent, because the page may have waited for a long time. */
-  async #merge(group: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
+  async #merge(received: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const fence = this.#fence(write);
+    let group = received;
+    if (received[0]?.record.mode === "siblings") {
+      group = await this.#admitSiblings(received, write, fence);
+      // Rare, because the fence rises once in minutes.
+      if (fence !== this.#fence(write)) return this.#merge(received, write);
+    }
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
     const { layout } = this.#modules.clusterConfig();
     const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
@@ -127,6 +138,36 @@ export class RecordWriter {
       if (acked instanceof KvError) errors.push(acked);
     }).finally(() => deadline.cancel());
     if (errors[0] !== undefined) throw errors[0];
+  }
+
+  /** The records without the versions that this site has superseded, and of which it may have no trace left. */
+  async #admitSiblings(
+    records: readonly KeyedRecord[],
+    write: RecordWrite,
+    fence: HlcTimestamp,
+  ): Promise<readonly KeyedRecord[]> {
+    const { clock, clusterConfig, pruningWatermark } = this.#modules;
+    const pruneUpTo = prunableUpTo(clusterConfig().mirrors?.get(write.bucket), pruningWatermark());
+    const deadline = new Deadline(clock, this.#timeoutMs);
+    const admitted: KeyedRecord[] = [];
+    const admit = async ({ key, record }: KeyedRecord): Promise<void> => {
+      if (record.mode !== "siblings") return;
+      const local = needsLocalRecord(record, fence)
+        ? await this.#readMajority(this.#plan(key, write, deadline))
+        : undefined;
+      const left = inboundSiblings(key, record, { fence, local, pruneUpTo });
+      if (left !== undefined) admitted.push({ key, record: left });
+    };
+    await allFinished(records.map(admit)).finally(() => deadline.cancel());
+    return admitted;
+  }
+
+  /** Finds everything up to the fence, because each page was stored on a majority. */
+  async #readMajority(plan: SequencerPlan): Promise<KvRecord | undefined> {
+    const r = majority(plan.preferenceList.length - plan.extra);
+    const none = (): HlcTimestamp => NO_TIMESTAMP;
+    const modules = { ...this.#modules, clusterWatermark: none, highestWatermark: none };
+    return (await read({ ...plan, r, readRepair: "blocking" }, modules)).record;
   }
 
   async #propose({ key, record }: KeyedRecord, write: RecordWrite): Promise<void> {

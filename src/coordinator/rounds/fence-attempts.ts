@@ -8,7 +8,7 @@ import { withRecent } from "../../core/version/lww/lww-record.ts";
 import { floorEntry, mergeRecent } from "../../core/version/recent-writes.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { withMark } from "../../core/version/siblings/retried-writes.ts";
-import { siblingsRecord } from "../../core/version/siblings/siblings.ts";
+import { amended } from "../../core/version/siblings/siblings.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import { replicate, writeFailure, type WritePlan } from "./replicate.ts";
 import { Round, type RoundModules } from "./round.ts";
@@ -106,5 +106,5 @@ function fenced(
     return withRecent(key, record, mergeRecent(floorEntry(highest), record.recent));
   if (record.mode !== "siblings" || !mayHaveRival) return undefined;
   const retried = withMark(record.retried, record.siblings, { timestamp, actor, idHash });
-  return siblingsRecord(key, { entries: record.entries, recent: record.recent, retried });
+  return amended(key, record, { retried });
 }

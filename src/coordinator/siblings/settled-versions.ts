@@ -2,7 +2,7 @@ import { queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
 import { NOTHING_SEEN, uncoveredBy, type CausalContext } from "../../core/causal/causal-context.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP, TIMESTAMPS_PER_MS } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../../core/hlc.ts";
 import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
@@ -49,13 +49,23 @@ export class SettledVersions {
   }
 }
 
+/** The part of a context that may not be settled. All replicas have had the rest, and may have pruned it since. */
+export function above(watermark: HlcTimestamp, context: CausalContext): CausalContext {
+  if (watermark === NO_TIMESTAMP) return context;
+  return new Map([...context].filter(([, timestamp]) => timestamp > watermark));
+}
+
 /**
  * Settles what a write supersedes, by read repair.
  *
  * @returns the write's context; for a blind write, all versions that the read found
  * @throws KvError `write-unavailable`, or `write-unknown` for a retry
  */
-export async function settle(plan: SequencerPlan, modules: WriteModules): Promise<CausalContext> {
+export async function settle(
+  plan: SequencerPlan,
+  watermark: HlcTimestamp,
+  modules: WriteModules,
+): Promise<CausalContext> {
   const n = replicaCount(plan);
   // As many replicas as the query, so that a blind write's context covers all that it had to.
   const r = queryQuorumSize({ n, r: plan.r, w: plan.w });
@@ -66,7 +76,7 @@ export async function settle(plan: SequencerPlan, modules: WriteModules): Promis
   );
   if (plan.context === undefined) return found;
   // A read without blocking repair can return a version that only one replica has. If none has it, it is lost.
-  if (r < n && uncoveredBy(found, plan.context).size > 0) {
+  if (r < n && uncoveredBy(found, above(watermark, plan.context)).size > 0) {
     const failure =
       "could not find all versions of the causal context; retry, or read the key again for a new context";
     await repaired({ ...plan, r: n }, failure, modules);
@@ -82,7 +92,7 @@ async function repaired(
   try {
     const { record } = await quorumRead(
       { ...plan, readRepair: "blocking" },
-      // `siblings` records are never collected.
+      // At worst, this writes a collected tombstone back.
       { ...modules, clusterWatermark: () => NO_TIMESTAMP, highestWatermark: () => NO_TIMESTAMP },
     );
     return record?.mode === "siblings" ? record.context : NOTHING_SEEN;

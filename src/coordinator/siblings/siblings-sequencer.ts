@@ -2,6 +2,7 @@ import { reasonText, type ReplicaResponse, type Refusal } from "../../core/respo
 import { assert } from "../../core/assert.ts";
 import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
 import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
+import { bucketWatermark, prunableUpTo } from "../../core/mirror/mirror.ts";
 import type { ReadResponse } from "../../core/messages/response.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { recentOf } from "../../core/version/recent-writes.ts";
@@ -28,13 +29,15 @@ import {
 import { checkConnected, replicate } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
 import { ActorTrust } from "./actor-trust.ts";
-import { settle, SettledVersions } from "./settled-versions.ts";
+import { above, settle, SettledVersions } from "./settled-versions.ts";
 
 export interface SiblingsSequencerModules extends WriteModules {
   /** Why the local disk would reject this record now; undefined if it would accept it. */
   readonly refusalOf: (record: SiblingsRecord) => Refusal | undefined;
   /** The highest local GC watermark of any member. */
   readonly highestWatermark: () => HlcTimestamp;
+  /** As `TombstoneGc.pruningWatermark`. */
+  readonly pruningWatermark: () => HlcTimestamp | undefined;
   /** Whether every peer has reported its history of this node's data directory. */
   readonly hasAllPeerReports: () => boolean;
   /** Gives this node a new actor for all further versions. */
@@ -93,9 +96,11 @@ export class SiblingsSequencer {
     let query = await queryTimestamp(plan, order, attempt, modules);
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
-    const isUnsettled = query.witnesses.length === 0 && this.#settled.lacks(plan, context, query);
+    const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
+    const isUnsettled =
+      query.witnesses.length === 0 && this.#settled.lacks(plan, above(stable, context), query);
     if (isUnsettled) {
-      context = await settle(plan, modules);
+      context = await settle(plan, stable, modules);
       // A blind write's context may cover a write that followed the acknowledgement of another attempt.
       if (isBlind) query = await queryTimestamp(plan, order, attempt, modules);
     }
@@ -118,6 +123,8 @@ export class SiblingsSequencer {
     // Read the clock now, just after it was checked. It may jump during the read, and expired siblings are dropped
     // permanently.
     const clock = modules.timestamps.reading();
+    // Before the record is read, which then has had every version up to this watermark.
+    const pruneUpTo = prunableUpTo(plan.mirror, modules.pruningWatermark());
     const before = await ownRecord(plan, modules);
     if (plan.content !== undefined) {
       checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
@@ -126,6 +133,8 @@ export class SiblingsSequencer {
       own: assigned.timestamp,
       newest: newestKnown(query.newest, before, context),
     });
+    if (pruneUpTo !== undefined && timestamp <= pruneUpTo)
+      throw notSequenced(plan, "was delayed until the write fence had passed the write");
     const version = versionOf(plan, {
       timestamp,
       latest: assigned.latest,
@@ -133,9 +142,16 @@ export class SiblingsSequencer {
     });
     const recent = recentOf(timestamp, plan.identity);
     const watermark = modules.highestWatermark();
-    const record = successor(plan.key, before, { version, context, recent, clock, watermark });
+    const record = successor(plan.key, before, {
+      version,
+      context,
+      recent,
+      clock,
+      watermark,
+      pruneUpTo,
+    });
     // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
-    // would have to become a new actor, which adds a permanent entry to the causal context of every key it writes.
+    // would have to become a new actor, which adds an entry to the causal context of every key it writes.
     const reason = modules.refusalOf(record);
     if (reason !== undefined) {
       throw notSequenced(plan, reasonText(reason));
@@ -151,7 +167,11 @@ export class SiblingsSequencer {
         { tag: attempt.tag, stored: { record, timestamp, actor: version.actor } },
         modules,
       );
-    return { version, acked, context: seenBy(version, { context, before, record }) };
+    return {
+      version,
+      acked,
+      context: seenBy(version, { context, before, record, watermark: stable }),
+    };
   }
 }
 

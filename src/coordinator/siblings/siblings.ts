@@ -1,6 +1,6 @@
-import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
+import { clientContext } from "../../core/version/siblings/client-context.ts";
 import type { RecordView } from "../../core/version/view.ts";
 import type { Protocol, ProtocolModules } from "../protocol.ts";
 import { readForClient, readFrom } from "../sessions/client-read.ts";
@@ -23,5 +23,8 @@ function contextOf(
   modules: ProtocolModules,
 ): string {
   modules.telemetry.metrics.siblings.with().observe(siblings.length);
-  return modules.tokens.tokenOf(key, record?.mode === "siblings" ? record.context : NOTHING_SEEN);
+  return modules.tokens.tokenOf(
+    key,
+    clientContext(record?.mode === "siblings" ? record : undefined),
+  );
 }

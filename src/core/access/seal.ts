@@ -108,8 +108,3 @@ function headOf(identity: string | undefined): Uint8Array {
   writer.hex(identity);
   return writer.written();
 }
-
-/** The largest body, in bytes, that fits into a token of this length. */
-export function bodyBytesMax(tokenLengthMax: number): number {
-  return Math.floor((tokenLengthMax * 3) / 4) - 1 - IDENTITY_BYTES - MAC_BYTES;
-}

@@ -1,23 +1,10 @@
 import { DecodeError } from "../encoding/codec.ts";
-import { bodyBytesMax, Seal, type SealOptions } from "../access/seal.ts";
+import { Seal, type SealOptions } from "../access/seal.ts";
 import type { RecordKey } from "../record-key.ts";
-import {
-  CONTEXT_ENTRY_BYTES,
-  decodeContext,
-  encodeContext,
-  type CausalContext,
-} from "./causal-context.ts";
+import { decodeContext, encodeContext, type CausalContext } from "./causal-context.ts";
 
-/** Maximum token length in characters, chosen to fit proxies' header limits together with all other headers. */
-const TOKEN_LENGTH_MAX = 4 * 1024;
-/**
- * Merged replicas can have more actors than any one of them would admit. Longer tokens are therefore parsed, so that
- * the write fails with the accurate error and not as if the token were forged.
- */
-const PARSED_LENGTH_MAX = 4 * TOKEN_LENGTH_MAX;
-
-/** Actors that a context may name before its token would exceed 4 KiB. */
-export const CONTEXT_ACTORS_MAX = Math.floor(bodyBytesMax(TOKEN_LENGTH_MAX) / CONTEXT_ENTRY_BYTES);
+/** In characters. A token has 27 per actor, and those of releases up to 0.7.0 list every actor that wrote the key. */
+const PARSED_LENGTH_MAX = 16 * 1024;
 
 /**
  * Converts causal contexts to and from client tokens, which are opaque, signed, and bound to one bucket and key. A

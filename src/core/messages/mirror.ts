@@ -3,6 +3,7 @@ import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
 import { crc32 } from "../encoding/hash.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
+import { NO_TIMESTAMP } from "../hlc.ts";
 import { parseJson } from "./error.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
 import { recordOf } from "../version/record.ts";
@@ -32,11 +33,14 @@ export function decodeSiteRequest(bytes: Uint8Array): SiteRequest {
   const [format, kind, after] = ["format", "kind", "after"].map((name) => fields?.get(name));
   const isKnown = kind === "state" || kind === "changes" || kind === "drain" || kind === "scan";
   if (format === FORMAT && isKnown && (after === undefined || typeof after === "string"))
-    return { kind, after };
+    return { kind, after, ...(fields?.get("prunes") === true && { prunes: true }) };
   throw new KvError("request-invalid", `the body is not a mirror request of format ${FORMAT}`);
 }
 
-export function encodeSiteResponse({ records, ...rest }: SiteResponse): Uint8Array {
+export function encodeSiteResponse(
+  { records, ...rest }: SiteResponse,
+  { prunes }: Pick<SiteRequest, "prunes"> = {},
+): Uint8Array {
   const header = utf8(JSON.stringify(rest));
   const size = records.reduce(
     (sum, { key, record }) => sum + 6 + key.length + record.bytes.length,
@@ -50,17 +54,26 @@ export function encodeSiteResponse({ records, ...rest }: SiteResponse): Uint8Arr
   writer.u32(records.length);
   for (const { key, record } of records) {
     encodeKey(writer, key);
-    const bytes = portableBytes({ key, record });
+    const bytes = portableBytes({ key, record }, { prunes });
     writer.u32(bytes.length);
     writer.bytes(bytes);
   }
   return writer.written();
 }
 
-/** Marks of retried writes concern this site's replicas only, and the other site may run a release without them. */
-function portableBytes({ key, record }: KeyedRecord): Uint8Array {
-  if (record.mode !== "siblings" || record.retried === NO_RETRIES) return record.bytes;
-  return encodeSiblings(key, record.entries, record.recent).bytes;
+/**
+ * Marks of retried writes concern this site's replicas only, and the other site may run a release without them. The
+ * watermark of a pruned record is local too: a replica of the other site may still lack the entries below it.
+ */
+function portableBytes(
+  { key, record }: KeyedRecord,
+  { prunes }: Pick<SiteRequest, "prunes">,
+): Uint8Array {
+  if (record.mode !== "siblings") return record.bytes;
+  const isPrunable = record.prunedUpTo !== undefined;
+  if (record.retried === NO_RETRIES && !isPrunable) return record.bytes;
+  const prunedUpTo = isPrunable && prunes === true ? NO_TIMESTAMP : undefined;
+  return encodeSiblings(key, record.entries, record.recent, NO_RETRIES, prunedUpTo).bytes;
 }
 
 /** Copies each record, so that a cached one does not pin the entire response. @throws DecodeError */

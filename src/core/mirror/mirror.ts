@@ -126,6 +126,16 @@ export function bucketWatermark(mirror: Mirror | undefined, watermark: HlcTimest
   return settled !== undefined && settled < watermark ? settled : watermark;
 }
 
+/** Caps the watermark for pruning version vectors. Their entries are tombstones, so the peer must have them too. */
+export function prunableUpTo(
+  mirror: Mirror | undefined,
+  watermark: HlcTimestamp | undefined,
+): HlcTimestamp | undefined {
+  if (mirror === undefined || watermark === undefined) return watermark;
+  const capped = bucketWatermark(mirror, watermark);
+  return retainsTombstones(mirror) && mirror.peerFence < capped ? mirror.peerFence : capped;
+}
+
 export function keyWatermark(
   config: MirrorConfig,
   key: RecordKey,

@@ -14,6 +14,8 @@ export interface SiteRequest {
    */
   readonly kind: "state" | "changes" | "drain" | "scan";
   readonly after?: string | undefined;
+  /** The requesting site may store prunable `siblings` records. Releases up to 0.7.0 ignore this, and have none. */
+  readonly prunes?: boolean | undefined;
 }
 
 export interface KeyedRecord {

@@ -3,21 +3,22 @@ import type { RecordKey } from "../record-key.ts";
 import { withoutDead } from "./siblings/dead-siblings.ts";
 import type { KvRecord } from "./record.ts";
 import type { SiblingsRecord } from "./siblings/siblings-record.ts";
-import { siblingsRecord } from "./siblings/siblings.ts";
+import { amended } from "./siblings/siblings.ts";
 import { timestampOfBallot } from "./strong/ballot.ts";
 import type { Version } from "./version.ts";
 
 /**
  * Whether a replica may garbage-collect the record. It may if the record is not above the watermark, and is a tombstone
  * or a value that has expired by every member's clock. A register may also be empty, and must have promised no ballot
- * above the watermark. `siblings` records are kept, because they also contain a causal context.
+ * above the watermark. A `siblings` record must have had no write above it, not even one that added no version.
  *
  * @param clusterWatermark the cluster GC watermark (docs/glossary.md): a past reading of the slowest member's clock. Up
  * to this timestamp, every replica has every write and accepts no new one, so no older version can reappear. For a
- * register, pass it through `TombstoneGc.watermarkFor` first.
+ * register or a `siblings` record, pass it through `TombstoneGc.watermarkFor` first.
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
-  if (record.mode === "siblings" || record.timestamp > clusterWatermark) return false;
+  if (record.timestamp > clusterWatermark) return false;
+  if (record.mode === "siblings" && record.lastWriteAt > clusterWatermark) return false;
   if (record.mode === "strong" && timestampOfBallot(record.promised) > clusterWatermark)
     return false;
   return hasNoValue(record, clusterWatermark);
@@ -45,13 +46,13 @@ export function hasExpired(record: KvRecord, clusterWatermark: HlcTimestamp): bo
 /** The record without the values of siblings that have expired by every clock. */
 export function withoutExpired(
   key: RecordKey,
-  { entries, recent, retried }: SiblingsRecord,
+  record: SiblingsRecord,
   clusterWatermark: HlcTimestamp,
 ): SiblingsRecord {
-  const left = withoutDead(entries, ({ version }) =>
+  const entries = withoutDead(record.entries, ({ version }) =>
     isExpiredEverywhere(version, clusterWatermark),
   );
-  return siblingsRecord(key, { entries: left, recent, retried });
+  return amended(key, record, { entries });
 }
 
 /**

@@ -11,3 +11,6 @@ export const MODE_STRONG = 3;
 export const MODE_COUNTER = 4;
 /** A `siblings` record with retried writes. Written only with the feature `attempts`. */
 export const MODE_SIBLINGS_RETRIED = 5;
+/** The two kinds of `siblings` record with a prunable version vector. Written only with the feature `siblings-gc`. */
+export const MODE_SIBLINGS_PRUNABLE = 6;
+export const MODE_SIBLINGS_PRUNABLE_RETRIED = 7;

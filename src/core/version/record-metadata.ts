@@ -26,7 +26,7 @@ export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false)
     ...entry,
     siblings: entry.siblings.map(({ version }) => Sibling.of(withoutValue(version))),
   }));
-  return encodeSiblings(key, entries, recent, record.retried);
+  return encodeSiblings(key, entries, recent, record.retried, record.prunedUpTo);
 }
 
 export function withoutValue(version: Version): Version {

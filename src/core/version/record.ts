@@ -7,7 +7,12 @@ import {
   LWW_OVERHEAD_BYTES_MAX,
   type LwwRecord,
 } from "./lww/lww-record.ts";
-import { decodeSiblings, siblingsDigest, type SiblingsRecord } from "./siblings/siblings-record.ts";
+import {
+  decodeSiblings,
+  isSiblingsMode,
+  siblingsDigest,
+  type SiblingsRecord,
+} from "./siblings/siblings-record.ts";
 import { INCREMENT_WINDOW_BYTES_MAX } from "./strong/increment-window.ts";
 import { decodeStrong, STRONG_OVERHEAD_BYTES, type StrongRecord } from "./strong/strong-record.ts";
 import {
@@ -15,8 +20,6 @@ import {
   FORMAT_WITHOUT_RECENT,
   MODE_COUNTER,
   MODE_LWW,
-  MODE_SIBLINGS,
-  MODE_SIBLINGS_RETRIED,
   MODE_STRONG,
 } from "./record-format.ts";
 
@@ -87,8 +90,7 @@ function decodeChecked(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRec
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const format = reader.u8();
   const mode = reader.u8();
-  const hasSiblings = mode === MODE_SIBLINGS || mode === MODE_SIBLINGS_RETRIED;
-  if (format === FORMAT && hasSiblings) return decodeSiblings(bytes, reader);
+  if (format === FORMAT && isSiblingsMode(mode)) return decodeSiblings(bytes, reader);
   const isRegister = mode === MODE_STRONG || mode === MODE_COUNTER;
   if (format === FORMAT && isRegister) return decodeStrong(bytes, reader);
   const formatKnown = format === FORMAT || format === FORMAT_WITHOUT_RECENT;

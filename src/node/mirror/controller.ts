@@ -158,7 +158,9 @@ export class Controller {
         const record = reconciled(pair, limits);
         return record === undefined ? [] : [{ key: pair.key, record }];
       });
-      await writer.write(records, { bucket, mirror: own, origin: "local" });
+      // Siblings keep their timestamps, so they must pass the mirror's fence instead of the write fence.
+      const origin = scanned.properties.mode === "siblings" ? "peer" : "local";
+      await writer.write(records, { bucket, mirror: own, origin });
       if (page.next === undefined) return true;
       this.#merge.after = page.next;
     } while (clock.now() < until);

@@ -107,15 +107,18 @@ export class MirrorService implements Mirrors {
     }
     const properties = propertiesOf(clusterConfig(), bucket);
     const problem = report?.problem ?? report?.warning;
-    return encodeSiteResponse({
-      mirror,
-      properties,
-      wallMs,
-      timestamp,
-      checkpoint,
-      problem,
-      ...page,
-    });
+    return encodeSiteResponse(
+      {
+        mirror,
+        properties,
+        wallMs,
+        timestamp,
+        checkpoint,
+        problem,
+        ...page,
+      },
+      request,
+    );
   }
 
   async #page(

@@ -171,8 +171,10 @@ export class MirrorWorker {
     const { isDiskLow, member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
     // Every member watches its own disk. A site that is read-only retains no further tombstones.
+    // A reseed could not tell which siblings a detached site has superseded, so such a mirror never detaches.
     if (
       own.phase === "active" &&
+      this.#modules.clusterConfig().buckets.get(this.#bucket)?.mode !== "siblings" &&
       retainedBytes >
         (isDiskLow() ? Math.min(own.retainedBytesMax, LOW_DISK_BYTES_MAX) : own.retainedBytesMax)
     ) {

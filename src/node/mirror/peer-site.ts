@@ -13,6 +13,8 @@ import {
   type RecordPair,
 } from "../../core/mirror/differences.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
+import { FEATURES } from "../../core/releases/features.ts";
 import { decodeSiteResponse, encodeSiteRequest } from "../../core/messages/mirror.ts";
 import type { SiteRequest, SiteResponse } from "../../core/mirror/site-messages.ts";
 import { isInBucket, isPlacedBy } from "../../core/record-key.ts";
@@ -53,7 +55,9 @@ export class PeerSite {
     if (mirrorLink === undefined)
       throw new KvError("mirror-peer-failed", "this node cannot connect to other sites");
     const timeoutMs = request.kind === "state" ? STATE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
-    const bytes = await mirrorLink.request({ bucket, urls }, encodeSiteRequest(request), timeoutMs);
+    const prunes = isFinal(clusterConfig(), FEATURES["siblings-gc"].since);
+    const body = encodeSiteRequest({ ...request, prunes });
+    const bytes = await mirrorLink.request({ bucket, urls }, body, timeoutMs);
     try {
       const response = decodeSiteResponse(bytes);
       const own = clusterConfig().buckets.get(bucket) ?? response.properties;

@@ -12,7 +12,7 @@ import {
   type RecordKey,
   type PlacedBucket,
 } from "../../core/record-key.ts";
-import { hasExpired, isCollectable } from "../../core/version/gc-eligibility.ts";
+import { hasExpired, hasNoValue, isCollectable } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
@@ -254,10 +254,13 @@ export class AntiEntropy extends Worker {
     // A peer may learn of a watermark before this node. Repairing a register that it has collected would restart the
     // register's retention with a new ballot.
     const highest = bucketWatermark(mirror, tombstoneGc.highestWatermark);
-    const watermark =
-      first.mode === "strong" ? tombstoneGc.watermarkFor(first.mode, highest) : clusterWatermark;
+    const watermark = tombstoneGc.watermarkFor(
+      first.mode,
+      first.mode === "strong" ? highest : clusterWatermark,
+    );
     if (others.length < replicas - 1 && !isCollectable(first, watermark)) return "different";
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
+    if (first.mode === "siblings" && hasNoValue(first, watermark)) return "alike";
     return hasExpired(first, clusterWatermark) ? "expired" : "alike";
   }
 
@@ -278,14 +281,10 @@ export class AntiEntropy extends Worker {
     );
   }
 
-  /**
-   * Marks the pass as incomplete. That matters only for buckets with more than one replica that either garbage-collect
-   * records (`lww` and `strong`) or have a change feed, whose subscribers depend on the replicas being equal.
-   */
+  /** Marks the pass as incomplete. That matters only for buckets with more than one replica. */
   #missed(bucket: BucketName): void {
     const properties = this.#modules.clusterConfig().buckets.get(bucket);
-    if (properties === undefined || properties.n === 1) return;
-    if (properties.mode !== "siblings" || properties.changes === "on") this.#isComplete = false;
+    if (properties !== undefined && properties.n > 1) this.#isComplete = false;
   }
 
   async #repair(keys: readonly RecordKey[], counts: PageCounts): Promise<void> {

@@ -2,12 +2,17 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import type { Mode } from "../../core/buckets/bucket.ts";
 import type { ScanPage } from "../../core/messages/scan.ts";
 import { parseRecordKey, recordKeyPrefix, type RecordKey } from "../../core/record-key.ts";
 import { bucketOfBoth, isSourceOf, type Copy } from "../../core/resync/sources.ts";
 import { hasNoValue } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
+import { dotOf, type Dot } from "../../core/version/dot.ts";
+import { includesDot, staleSiblings } from "../../core/version/siblings/stale-siblings.ts";
 import { NO_BALLOT, type Ballot } from "../../core/version/strong/ballot.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Worker } from "../background/worker.ts";
@@ -48,10 +53,15 @@ interface Source {
   readonly watermark: HlcTimestamp | undefined;
 }
 
-/** A key that is stored locally, but not on the sources in `by`. */
-interface Missed {
+/** A local key that a source lacks. Of a `siblings` key, the source may lack only the values in `siblings`. */
+interface Lacked {
   readonly key: RecordKey;
-  readonly mode: "lww" | "strong";
+  siblings: readonly Dot[];
+}
+
+/** What is stored locally, but not on any of the sources in `by`. */
+interface Missed extends Lacked {
+  readonly mode: Mode;
   readonly by: Set<NodeId>;
   /** The highest GC watermark of those sources. */
   watermark: HlcTimestamp;
@@ -89,14 +99,16 @@ export class MissedKeys {
 
   /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
   async note(page: Page, { peer, watermark }: Source): Promise<boolean> {
-    for await (const key of this.#notIn(page)) {
+    for await (const { key, siblings } of this.#notIn(page)) {
       const clusterConfig = this.#modules.clusterConfig();
       if (!isSourceOf(clusterConfig, key, peer)) continue;
       const mode = bucketOfBoth(clusterConfig, key, [this.#self, peer])?.mode;
-      if (mode === undefined || mode === "siblings") continue;
+      if (mode === undefined) continue;
+      if (mode === "siblings" && !isFinal(clusterConfig, FEATURES["siblings-gc"].since)) continue;
       if (watermark === undefined) return false;
       const id = latin1Text(key);
-      const known = this.#missed.get(id) ?? { key, mode, by: new Set(), watermark };
+      const known = this.#missed.get(id) ?? { key, siblings, mode, by: new Set(), watermark };
+      known.siblings = known.siblings.filter((sibling) => includesDot(siblings, sibling));
       known.by.add(peer);
       known.watermark = Math.max(known.watermark, watermark) as HlcTimestamp;
       this.#missed.set(id, known);
@@ -106,7 +118,8 @@ export class MissedKeys {
 
   /**
    * Purges the local records that no source has, if their timestamp is not above the sources' GC watermarks. Such a key
-   * was deleted, and its tombstone has been garbage-collected. A register keeps its promise.
+   * was deleted, and its tombstone has been garbage-collected. A register keeps its promise. A `siblings` record
+   * loses each such value, even if the key has been written again.
    * @param isInbound the copy is an inbound transfer, not a resync
    * @returns false if a purge failed.
    */
@@ -129,7 +142,7 @@ export class MissedKeys {
   }
 
   /** The local keys in the page's range that the page lacks, and that are old enough to have been garbage-collected. */
-  async *#notIn({ partition, bucket, after, through, entries }: Page): AsyncIterable<RecordKey> {
+  async *#notIn({ partition, bucket, after, through, entries }: Page): AsyncIterable<Lacked> {
     const { highestFence, storage } = this.#modules;
     const stored = new Map(entries.map(({ key, record }) => [latin1Text(key), record]));
     const whole = rangeOf(partition, bucket);
@@ -142,12 +155,19 @@ export class MissedKeys {
         const key = parseRecordKey(bytes);
         if (key === undefined) continue;
         const theirs = stored.get(latin1Text(key));
-        if (theirs !== undefined && !isEmptyRegister(theirs, highestFence())) continue;
+        const hasKey = theirs !== undefined && theirs.mode !== "siblings";
+        if (hasKey && !isEmptyRegister(theirs, highestFence())) continue;
         const decoded = decodeMetadataRecord(key, value);
         const own = decoded.kind === "metadata" ? decoded.record : undefined;
+        if (own?.mode === "siblings") {
+          const siblings = staleSiblings(own, theirs, highestFence()).map(dotOf);
+          if (siblings.length > 0) yield { key, siblings };
+          continue;
+        }
         const isMissed =
           own?.mode === "strong" ? own.accepted > acceptedBy(theirs) : theirs === undefined;
-        if (isMissed && (own === undefined || changedAt(own) <= highestFence())) yield key;
+        if (isMissed && (own === undefined || changedAt(own) <= highestFence()))
+          yield { key, siblings: [] };
       }
     }
   }
@@ -162,7 +182,11 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
   return record?.mode === "strong" ? record.accepted : NO_BALLOT;
 }
 
-function removalOf({ key, mode, watermark }: Missed): MaintenanceTask {
+function removalOf({ key, mode, siblings, watermark }: Missed): MaintenanceTask {
+  if (mode === "siblings") {
+    const stale = siblings.filter(({ timestamp }) => timestamp <= watermark);
+    return { kind: "supersede", key, stale };
+  }
   const isOld = (record: KvRecord): boolean =>
     record.mode === mode && changedAt(record) <= watermark;
   return mode === "strong"

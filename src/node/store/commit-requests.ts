@@ -3,6 +3,8 @@ import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-spac
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
+import type { Dot } from "../../core/version/dot.ts";
+import { withSuperseded } from "../../core/version/siblings/stale-siblings.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
@@ -28,6 +30,11 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       /** Removes what a register has accepted but keeps its promise, if `canDiscard` still holds at commit time. */
       readonly kind: "discard";
       readonly canDiscard: (stored: StrongRecord) => boolean;
+    }
+  | {
+      /** Marks these versions of a `siblings` record as superseded. */
+      readonly kind: "supersede";
+      readonly stale: readonly Dot[];
     }
   | {
       /** Writes the stored record again, which removes an orphaned separate value or lease index entry. */
@@ -137,6 +144,12 @@ export function queuedMaintenanceOf(
                 held: undefined,
               })
             : stored,
+      };
+    case "supersede":
+      return {
+        ...common,
+        next: (stored) =>
+          stored?.mode === "siblings" ? withSuperseded(task.key, stored, task.stale) : stored,
       };
     case "rewrite":
       return { ...common, next: (stored) => stored, rewrites: true };

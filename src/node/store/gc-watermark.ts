@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { isTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
@@ -13,8 +14,10 @@ export class GcWatermark {
   #fence: HlcTimestamp;
   #local: HlcTimestamp;
   #registersAbove: HlcTimestamp | undefined;
+  #siblingsAbove: HlcTimestamp | undefined;
 
-  private constructor([fence, local, registersAbove]: Stored) {
+  private constructor([fence, local, registersAbove, siblingsAbove]: Stored) {
+    this.#siblingsAbove = siblingsAbove;
     this.#registersAbove = registersAbove;
     this.#fence = fence;
     this.#local = local;
@@ -43,29 +46,46 @@ export class GcWatermark {
     return this.#registersAbove;
   }
 
+  /** The same for `siblings` records, which releases up to 0.7.0 neither fenced nor always compared. */
+  get siblingsAbove(): HlcTimestamp | undefined {
+    return this.#siblingsAbove;
+  }
+
   /** Takes effect immediately. It survives a restart once the returned write is on disk. */
   raise({
     fence = this.#fence,
     local = this.#local,
     registersAbove = this.#registersAbove,
-  }: Partial<Pick<GcWatermark, "fence" | "local" | "registersAbove">>): StorageWrite {
+    siblingsAbove = this.#siblingsAbove,
+  }: Partial<Omit<GcWatermark, "raise">>): StorageWrite {
     this.#fence = fence;
     this.#local = local;
     this.#registersAbove = registersAbove;
-    const stored = registersAbove === undefined ? [fence, local] : [fence, local, registersAbove];
+    this.#siblingsAbove = siblingsAbove;
+    assert(siblingsAbove === undefined || registersAbove !== undefined, "registers come first");
+    const stored = [fence, local, registersAbove, siblingsAbove].filter((it) => it !== undefined);
     return { key: WATERMARK_KEY, value: encodeMeta(WATERMARK_KEY, stored) };
   }
 }
 
-type Stored = readonly [fence: HlcTimestamp, local: HlcTimestamp, registersAbove?: HlcTimestamp];
+type Stored = readonly [
+  fence: HlcTimestamp,
+  local: HlcTimestamp,
+  registersAbove?: HlcTimestamp,
+  siblingsAbove?: HlcTimestamp,
+];
 
 const NOTHING = [NO_TIMESTAMP, NO_TIMESTAMP] as const;
 
 function parse(bytes: Uint8Array): Stored {
   const value = decodeMeta(WATERMARK_KEY, bytes);
-  const [fence, local, registersAbove]: readonly unknown[] = Array.isArray(value) ? value : [];
+  const [fence, local, registersAbove, siblingsAbove]: readonly unknown[] = Array.isArray(value)
+    ? value
+    : [];
   if (!isStoredTimestamp(fence) || !isStoredTimestamp(local)) throw damagedEntry("GC watermark");
-  return isStoredTimestamp(registersAbove) ? [fence, local, registersAbove] : [fence, local];
+  if (!isStoredTimestamp(registersAbove)) return [fence, local];
+  if (!isStoredTimestamp(siblingsAbove)) return [fence, local, registersAbove];
+  return [fence, local, registersAbove, siblingsAbove];
 }
 
 function isStoredTimestamp(value: unknown): value is HlcTimestamp {

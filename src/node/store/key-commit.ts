@@ -4,9 +4,10 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import { recordHash } from "../../core/merkle/record-hash.ts";
 import { partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
-import { isCollectable } from "../../core/version/gc-eligibility.ts";
+import { isCollectable, isExpiredEverywhere } from "../../core/version/gc-eligibility.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
+import { staleSiblings } from "../../core/version/siblings/stale-siblings.ts";
 import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
@@ -167,6 +168,11 @@ export class KeyCommit {
    */
   #isLate({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
     const last = isClientWrite === true ? fence : above;
+    if (last !== undefined && record.mode === "siblings") {
+      const merged = (): KvRecord => merge(this.key, this.merged, record);
+      if (isClientWrite === true) return record.lastWriteAt <= last && merged() !== this.merged;
+      return revives(this.merged, merged(), last);
+    }
     if (last === undefined || record.timestamp > last || record.mode !== "lww") return false;
     if (record.timestamp <= (this.merged?.timestamp ?? NO_TIMESTAMP)) return false;
     // Other replicas may still have a tombstone that this one has collected, and read repair may write it back.
@@ -209,6 +215,13 @@ export class KeyCommit {
       replacedBytes,
     };
   }
+}
+
+/** Whether a merge would add a live sibling that is so old that the entry which superseded it may have been pruned. */
+function revives(stored: KvRecord | undefined, merged: KvRecord, watermark: HlcTimestamp): boolean {
+  if (merged.mode !== "siblings") return false;
+  const added = staleSiblings(merged, stored, watermark);
+  return added.some(({ version }) => !isExpiredEverywhere(version, watermark));
 }
 
 /** @returns undefined if it is not known. */

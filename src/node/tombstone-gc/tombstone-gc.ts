@@ -42,8 +42,8 @@ interface TombstoneGcModules {
   readonly generation: () => string;
   /** This node has every write that it acknowledged, and knows all buckets. */
   readonly isFullyInSync: () => boolean;
-  /** The upgrade to the release that collects registers is finalised. */
-  readonly isFinal: () => boolean;
+  /** The upgrade to the release with this feature is finalised. */
+  readonly isFinal: (feature: "register-gc" | "siblings-gc") => boolean;
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly telemetry: Telemetry;
 }
@@ -173,10 +173,23 @@ export class TombstoneGc extends Worker {
     return this.#modules.watermark.registersAbove !== undefined;
   }
 
+  /** Whether `siblings` records are collected, once the watermark has passed them. */
+  get collectsSiblings(): boolean {
+    return this.#modules.watermark.siblingsAbove !== undefined;
+  }
+
+  /** The watermark up to which version vectors are pruned; undefined while no prunable record may be written. */
+  get pruningWatermark(): HlcTimestamp | undefined {
+    if (!this.#modules.isFinal("siblings-gc")) return undefined;
+    return this.watermarkFor("siblings", this.lowestWatermark);
+  }
+
   /** The watermark if it applies to records of this mode, otherwise {@link NO_TIMESTAMP}. */
   watermarkFor(mode: Mode, watermark: HlcTimestamp): HlcTimestamp {
-    const { registersAbove = Number.POSITIVE_INFINITY } = this.#modules.watermark;
-    return mode !== "strong" || watermark > registersAbove ? watermark : NO_TIMESTAMP;
+    if (mode === "lww") return watermark;
+    const { registersAbove, siblingsAbove } = this.#modules.watermark;
+    const above = mode === "strong" ? registersAbove : siblingsAbove;
+    return above !== undefined && watermark > above ? watermark : NO_TIMESTAMP;
   }
 
   /**
@@ -247,7 +260,7 @@ export class TombstoneGc extends Worker {
     }
     if (!this.#mayAdvance()) return;
     try {
-      await this.#includeRegisters();
+      await this.#includeModes();
       await this.#raiseWatermark();
       await this.#raiseFence();
     } catch (error) {
@@ -263,12 +276,14 @@ export class TombstoneGc extends Worker {
 
   /**
    * All members have just reported their highest fence, and know that the upgrade is finalised. So they raise any
-   * higher fence, and compare up to it, under the rules for registers.
+   * higher fence, and compare up to it, under the rules for registers and for `siblings` records.
    */
-  async #includeRegisters(): Promise<void> {
+  async #includeModes(): Promise<void> {
     const { watermark, isFinal, put } = this.#modules;
-    if (this.collectsRegisters || !isFinal()) return;
-    await put(watermark.raise({ registersAbove: this.highestFence }));
+    if (!this.collectsRegisters && isFinal("register-gc"))
+      await put(watermark.raise({ registersAbove: this.highestFence }));
+    if (!this.collectsSiblings && this.collectsRegisters && isFinal("siblings-gc"))
+      await put(watermark.raise({ siblingsAbove: this.highestFence }));
   }
 
   async #raiseWatermark(): Promise<void> {

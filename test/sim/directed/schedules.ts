@@ -3,7 +3,7 @@ import { COORDINATORS } from "./coordinators.ts";
 import { CRASHES } from "./crashes.ts";
 import { CONFIG_CHANGES } from "./cluster-config.ts";
 import { SUBSCRIBERS } from "./subscribers.ts";
-import { TOMBSTONE_GC } from "./tombstone-gc.ts";
+import { SIBLINGS_GC, TOMBSTONE_GC } from "./tombstone-gc.ts";
 import { LATE } from "./late.ts";
 import { LAYOUTS } from "./layouts.ts";
 import { LOST_DIRECTORIES } from "./lost-directories.ts";
@@ -31,6 +31,7 @@ export const SCHEDULES: readonly Schedule[] = [
   ...SUBSCRIBERS,
   ...COORDINATORS,
   ...SIBLINGS,
+  ...SIBLINGS_GC,
   ...REGISTERS,
   ...REGISTER_GC,
 ];

@@ -1,7 +1,7 @@
 import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
-import { Stage, valueIn } from "./stage.ts";
+import { Stage, valueIn, valuesIn } from "./stage.ts";
 
 /** Tombstones are garbage-collected as early as allowed. */
 export const FAST_GC = {
@@ -103,6 +103,75 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
     run: () => losePowerAfterWatermark("local"),
   },
 ];
+
+/** Schedules in which a `siblings` value could return after the proof that it was superseded is gone. */
+export const SIBLINGS_GC: readonly Schedule[] = [
+  {
+    name: "siblings: a rolled-back data directory does not resurrect a collected key",
+    catches: ["resync-keeps-collected-siblings"],
+    run: () => rollBackSiblings("", deleteAndCollect),
+  },
+  {
+    name: "siblings: a rolled-back data directory adds no old value to a key that was collected and written again",
+    catches: ["resync-keeps-collected-siblings", "resync-trusts-rewritten-key"],
+    run: () =>
+      rollBackSiblings("again", async (stage) => {
+        await deleteAndCollect(stage);
+        await stage.cluster.run(stage.put(stage.b, stage.key, "again", { w: 3 }));
+      }),
+  },
+  {
+    name: "siblings: a rolled-back data directory adds no value whose actor was pruned",
+    catches: ["resync-trusts-rewritten-key"],
+    run: () =>
+      rollBackSiblings("third", async (stage) => {
+        const { cluster, c, key } = stage;
+        await cluster.run(stage.put(c, key, "second", { w: 3 }));
+        await stage.advance(8_000);
+        await cluster.run(stage.put(c, key, "third", { w: 3 }));
+        stage.expect(c.siblings(key)?.entries.length === 1, "The first actor is pruned.");
+      }),
+  },
+  {
+    name: "siblings: an old value that was superseded while a replica was partitioned does not return with it",
+    catches: ["pruned-above-watermark", "pruned-by-age-of-version"],
+    run: async () => {
+      const stage = await Stage.open({ options: FAST_GC, bucket: { mode: "siblings" } });
+      const { cluster, a, b, c, key } = stage;
+      await cluster.run(stage.put(b, key, "old", { w: 3 }));
+      await stage.advance(8_000);
+      cluster.cut([a], [b, c]);
+      for (const value of ["second", "third"]) await cluster.run(stage.put(c, key, value));
+      cluster.heal([a], [b, c]);
+      await cluster.untilConnected();
+      const read = await cluster.run(stage.get(c, key, { r: 3 }));
+      stage.expect(valuesIn(read) === "third", "Only the last value remains.");
+      return stage.end();
+    },
+  },
+];
+
+/** Rolls a disk back to a state with one value, from before `supersede`. */
+async function rollBackSiblings(
+  values: string,
+  supersede: (stage: Stage) => Promise<void>,
+): ReturnType<Schedule["run"]> {
+  const stage = await Stage.open({ options: FAST_GC, bucket: { mode: "siblings" } });
+  const { cluster, a, b, key } = stage;
+  await cluster.run(stage.put(b, key, "value", { w: 3 }));
+  const older = a.disk.copy();
+  await supersede(stage);
+  // By then the peers have received the data directory's position.
+  await stage.advance(10_000);
+  a.kill();
+  a.disk = older;
+  await cluster.run(a.start());
+  await cluster.untilConnected();
+  await stage.until(() => a.isInSync, "The node resyncs from the others.");
+  const read = await cluster.run(stage.get(b, key, { r: 3 }));
+  stage.expect(valuesIn(read) === values, "The superseded value is not resurrected.");
+  return stage.end();
+}
 
 /** A member loses power as soon as this GC watermark has passed a delete without fsync. */
 async function losePowerAfterWatermark(

@@ -4,6 +4,7 @@ import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SiteMessage, SiteName } from "../../support/virtual/site-network.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
+import { hasLaterPosition } from "../world/directory-entries.ts";
 import { pick, type Fault } from "./scenario.ts";
 import { SITES, type MirrorWorld } from "./world.ts";
 
@@ -12,6 +13,8 @@ const BURST_MS = 2_500;
 const FAULT_MS = [50, 500, 1_500, 4_500];
 const LATE_MS = [1_000, 4_000, 12_000];
 const PAGE_STORE_MS = 8;
+/** Long enough for both sites to collect a tombstone. */
+const ROLLBACK_MS = 30_000;
 const MEMBERS_MAX = 5;
 
 /** Injects faults, each of which ends by itself. */
@@ -115,6 +118,8 @@ export class Nemesis {
       }
       case "lost disk":
         this.#rebuilt.add(site);
+        if (world.scenario.mode === "siblings" && world.scenario.collects)
+          return this.#rollBack(site, node, ms);
         return this.#restart(site, node, ms, () => (node.disk = new MemoryDisk()));
       case "partition":
         world.sites[site].cut([node], world.machines(site));
@@ -156,6 +161,27 @@ export class Nemesis {
     await this.#world.sleep(ms);
     await this.#world.start(site, node);
     this.#busy.delete(node);
+  }
+
+  /** Restores a copy of the disk from some time ago, if the peers can detect that. Otherwise the disk is wiped. */
+  async #rollBack(site: SiteName, node: VirtualNode, ms: number): Promise<void> {
+    const world = this.#world;
+    const older = node.disk.copy();
+    await world.sleep(ROLLBACK_MS / 2);
+    world.stepClocks();
+    await world.sleep(ROLLBACK_MS / 2);
+    const { nodes } = world.sites[site];
+    if (nodes.some((each) => this.#busy.has(each) || !each.isReady || !each.isInSync)) return;
+    const isDetectable = nodes.every(
+      (peer) => peer === node || hasLaterPosition(peer.disk, node.id, older),
+    );
+    if (isDetectable) world.sometimes.note("fault: rolled-back disk");
+    await this.#restart(
+      site,
+      node,
+      ms,
+      () => (node.disk = isDetectable ? older : new MemoryDisk()),
+    );
   }
 
   async #join(site: SiteName): Promise<void> {

@@ -50,7 +50,7 @@ export class Operator {
         ...(hasMinorityWrites === true && { r: 3, w: 1 }),
       });
     await Promise.all(Array.from({ length: FIRST_OPERATIONS }, () => clients.operate("a")));
-    if (mode !== "siblings")
+    if (mode !== "siblings" || world.scenario.collects)
       for (const at of world.scenario.episodes.keys()) await this.#write("a", `old${at}`, "put");
     if (hasOldData) {
       await this.#awaitCollection();

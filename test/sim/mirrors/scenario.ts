@@ -60,7 +60,7 @@ export function mirrorScenario(seed: string, wantedMode?: Mode): MirrorScenario 
   const anyMode = pick<Mode>(rng, ["lww", "lww", "siblings", "strong", "strong"]);
   const mode = wantedMode ?? anyMode;
   const twoWay = rng.below(2) === 0 && mode !== "strong";
-  const collects = rng.below(mode === "siblings" ? 6 : 3) === 0;
+  const collects = rng.below(mode === "siblings" ? 2 : 3) === 0;
   const site = (membersMax: number): SiteScenario => ({
     members: Math.min(membersMax, pick(rng, MEMBERS)),
     hasCoordinator: rng.below(10) === 0,
@@ -70,6 +70,7 @@ export function mirrorScenario(seed: string, wantedMode?: Mode): MirrorScenario 
   const possible: Episode[] = ["pause", "reseed"];
   if (!twoWay) possible.push("promote", "promote", "cancel", "force", "force");
   if (collects && mode !== "siblings") possible.push("long cut", "long cut", "detach", "detach");
+  if (collects && mode === "siblings") possible.push("long cut", "long cut");
   const scenario: MirrorScenario = {
     seed,
     mode,

@@ -61,7 +61,7 @@ export async function simulateMirror(
 }
 
 async function play(world: MirrorWorld): Promise<void> {
-  const { collects, episodes, mode } = world.scenario;
+  const { collects, episodes } = world.scenario;
   const [clients, monitor, nemesis] = [new Clients(world), new Monitor(world), new Nemesis(world)];
   const operator = new Operator(world, { clients, monitor, nemesis });
   world.spawn(monitor.run());
@@ -75,7 +75,7 @@ async function play(world: MirrorWorld): Promise<void> {
   const awaitIdleLink = watchForEcho(world);
   world.stepClocks(LAST_CLOCK_STEPS);
   await awaitConvergence(world);
-  if (collects && mode !== "siblings") await awaitCollection(world);
+  if (collects) await awaitCollection(world);
   await awaitIdleLink();
   await checkReads(world);
   checkOriginals(world);

@@ -38,7 +38,12 @@ const COLLECTING = [
 
 const BY_MODE: Readonly<Record<Mode, readonly string[]>> = {
   lww: [...COLLECTING, ...prefixed("two-way episode", ["pause", "reseed", "long cut", "detach"])],
-  siblings: [...prefixed("two-way episode", ["pause", "reseed"]), "checked: concurrent siblings"],
+  siblings: [
+    ...prefixed("two-way episode", ["pause", "reseed", "long cut"]),
+    "checked: concurrent siblings",
+    "checked: both sites collected their tombstones",
+    "tombstones were kept beyond their retention",
+  ],
   strong: [
     ...COLLECTING,
     "checked: fencing-tokens across a promotion",

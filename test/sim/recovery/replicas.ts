@@ -128,6 +128,8 @@ function recordState(
   const record = decodeRecord(address, bytes);
   if (record.kind !== "record") throw new Error(`${machine.id} holds a damaged record`);
   if (record.mode === "siblings") {
+    if ((record.prunedUpTo ?? 0) > 0)
+      world.sometimes.note("a version vector was pruned up to a watermark");
     const siblings = record.versions.filter(isKnown).map(seenSibling);
     const version = siblings.map(({ dot }) => dot).join();
     return {

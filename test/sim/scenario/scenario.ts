@@ -374,7 +374,10 @@ function generateBusy(
   const forgets = rng.fork("forgetting").fraction() < tombstoneGcShare(wanted.workload);
   if (!forgets || played.workload === "set") return withTokens;
   if (isLww) return withTombstoneGc(withTokens);
-  return played.workload === "register" ? withExpiry(withTombstoneGc(withTokens)) : withTokens;
+  if (played.workload !== "register") return withTokens;
+  const collecting = withExpiry(withTombstoneGc(withTokens));
+  const rollsBack = played.siblings !== undefined && rng.fork("rollback").fraction() < 1 / 2;
+  return rollsBack ? withRollback(collecting) : collecting;
 }
 
 /**
@@ -483,9 +486,14 @@ function withTombstoneGc(scenario: Scenario): Scenario {
   };
 }
 
-/**
- * Siblings buckets garbage-collect only expired values that have not been overwritten.
- */
+/** Lets a disk be rolled back to a state from before keys were collected and version vectors were pruned. */
+function withRollback(scenario: Scenario): Scenario {
+  const others = scenario.faults.filter((kind) => !["bit-rot", "swap", "rollback"].includes(kind));
+  const faults = [...others.slice(0, 3), "rollback" as const];
+  return { ...scenario, faults, weakShare: 0, ttlShare: 0.2 };
+}
+
+/** Many keys, so that some stay deleted or expired for long enough to be collected. */
 function withExpiry(scenario: Scenario): Scenario {
   return { ...scenario, keys: 20, ttlShare: 0.5, reuseShare: 0 };
 }

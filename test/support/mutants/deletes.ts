@@ -67,8 +67,8 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "registers-not-compared": {
     breaks: "the GC watermark passes a register whose replicas differ",
     file: "src/node/repair/anti-entropy",
-    find: 'properties.mode !== "siblings"',
-    replace: 'properties.mode === "lww"',
+    find: "properties.n > 1",
+    replace: 'properties.n > 1 && properties.mode === "lww"',
   },
   "first-version-below-its-ballot": {
     breaks: "a fencing token decreases after the register was collected",
@@ -79,14 +79,47 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "resync-keeps-collected-register": {
     breaks: "a rolled-back data directory resurrects a deleted strong key",
     file: "src/node/resync/missed-keys",
-    find: 'mode === "siblings"',
-    replace: 'mode !== "lww"',
+    find: "if (mode === undefined)",
+    replace: 'if (mode !== "lww")',
   },
   "promise-hides-collected-register": {
     breaks: "a resync takes a source's empty register for proof that the key was not collected",
     file: "src/node/resync/missed-keys",
     find: "!isEmptyRegister(theirs, highestFence())",
     replace: "true",
+  },
+  "pruned-above-watermark": {
+    breaks:
+      "a version vector is pruned above the GC watermark, while a replica still has a superseded value",
+    seeds: 50,
+    mode: "siblings",
+    workload: "forgetting",
+    checkers: ["false-siblings"],
+    file: "src/coordinator/siblings/siblings-sequencer",
+    find: "prunableUpTo(plan.mirror, modules.pruningWatermark())",
+    replace: "assigned.timestamp - 1",
+  },
+  "pruned-by-age-of-version": {
+    breaks:
+      "an actor is pruned because its last version is old, although that was only just superseded",
+    checkers: ["false-siblings"],
+    file: "src/core/version/siblings/siblings-record",
+    find: "supersededAt > watermark",
+    replace: "discarded > watermark",
+  },
+  "resync-keeps-collected-siblings": {
+    breaks: "a rolled-back data directory brings back a collected siblings key",
+    checkers: ["false-siblings"],
+    file: "src/node/resync/missed-keys",
+    find: "if (siblings.length > 0)",
+    replace: "if (false)",
+  },
+  "resync-trusts-rewritten-key": {
+    breaks: "a resync keeps the superseded values of a siblings key that its sources also have",
+    checkers: ["false-siblings"],
+    file: "src/node/resync/missed-keys",
+    find: "if (siblings.length > 0)",
+    replace: "if (siblings.length > 0 && theirs === undefined)",
   },
   "watermark-before-fsync": {
     breaks: "the GC watermark advances past writes that a power loss can undo",

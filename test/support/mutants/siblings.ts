@@ -40,7 +40,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     also: [
       {
         file: "src/coordinator/siblings/siblings-sequencer",
-        find: "context = await settle(plan, modules);",
+        find: "context = await settle(plan, stable, modules);",
         replace: ";",
       },
     ],
@@ -71,7 +71,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/core/version/siblings/siblings",
     find: "const seen = [...context].map(",
     replace:
-      "const all = ([actor, timestamp]) => (before?.entries ?? []).every((it) => it.actor !== actor || newestOf(it) <= timestamp); const seen = [...context].filter(all).map(",
+      "const all = ([actor, timestamp]) => entries.every((it) => it.actor !== actor || newestOf(it) <= timestamp); const seen = [...context].filter(all).map(",
   },
   "delete-keeps-seen-siblings": {
     breaks: "a delete that leaves a sibling does not remove those that its writer had seen",
@@ -79,8 +79,8 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     mode: "siblings",
     checkers: ["false-siblings"],
     file: "src/core/version/siblings/siblings",
-    find: "{ entries: known, recent: remembered, retried }",
-    replace: "{ entries: before?.entries ?? known, recent: remembered, retried }",
+    find: "recordOf(known)",
+    replace: "recordOf(stored)",
   },
   "siblings-max-ignored": {
     breaks: "siblings grow without bound",

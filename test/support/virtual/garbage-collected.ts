@@ -7,6 +7,7 @@ import type { ReplicaRecord } from "../../../src/checker/history.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
 import { decodeMetadataRecord } from "../../../src/core/version/metadata-record.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
+import { SiblingsRecord } from "../../../src/core/version/siblings/siblings-record.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { ReadResult } from "../../../src/ports/operations.ts";
@@ -18,6 +19,8 @@ import { identityOf } from "../../../src/harness/workload/identity.ts";
  */
 export class CollectedVersions {
   readonly #last = new Map<string, Version>();
+  /** By `siblings` key, the last write of the newest record that was collected. */
+  readonly #siblings = new Map<string, number>();
 
   /**
    * Records what a disk has dropped. A value without an expiry was not garbage-collected, and is
@@ -28,6 +31,11 @@ export class CollectedVersions {
     const stored = own && decodeMetadataRecord(own, bytes);
     if (own !== undefined && stored?.kind === "metadata" && stored.record.mode === "strong")
       return this.#keep(own, tombstoneOf(own, stored.record));
+    if (own !== undefined && stored?.kind === "metadata" && stored.record.mode === "siblings") {
+      const last = Math.max(stored.record.lastWriteAt, this.#siblings.get(latin1Text(own)) ?? 0);
+      if (hasNoLastingValue(stored.record)) this.#siblings.set(latin1Text(own), last);
+      return;
+    }
     // A separately stored value is dropped together with its metadata record, which has less
     // information.
     const address = parseRecordKey(key[0] === VALUE_RANGE.after[0] ? key.subarray(1) : key);
@@ -65,6 +73,16 @@ export class CollectedVersions {
    * it stores anything else.
    */
   state(address: RecordKey, bytes: Uint8Array | undefined): ReplicaRecord | undefined {
+    const collectedUpTo = this.#siblings.get(latin1Text(address));
+    if (collectedUpTo !== undefined) {
+      const record = bytes && decodeRecord(address, bytes);
+      const isGone =
+        record === undefined ||
+        (record instanceof SiblingsRecord &&
+          record.lastWriteAt <= collectedUpTo &&
+          hasNoLastingValue(record));
+      return isGone ? COLLECTED_SIBLINGS : undefined;
+    }
     const last = this.of(address);
     if (last === undefined || !isSame(address, last, bytes && decodeRecord(address, bytes)))
       return undefined;
@@ -72,6 +90,20 @@ export class CollectedVersions {
     const version = identityOf(last) ?? "";
     return { version, timestamp, tombstone: content === undefined, digest: "forgotten" };
   }
+}
+
+const COLLECTED_SIBLINGS: ReplicaRecord = {
+  version: "",
+  timestamp: 0,
+  tombstone: false,
+  digest: "forgotten",
+  siblings: [],
+};
+
+function hasNoLastingValue({ versions }: SiblingsRecord): boolean {
+  return versions.every(
+    ({ content, expiresAt }) => content === undefined || expiresAt !== undefined,
+  );
 }
 
 /** The register's tombstone, or the one that a proposal would write once its value has expired. */

@@ -10,10 +10,16 @@ import { hash64 } from "../../encoding/hash.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { RECENT_ENTRY_BYTES, type RecentWrites } from "../recent-writes.ts";
+import { newestListed, RECENT_ENTRY_BYTES, type RecentWrites } from "../recent-writes.ts";
 import { Sibling } from "./sibling.ts";
 import type { Version } from "../version.ts";
-import { FORMAT, MODE_SIBLINGS, MODE_SIBLINGS_RETRIED } from "../record-format.ts";
+import {
+  FORMAT,
+  MODE_SIBLINGS,
+  MODE_SIBLINGS_PRUNABLE,
+  MODE_SIBLINGS_PRUNABLE_RETRIED,
+  MODE_SIBLINGS_RETRIED,
+} from "../record-format.ts";
 import { decodeRetried, encodeRetried, NO_RETRIES, type RetriedWrites } from "./retried-writes.ts";
 
 /** What a record knows of one actor: a row of its dotted version vector. */
@@ -23,15 +29,24 @@ export interface ActorEntry {
   readonly discarded: HlcTimestamp;
   /** The versions above `discarded`, in ascending timestamp order. */
   readonly siblings: readonly Sibling[];
+  /**
+   * An entry without versions is the tombstone of the actor's versions, and this is that tombstone's timestamp: no
+   * write that discarded one of them has a higher one. Only such entries have it, and only in a prunable record.
+   */
+  readonly supersededAt?: HlcTimestamp | undefined;
 }
+
+const TIMESTAMP_BYTES = 8;
 
 /**
  * The record of a key in a `siblings` bucket: a dotted version vector set (Almeida, Baquero and Gonçalves,
  * "Scalable and Accurate Causality Tracking", 2014), and the key's recent writes. One state has one encoding,
  * so replicas with the same state have equal bytes:
  *
- *     format 2 | mode 2 or 5 | recent: count, entries of 20 | in mode 5: retried writes | actors, 2
+ *     format 2 | mode 2, 5, 6 or 7 | recent: count, entries of 20 | in modes 5 and 7: retried writes
+ *     | in modes 6 and 7: pruned up to, 8 | actors, 2
  *     | for each, ascending: actor, 12 | discarded, 8 | siblings, 2 | siblings, timestamps ascending
+ *       | in modes 6 and 7, if it has no siblings: superseded at, 8
  *     | CRC-32 of record key and everything before, 4
  */
 export class SiblingsRecord {
@@ -41,6 +56,11 @@ export class SiblingsRecord {
   readonly recent: RecentWrites;
   readonly entries: readonly ActorEntry[];
   readonly retried: RetriedWrites;
+  /**
+   * A GC watermark of this cluster. Entries that were superseded by then are left out, also from every merge with this
+   * record. undefined if the record is not prunable: its entries have no `supersededAt`.
+   */
+  readonly prunedUpTo: HlcTimestamp | undefined;
 
   /** Only for the codec below: `bytes` must be the encoding of the others. */
   constructor(
@@ -48,7 +68,9 @@ export class SiblingsRecord {
     recent: RecentWrites,
     entries: readonly ActorEntry[],
     retried: RetriedWrites,
+    prunedUpTo: HlcTimestamp | undefined,
   ) {
+    this.prunedUpTo = prunedUpTo;
     this.retried = retried;
     this.bytes = bytes;
     this.recent = recent;
@@ -61,6 +83,14 @@ export class SiblingsRecord {
       const newest = newestOf(entry);
       return newest > max ? newest : max;
     }, NO_TIMESTAMP);
+  }
+
+  /**
+   * No write that shaped the record has a higher timestamp. This can exceed `timestamp`, because a delete that leaves
+   * other values adds no version. Metadata without its recent writes may understate it.
+   */
+  get lastWriteAt(): HlcTimestamp {
+    return lastWriteOf(this.entries, this.recent);
   }
 
   /** What a reader of the record has seen: all of its versions, and all that they superseded. */
@@ -82,30 +112,43 @@ export function newestOf({ discarded, siblings }: ActorEntry): HlcTimestamp {
   return siblings.at(-1)?.timestamp ?? discarded;
 }
 
-/** @param entries in any order; those without any version, live or discarded, are left out. */
+export function isSiblingsMode(mode: number): boolean {
+  return mode === MODE_SIBLINGS || hasRetried(mode) || isPrunable(mode);
+}
+
+/**
+ * @param entries in any order; those without any version, live or discarded, are left out.
+ * @param prunedUpTo makes the record prunable
+ */
 export function encodeSiblings(
   key: RecordKey,
   entries: readonly ActorEntry[],
   recent: RecentWrites,
   retried = NO_RETRIES,
+  prunedUpTo?: HlcTimestamp,
 ): SiblingsRecord {
-  const ordered = entries
+  const ordered = (prunedUpTo === undefined ? entries : pruned(entries, recent, prunedUpTo))
     .filter((entry) => newestOf(entry) > NO_TIMESTAMP)
     .toSorted((a, b) => (a.actor < b.actor ? -1 : 1));
   const writer = new ByteWriter(
-    5 + recent.length + CHECKSUM_BYTES + ordered.reduce((sum, it) => sum + sizeOf(it), 0),
+    (prunedUpTo === undefined ? 5 : 5 + TIMESTAMP_BYTES) +
+      recent.length +
+      CHECKSUM_BYTES +
+      ordered.reduce((sum, it) => sum + sizeOf(it), 0),
   );
   writer.u8(FORMAT);
-  writer.u8(retried === NO_RETRIES ? MODE_SIBLINGS : MODE_SIBLINGS_RETRIED);
+  writer.u8(modeOf(retried, prunedUpTo));
   writer.u8(recent.length / RECENT_ENTRY_BYTES);
   writer.bytes(recent);
   if (retried !== NO_RETRIES) encodeRetried(writer, retried);
+  if (prunedUpTo !== undefined) writer.u64(prunedUpTo);
   writer.u16(ordered.length);
-  for (const { actor, discarded, siblings } of ordered) {
+  for (const { actor, discarded, siblings, supersededAt } of ordered) {
     writer.hex(actor);
     writer.u64(discarded);
     writer.u16(siblings.length);
     for (const { bytes } of siblings) writer.bytes(bytes);
+    if (prunedUpTo !== undefined && supersededAt !== undefined) writer.u64(supersededAt);
   }
   writeChecksum(writer, key);
   const written = writer.written();
@@ -121,15 +164,18 @@ export function encodeSiblings(
  */
 export function decodeSiblings(bytes: Uint8Array, reader: ByteReader): SiblingsRecord {
   const recent = reader.bytes(reader.u8() * RECENT_ENTRY_BYTES);
-  const retried = bytes[1] === MODE_SIBLINGS_RETRIED ? decodeRetried(reader) : NO_RETRIES;
+  const mode = bytes[1] ?? MODE_SIBLINGS;
+  const retried = hasRetried(mode) ? decodeRetried(reader) : NO_RETRIES;
+  const prunedUpTo = isPrunable(mode) ? (reader.u64() as HlcTimestamp) : undefined;
   const entries: ActorEntry[] = [];
   for (let left = reader.u16(); left > 0; left--) {
     const entry = decodeEntry(bytes, reader);
     if (entry.actor <= (entries.at(-1)?.actor ?? "")) throw new DecodeError("actors out of order");
-    entries.push(entry);
+    const isDated = prunedUpTo !== undefined && entry.siblings.length === 0;
+    entries.push(isDated ? { ...entry, supersededAt: reader.u64() as HlcTimestamp } : entry);
   }
   reader.finish();
-  return new SiblingsRecord(bytes, recent, entries, retried);
+  return new SiblingsRecord(bytes, recent, entries, retried, prunedUpTo);
 }
 
 /** Identifies the siblings and what was discarded; the checksum stands for the rest. */
@@ -142,7 +188,49 @@ export function siblingsDigest({ bytes, entries }: SiblingsRecord): string {
   return hash64(JSON.stringify(identity)) + latin1Text(checksumOf(bytes));
 }
 
-function sizeOf({ siblings }: ActorEntry): number {
+/**
+ * Leaves out the entries that were superseded by the watermark. An entry that has only just lost its last version gets
+ * the timestamp of the record's last write, which is not below that of any write that caused this.
+ *
+ * Invariant: no version is removed, and an entry goes only when every replica has stored it and no older copy of the
+ * record can arrive, which is what the watermark means (docs/design/005-tombstone-gc.md). The entry's `discarded` does
+ * not show that: a version that is a year old may have been superseded a second ago, on two replicas of three. Without
+ * the entry, the next merge with the third would bring that version back.
+ */
+function pruned(
+  entries: readonly ActorEntry[],
+  recent: RecentWrites,
+  watermark: HlcTimestamp,
+): readonly ActorEntry[] {
+  const now = Math.max(lastWriteOf(entries, recent), watermark + 1) as HlcTimestamp;
+  return entries.flatMap(({ actor, discarded, siblings, supersededAt = now }): ActorEntry[] => {
+    if (siblings.length > 0) return [{ actor, discarded, siblings }];
+    return supersededAt > watermark ? [{ actor, discarded, siblings, supersededAt }] : [];
+  });
+}
+
+function lastWriteOf(entries: readonly ActorEntry[], recent: RecentWrites): HlcTimestamp {
+  let last: number = newestListed(recent);
+  for (const entry of entries) last = Math.max(last, newestOf(entry), entry.supersededAt ?? 0);
+  return last as HlcTimestamp;
+}
+
+function modeOf(retried: RetriedWrites, prunedUpTo: HlcTimestamp | undefined): number {
+  if (prunedUpTo === undefined)
+    return retried === NO_RETRIES ? MODE_SIBLINGS : MODE_SIBLINGS_RETRIED;
+  return retried === NO_RETRIES ? MODE_SIBLINGS_PRUNABLE : MODE_SIBLINGS_PRUNABLE_RETRIED;
+}
+
+function hasRetried(mode: number): boolean {
+  return mode === MODE_SIBLINGS_RETRIED || mode === MODE_SIBLINGS_PRUNABLE_RETRIED;
+}
+
+function isPrunable(mode: number): boolean {
+  return mode === MODE_SIBLINGS_PRUNABLE || mode === MODE_SIBLINGS_PRUNABLE_RETRIED;
+}
+
+function sizeOf({ siblings, supersededAt }: ActorEntry): number {
+  if (supersededAt !== undefined) return CONTEXT_ENTRY_BYTES + 2 + TIMESTAMP_BYTES;
   return CONTEXT_ENTRY_BYTES + 2 + siblings.reduce((sum, { bytes }) => sum + bytes.length, 0);
 }
 

@@ -25,6 +25,8 @@ import {
  * Concurrent versions are kept as siblings until a write that has seen them supersedes them. For each actor, the merge
  * keeps the higher `discarded` timestamp and all versions of both sides above it. Taking only the other side's versions
  * that are newer than the newest local one would not be commutative, and would lose acknowledged versions.
+ *
+ * With pruning, the order of merges can decide whether a redundant entry remains. It never decides which versions do.
  */
 export function mergeSiblings(
   key: RecordKey,
@@ -34,31 +36,50 @@ export function mergeSiblings(
   // Nearly every record that arrives is the stored one plus one write.
   if (covers(stored, incoming)) return stored;
   if (covers(incoming, stored)) return incoming;
+  const prunedUpTo = later(stored.prunedUpTo, incoming.prunedUpTo);
   return siblingsRecord(key, {
-    entries: mergeEntries(stored.entries, incoming.entries),
+    entries: mergeEntries(entriesOf(stored, prunedUpTo), entriesOf(incoming, prunedUpTo)),
+    prunedUpTo,
     recent: mergeRecent(stored.recent, incoming.recent),
     retried: mergeRetried(stored.retried, incoming.retried),
   });
 }
 
-/** Encodes a state without the duplicates of its superseded retried writes. */
-export function siblingsRecord(
+type SiblingsState = Pick<SiblingsRecord, "entries" | "prunedUpTo" | "recent" | "retried">;
+
+/** The record with some of its parts replaced. */
+export function amended(
   key: RecordKey,
-  { entries, recent, retried }: Pick<SiblingsRecord, "entries" | "recent" | "retried">,
+  { entries, prunedUpTo, recent, retried }: SiblingsRecord,
+  changes: Partial<SiblingsState>,
 ): SiblingsRecord {
-  if (retried.marks.length === 0) return encodeSiblings(key, entries, recent, retried);
+  return siblingsRecord(key, { entries, prunedUpTo, recent, retried, ...changes });
+}
+
+/** Encodes a state without the duplicates of its superseded retried writes. */
+function siblingsRecord(
+  key: RecordKey,
+  { entries, prunedUpTo, recent, retried }: SiblingsState,
+): SiblingsRecord {
+  if (retried.marks.length === 0) return encodeSiblings(key, entries, recent, retried, prunedUpTo);
   const siblings = entries.flatMap((entry) => entry.siblings);
   const duplicates = supersededDuplicates(siblings, retried);
   const left = withoutDead(entries, (sibling) => duplicates.has(sibling));
-  return encodeSiblings(key, left, recent, retried);
+  return encodeSiblings(key, left, recent, retried, prunedUpTo);
 }
 
 /** Whether merging the two results in the first. */
 function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
+  const { entries, prunedUpTo } = superset;
+  if (later(prunedUpTo, part.prunedUpTo) !== prunedUpTo) return false;
+  let at = 0;
   return (
-    part.entries.every((entry) => {
-      const own = superset.entries.find(({ actor }) => actor === entry.actor);
-      return own !== undefined && coversEntry(own, entry);
+    entriesOf(part, prunedUpTo).every((entry) => {
+      // Both lists are ordered by actor.
+      let own = entries[at];
+      while (own !== undefined && own.actor < entry.actor) own = entries[++at];
+      if (own?.actor === entry.actor) return coversEntry(own, entry);
+      return entry.supersededAt !== undefined && entry.supersededAt <= (prunedUpTo ?? NO_TIMESTAMP);
     }) &&
     mergeRecent(superset.recent, part.recent) === superset.recent &&
     mergeRetried(superset.retried, part.retried) === superset.retried
@@ -68,6 +89,7 @@ function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
 function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
   return (
     superset.discarded >= part.discarded &&
+    (superset.supersededAt ?? Infinity) >= (part.supersededAt ?? NO_TIMESTAMP) &&
     part.siblings.every(
       ({ timestamp, bytes }) =>
         timestamp <= superset.discarded ||
@@ -86,6 +108,8 @@ export interface SupersedingWrite {
   readonly clock: HlcTimestamp;
   /** A local GC watermark of any member. Marks of retried writes up to it are dropped. */
   readonly watermark?: HlcTimestamp;
+  /** The bucket's GC watermark, up to which the version vector is pruned; undefined until the upgrade is finalised. */
+  readonly pruneUpTo?: HlcTimestamp | undefined;
 }
 
 /**
@@ -99,9 +123,15 @@ export interface SupersedingWrite {
 export function supersede(
   key: RecordKey,
   before: SiblingsRecord | undefined,
-  { version, context, recent, clock, watermark = NO_TIMESTAMP }: SupersedingWrite,
+  { version, context, recent, clock, watermark = NO_TIMESTAMP, pruneUpTo }: SupersedingWrite,
 ): SiblingsRecord {
-  const known = withoutDead(afterContext(before, context), (sibling) => sibling.isDeadAt(clock));
+  const stable = later(before?.prunedUpTo, pruneUpTo);
+  assert(version.timestamp > (stable ?? NO_TIMESTAMP), "a write is above the GC watermark");
+  const stored = before === undefined ? [] : entriesOf(before, stable);
+  const known = withoutDead(
+    afterContext(stored, withoutPruned(context, stored, stable)),
+    (sibling) => sibling.isDeadAt(clock),
+  );
   const own = known.find(({ actor }) => actor === version.actor);
   assert(
     own === undefined || version.timestamp > newestOf(own),
@@ -110,15 +140,20 @@ export function supersede(
   const remembered = mergeRecent(before?.recent ?? recent, recent);
   const leavesValues = known.some(({ siblings }) => siblings.length > 0);
   const retried = withoutCollected(before?.retried ?? NO_RETRIES, watermark);
-  if (version.content === undefined && leavesValues)
-    return siblingsRecord(key, { entries: known, recent: remembered, retried });
+  const recordOf = (entries: readonly ActorEntry[]): SiblingsRecord => {
+    // Most keys have only ever had one actor, and keep the shorter format.
+    const isPrunable =
+      before?.prunedUpTo !== undefined || entries.some(({ siblings }) => siblings.length === 0);
+    const prunedUpTo = isPrunable ? stable : undefined;
+    return siblingsRecord(key, { entries, prunedUpTo, recent: remembered, retried });
+  };
+  if (version.content === undefined && leavesValues) return recordOf(known);
   const entry: ActorEntry = {
     actor: version.actor,
     discarded: own?.discarded ?? NO_TIMESTAMP,
     siblings: [...(own?.siblings ?? []), Sibling.of(version)],
   };
-  const entries = [...known.filter((other) => other !== own), entry];
-  return siblingsRecord(key, { entries, recent: remembered, retried });
+  return recordOf([...known.filter((other) => other !== own), entry]);
 }
 
 /** The values that would remain as siblings of a write with this context, at this clock reading. */
@@ -126,17 +161,47 @@ export function survivors(
   before: SiblingsRecord | undefined,
   { context, clock }: { readonly context: CausalContext; readonly clock: HlcTimestamp },
 ): readonly Sibling[] {
-  return afterContext(before, context)
+  return afterContext(before?.entries ?? [], context)
     .flatMap((entry) => entry.siblings)
     .filter((sibling) => !sibling.isDeadAt(clock));
 }
 
+/** The entries for a result with this `prunedUpTo`. Those of a record that is not prunable date from its last write. */
+function entriesOf(
+  record: SiblingsRecord,
+  prunedUpTo: HlcTimestamp | undefined,
+): readonly ActorEntry[] {
+  if (prunedUpTo === undefined || record.prunedUpTo !== undefined) return record.entries;
+  const supersededAt = record.lastWriteAt;
+  return record.entries.map((entry) =>
+    entry.siblings.length === 0 ? { ...entry, supersededAt } : entry,
+  );
+}
+
+/**
+ * The context without the actors that were pruned. This replica has had every version up to the watermark, so those
+ * that it knows nothing of are gone everywhere. The clients of a busy key would otherwise put each entry back for ever.
+ */
+function withoutPruned(
+  context: CausalContext,
+  entries: readonly ActorEntry[],
+  watermark: HlcTimestamp | undefined,
+): CausalContext {
+  if (watermark === undefined) return context;
+  const actors = new Set(entries.map(({ actor }) => actor));
+  return new Map([...context].filter(([actor, seen]) => seen > watermark || actors.has(actor)));
+}
+
+function later(a: HlcTimestamp | undefined, b: HlcTimestamp | undefined): HlcTimestamp | undefined {
+  return a === undefined || (b !== undefined && b > a) ? b : a;
+}
+
 function afterContext(
-  before: SiblingsRecord | undefined,
+  entries: readonly ActorEntry[],
   context: CausalContext,
 ): readonly ActorEntry[] {
   const seen = [...context].map(([actor, discarded]) => ({ actor, discarded, siblings: [] }));
-  return mergeEntries(before?.entries ?? [], seen);
+  return mergeEntries(entries, seen);
 }
 
 function mergeEntries(
@@ -162,9 +227,14 @@ function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
       byTimestamp.set(sibling.timestamp, sibling);
     }
   }
+  // A context that discards further versions has no `supersededAt`. The entry then gets that of the write.
+  const isSuperseded =
+    a.discarded !== b.discarded && (a.discarded > b.discarded ? a : b).supersededAt === undefined;
   return {
     actor: a.actor,
     discarded,
+    supersededAt:
+      isSuperseded || byTimestamp.size > 0 ? undefined : later(a.supersededAt, b.supersededAt),
     siblings: [...byTimestamp.values()].toSorted((x, y) => x.timestamp - y.timestamp),
   };
 }

@@ -1,9 +1,9 @@
 import { joinContexts, type CausalContext } from "../../causal/causal-context.ts";
-import { CONTEXT_ACTORS_MAX } from "../../causal/context-tokens.ts";
 import { KvError } from "../../errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { WriteId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
+import { clientContext } from "./client-context.ts";
 import { dotText } from "../dot.ts";
 import { supersede, survivors, type SupersedingWrite } from "./siblings.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
@@ -16,6 +16,11 @@ const SIBLINGS_BYTES_MAX = 4 * 1024 * 1024;
  * an older one of its actor is live, and takes about 50 bytes.
  */
 const VERSIONS_MAX = 1_024;
+/**
+ * Limit on the entries of a version vector, at 30 bytes each. They are pruned an hour after they were superseded, so a
+ * key reaches it only if it is written after each of this many crashes while the GC watermark stands still.
+ */
+export const ACTORS_MAX = 16_384;
 const REPLICAS_MOST = 7;
 /**
  * Limit on the merged size of siblings that replicas created during a network partition; it must fit into one message.
@@ -29,7 +34,7 @@ export function newestKnown(
   context: CausalContext,
 ): HlcTimestamp {
   let newest = queried;
-  for (const timestamp of [before?.timestamp ?? NO_TIMESTAMP, ...context.values()]) {
+  for (const timestamp of [before?.lastWriteAt ?? NO_TIMESTAMP, ...context.values()]) {
     if (timestamp > newest) newest = timestamp;
   }
   return newest;
@@ -74,8 +79,8 @@ export function successor(
 ): SiblingsRecord {
   const record = supersede(key, before, write);
   const { writeId, content } = write.version;
-  if (record.entries.length > CONTEXT_ACTORS_MAX) {
-    const detail = `${record.entries.length} actors (writer identities of nodes) have written the key, but its causal context can list only ${CONTEXT_ACTORS_MAX}`;
+  if (record.entries.length > ACTORS_MAX) {
+    const detail = `${record.entries.length} actors (writer identities of nodes) have written the key since its version vector was last pruned, but it can list only ${ACTORS_MAX}; the key accepts writes again when tombstone garbage collection advances, which needs all members and the bucket's mirror`;
     throw new KvError("context-too-large", detail, { writeId });
   }
   const refuse = (detail: string): KvError =>
@@ -100,6 +105,9 @@ export function successor(
  * The causal context to return after a write: the writer's context plus, if possible, its new version. A context covers
  * all of an actor's versions up to a timestamp, so it can include the new version only if the writer has seen every
  * earlier one of that actor: no other is live, and none was superseded by a write unknown to the writer.
+ * The writer cannot know of versions that reads no longer report, so those do not count.
+ *
+ * @param watermark reads may have omitted the versions up to this timestamp that are superseded
  */
 export function seenBy(
   { actor, timestamp }: Version,
@@ -107,10 +115,12 @@ export function seenBy(
     context,
     before,
     record,
+    watermark = NO_TIMESTAMP,
   }: {
     context: CausalContext;
     before: SiblingsRecord | undefined;
     record: SiblingsRecord;
+    watermark?: HlcTimestamp;
   },
 ): CausalContext {
   const entryIn = (of: SiblingsRecord | undefined): ActorEntry | undefined =>
@@ -118,6 +128,12 @@ export function seenBy(
   const [only, ...others] = entryIn(record)?.siblings ?? [];
   const superseded = entryIn(before)?.discarded ?? NO_TIMESTAMP;
   const isAlone = only?.timestamp === timestamp && others.length === 0;
-  const knowsOlder = superseded <= (context.get(actor) ?? NO_TIMESTAMP);
-  return isAlone && knowsOlder ? joinContexts(context, new Map([[actor, timestamp]])) : context;
+  const knowsOlder =
+    superseded <= Math.max(context.get(actor) ?? NO_TIMESTAMP, watermark) ||
+    !clientContext(before).has(actor);
+  // A client that only ever passes on the context of its last write must not collect every actor.
+  const reported = clientContext(record);
+  const kept = [...context].filter(([other]) => reported.has(other));
+  const seen = kept.length === context.size ? context : new Map(kept);
+  return isAlone && knowsOlder ? joinContexts(seen, new Map([[actor, timestamp]])) : seen;
 }

@@ -10,7 +10,9 @@ import {
   NOTHING_SEEN,
   type CausalContext,
 } from "../../../../src/core/causal/causal-context.ts";
-import { CONTEXT_ACTORS_MAX, ContextTokens } from "../../../../src/core/causal/context-tokens.ts";
+import { ContextTokens } from "../../../../src/core/causal/context-tokens.ts";
+import { SIBLINGS_MAX } from "../../../../src/core/buckets/bucket.ts";
+import { SUPERSEDED_ACTORS_MAX } from "../../../../src/core/version/siblings/client-context.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, type ActorId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
@@ -95,14 +97,12 @@ describe("the token of a causal context", () => {
     expect(() => tokens.parse(KEY, "a".repeat(16_385))).toThrow("it exceeds 16 KiB");
   });
 
-  test("stays within 4 KiB with the maximum number of actors", () => {
-    const all = Array.from({ length: CONTEXT_ACTORS_MAX }, (_, i) => [
-      actorOf(i + 1),
-      1 as HlcTimestamp,
-    ]);
+  test("stays within 4 KiB with the most actors that a read reports (N=3)", () => {
+    const actors = 3 * SIBLINGS_MAX + SUPERSEDED_ACTORS_MAX;
+    const all = Array.from({ length: actors }, (_, i) => [actorOf(i + 1), 1 as HlcTimestamp]);
     const token = tokens.tokenOf(KEY, new Map(all as [ActorId, HlcTimestamp][]));
     expect(token.length).toBeLessThanOrEqual(4 * 1_024);
-    expect(tokens.parse(KEY, token).size).toBe(CONTEXT_ACTORS_MAX);
+    expect(tokens.parse(KEY, token).size).toBe(actors);
     expect(tokens.parse(KEY, tokens.tokenOf(KEY, NOTHING_SEEN)).size).toBe(0);
   });
 });

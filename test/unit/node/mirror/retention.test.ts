@@ -3,7 +3,7 @@
 // copy with the other's. In a two-way mirror, the discarded copy is first merged into the other.
 
 import { expect, test } from "vitest";
-import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type Mode } from "../../../../src/core/buckets/bucket.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, reseed, valuesAt, writeAt } from "./support.ts";
 
@@ -19,10 +19,10 @@ const FAST_GC = {
   clockOffsetMaxMs: 500,
 };
 
-function openSites(): Promise<TwoSites> {
+function openSites(mode: Mode = "lww"): Promise<TwoSites> {
   return TwoSites.open({
     nodes: 1,
-    bucket: { deletesKeptSeconds: RETENTION_SECONDS },
+    bucket: { mode, deletesKeptSeconds: RETENTION_SECONDS },
     options: FAST_GC,
   });
 }
@@ -171,4 +171,43 @@ test("a mirror catches up after a rebalance has copied records that are newer th
   await sites.caughtUp("b");
 
   expect(await valuesAt(sites, "b", ...keys)).toEqual(keys.map(() => "2"));
+});
+
+test.each([false, true])(
+  "a siblings mirror (two-way: %s) prunes and collects at both sites only what the peer has, and never detaches",
+  async (twoWay) => {
+    const sites = await openSites("siblings");
+    const [a, b] = [sites.a.node(1), sites.b.node(1)];
+    await writeAt(sites, "a", { k: "1", deleted: "1" });
+    await sites.mirror({ twoWay, retainedBytesMax: 1 });
+    sites.network.cut();
+    a.kill();
+    await sites.a.run(a.start());
+    await writeAt(sites, "a", { k: "2", deleted: undefined });
+    await passRetention(sites);
+    await writeAt(sites, "a", { k: "3" });
+    expect(a.siblings("k")?.entries).toHaveLength(2);
+
+    sites.network.heal();
+    await passRetention(sites);
+    await writeAt(sites, "a", { k: "4" });
+    await sites.caughtUp("b");
+    expect([a, b].map((node) => node.siblings("k")?.entries.length)).toEqual([1, 1]);
+    expect([a.siblings("deleted"), b.siblings("deleted")]).toEqual([undefined, undefined]);
+    expect(await valuesAt(sites, "b", "k")).toEqual(["4"]);
+  },
+);
+
+test("a reseed of a two-way siblings mirror keeps a write that is older than the kept site's write fence", async () => {
+  const sites = await openSites("siblings");
+  await sites.mirror({ twoWay: true });
+  await sites.apply("a", { action: "pause" });
+  await writeAt(sites, "b", { k: "1" });
+  await passRetention(sites);
+  expect(await valuesAt(sites, "a", "k")).toEqual([undefined]);
+  const { revision } = await sites.apply("b", { action: "freeze" });
+  await sites.apply("a", { action: "resume" });
+  await sites.apply("b", { action: "reseed", revision });
+  await sites.until("b", ({ state }) => state === "active");
+  expect(await valuesAt(sites, "b", "k")).toEqual(["1"]);
 });

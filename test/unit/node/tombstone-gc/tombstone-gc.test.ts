@@ -63,7 +63,7 @@ describe.each([1, 3, 5])("garbage collection in a cluster of %i", (nodes) => {
   });
 });
 
-describe("in a siblings bucket, whose records are never garbage-collected", () => {
+describe("in a siblings bucket", () => {
   const VALUE = "v".repeat(10_000);
 
   /** The bytes that all disks together hold of the key. */
@@ -73,27 +73,33 @@ describe("in a siblings bucket, whose records are never garbage-collected", () =
       0,
     );
 
-  test.each([
-    ["siblings", 3],
-    ["siblings", 1],
-  ] as const)("an expired value still frees its disk space (%s, N=%i)", async (mode, nodes) => {
-    const cluster = await openCluster({ nodes, bucket: { mode } });
-    const node = cluster.node(1);
-    await cluster.run(node.put("expired", VALUE, { ttlSeconds: 1 }));
-    await cluster.run(node.put("unexpired", VALUE, { ttlSeconds: 3_600 }));
-    await cluster.time.advance(10_000);
-    expect(sizeOf(cluster, "expired")).toBeLessThan(1_000);
-    expect(sizeOf(cluster, "unexpired")).toBeGreaterThan(nodes * VALUE.length);
-    expect(cluster.divergentKeys(["expired"])).toEqual([]);
-    const repairs = cluster.nodes.reduce(
-      (sum, { telemetry }) => sum + telemetry.count("antiEntropyKeys", "expired"),
-      0,
-    );
-    expect(repairs).toBe(1);
-    await cluster.run(node.put("expired", "recreated"));
-    await cluster.time.advance(10_000);
-    expect(valueOf(await cluster.run(cluster.node(nodes).get("expired")))).toBe("recreated");
-  });
+  test.each([3, 1])(
+    "an expired value frees its disk space, also beside a live one (N=%i)",
+    async (nodes) => {
+      const cluster = await openCluster({
+        nodes,
+        bucket: { mode: "siblings", blindWrites: "sibling" },
+      });
+      const node = cluster.node(1);
+      await cluster.run(node.put("alone", VALUE, { ttlSeconds: 1 }));
+      await cluster.run(node.put("expired", "live"));
+      await cluster.run(node.put("expired", VALUE, { ttlSeconds: 1 }));
+      await cluster.run(node.put("unexpired", VALUE, { ttlSeconds: 3_600 }));
+      await cluster.time.advance(10_000);
+      expect(sizeOf(cluster, "alone")).toBe(0);
+      expect(sizeOf(cluster, "expired")).toBeLessThan(1_000);
+      expect(sizeOf(cluster, "unexpired")).toBeGreaterThan(nodes * VALUE.length);
+      expect(cluster.divergentKeys(["expired"])).toEqual([]);
+      const repairs = cluster.nodes.reduce(
+        (sum, { telemetry }) => sum + telemetry.count("antiEntropyKeys", "expired"),
+        0,
+      );
+      expect(repairs).toBe(1);
+      await cluster.run(node.put("alone", "recreated"));
+      await cluster.time.advance(10_000);
+      expect(valueOf(await cluster.run(cluster.node(nodes).get("alone")))).toBe("recreated");
+    },
+  );
 });
 
 test("a removed bucket's records are purged from all disks", async () => {
@@ -237,15 +243,10 @@ describe("a tombstone is kept", () => {
     expect(copyCount(cluster, "k")).toBe(0);
   });
 
-  test("indefinitely if GC is disabled (forgetAfterMs=0), and in siblings buckets", async () => {
-    for (const settings of [
-      { options: { forgetAfterMs: 0 } },
-      { bucket: { mode: "siblings" } },
-    ] as const) {
-      const cluster = await openCluster(settings);
-      await putAndDelete(cluster);
-      await cluster.time.advance(10_000);
-      expect(copyCount(cluster, "k")).toBe(3);
-    }
+  test("indefinitely if GC is disabled (forgetAfterMs=0)", async () => {
+    const cluster = await openCluster({ options: { forgetAfterMs: 0 } });
+    await putAndDelete(cluster);
+    await cluster.time.advance(10_000);
+    expect(copyCount(cluster, "k")).toBe(3);
   });
 });

@@ -1,0 +1,146 @@
+// Garbage collection in siblings buckets: the entries of a version vector are pruned, and records without a value are
+// deleted, once the GC watermark has passed the writes that superseded their versions.
+
+import { expect, test } from "vitest";
+import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
+import { Node } from "../../../../src/node/node.ts";
+import { previousReleaseNode } from "../../../support/previous-release/node.ts";
+import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
+import {
+  VirtualCluster,
+  type VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
+import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
+import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+
+const FAST_GC = {
+  antiEntropyKeysPerSecond: 1_000_000,
+  antiEntropyEveryMs: 300,
+  forgetAfterMs: 1_000,
+  requestTimeoutMaxMs: 2_000,
+};
+const COLLECTION_MS = 10_000;
+
+function openCluster({
+  bucket,
+  options,
+  ...others
+}: VirtualClusterOptions = {}): Promise<VirtualCluster> {
+  return VirtualCluster.open({
+    ...others,
+    bucket: { mode: "siblings", ...bucket },
+    options: { ...FAST_GC, ...options },
+  });
+}
+
+function actorCounts({ nodes }: VirtualCluster, key = "k"): readonly number[] {
+  return nodes.map((node) => node.siblings(key)?.entries.length ?? 0);
+}
+
+async function valuesAt(cluster: VirtualCluster, node: VirtualNode, key = "k"): Promise<string> {
+  const { siblings } = await cluster.run(node.get(key));
+  return siblings
+    .map(({ content }) => content && utf8Text(content.value))
+    .toSorted((a = "", b = "") => a.localeCompare(b))
+    .join();
+}
+
+async function crash(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
+  node.kill();
+  await cluster.run(node.start());
+  await cluster.untilConnected();
+  await cluster.untilInSync();
+}
+
+test("the version vector of a busy key levels off although its sequencer keeps crashing", async () => {
+  const cluster = await openCluster({ nodes: 1 });
+  const node = cluster.node(1);
+  let older: string | undefined;
+  for (let crashes = 0; crashes < 6; crashes++) {
+    await crash(cluster, node);
+    for (let writes = 0; writes < 20; writes++) {
+      // A second client always sends a context from before the last write.
+      const { context } = await cluster.run(node.get("k"));
+      await cluster.run(node.put("k", "v", { context }));
+      if (older !== undefined) await cluster.run(node.delete("k", { context: older }));
+      older = context;
+      await cluster.time.advance(500);
+    }
+    expect(actorCounts(cluster)).toEqual([1]);
+  }
+});
+
+test("a context from before pruning and collection supersedes what it had seen and nothing else, with a member down", async () => {
+  const cluster = await openCluster({ bucket: { blindWrites: "sibling" } });
+  const [n1, n2] = [cluster.node(1), cluster.node(2)];
+  const [kept, collected] = ["kept", "collected"];
+  const contexts = new Map<string, string | undefined>();
+  for (const key of [kept, collected]) {
+    await cluster.run(n1.put(key, "old"));
+    contexts.set(key, (await cluster.run(n1.get(key))).context);
+  }
+  await cluster.run(n2.delete(collected, { context: contexts.get(collected) }));
+  await cluster.time.advance(COLLECTION_MS);
+  expect(actorCounts(cluster, collected)).toEqual([0, 0, 0]);
+  cluster.node(3).kill();
+  await cluster.time.advance(3_000);
+  for (const [key, context] of contexts) {
+    await cluster.run(n2.put(key, "unseen"));
+    await cluster.run(n2.put(key, "late", { context }));
+    expect(await valuesAt(cluster, n1, key)).toBe("late,unseen");
+  }
+});
+
+test("the delete of an old sibling, which adds no version, is not collected before every replica has it", async () => {
+  const cluster = await openCluster({ bucket: { blindWrites: "sibling" } });
+  const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  const { context } = await cluster.run(n1.put("k", "deleted"));
+  await cluster.run(n2.put("k", "kept"));
+  await cluster.time.advance(COLLECTION_MS);
+  cluster.cut([n3], [n1, n2]);
+  await cluster.run(n1.delete("k", { context }));
+  await cluster.time.advance(COLLECTION_MS);
+  await cluster.run(n2.put("k", "new"));
+  cluster.heal([n3], [n1, n2]);
+  await cluster.time.advance(COLLECTION_MS);
+  expect(await valuesAt(cluster, n3)).toBe("kept,new");
+  expect(cluster.divergentKeys(["k"])).toEqual([]);
+});
+
+test("a node that joins gets pruned records, and collects the key once it is deleted", async () => {
+  const cluster = await openCluster({ nodes: 3 });
+  const keys = Array.from({ length: 8 }, (_, i) => `k${i}`);
+  for (const node of cluster.nodes) for (const key of keys) await cluster.run(node.put(key, "v"));
+  const joiner = await cluster.join();
+  await cluster.untilRebalanced();
+  expect(keys.some((key) => joiner.siblings(key)?.prunedUpTo !== undefined)).toBe(true);
+  for (const key of keys) await cluster.run(joiner.delete(key));
+  await cluster.time.advance(2 * COLLECTION_MS);
+  expect(keys.flatMap((key) => actorCounts(cluster, key)).filter((count) => count > 0)).toEqual([]);
+});
+
+test.skipIf(!needsPreviousReleases())(
+  "nothing is pruned or collected until the upgrade is finalised, so release 0.7.0 can read every record",
+  async () => {
+    const previous = await previousReleaseNode();
+    const cluster = await openCluster({
+      nodes: 1,
+      programs: { 1: previous },
+      options: { finaliseAfterMs: 0 },
+    });
+    const node = cluster.node(1);
+    await cluster.run(node.delete("deleted"));
+    for (const program of [Node, Node, previous, Node]) {
+      node.program = program;
+      await crash(cluster, node);
+      await cluster.time.advance(COLLECTION_MS);
+      await cluster.run(node.put("k", "v"));
+      expect(node.siblings("k")?.prunedUpTo).toBeUndefined();
+    }
+    expect([actorCounts(cluster), actorCounts(cluster, "deleted")]).toEqual([[4], [1]]);
+    await cluster.run(node.change(finaliseChange(new Uint8Array(8))));
+    await cluster.time.advance(COLLECTION_MS);
+    await cluster.run(node.put("k", "v"));
+    expect([actorCounts(cluster), actorCounts(cluster, "deleted")]).toEqual([[1], [0]]);
+  },
+);
