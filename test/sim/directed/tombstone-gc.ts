@@ -160,6 +160,8 @@ async function rollBackSiblings(
   const { cluster, a, b, key } = stage;
   await cluster.run(stage.put(b, key, "value", { w: 3 }));
   const older = a.disk.copy();
+  // The checkers order two operations only if time passes between them.
+  await stage.advance(1);
   await supersede(stage);
   // By then the peers have received the data directory's position.
   await stage.advance(10_000);

@@ -228,7 +228,12 @@ export class Operator {
   }
 
   async #write(site: SiteName, key: string, kind: "put" | "delete"): Promise<void> {
-    while ((await this.#modules.clients.write({ site, key, kind })) === undefined)
+    // The write has no context, so in a `siblings` bucket it replaces all earlier ones.
+    const replaces =
+      this.#world.scenario.mode === "siblings"
+        ? this.#world.ledger.of(key).map(({ id }) => id)
+        : [];
+    while ((await this.#modules.clients.write({ site, key, kind, replaces })) === undefined)
       await this.#think();
   }
 
