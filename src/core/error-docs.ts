@@ -89,7 +89,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-removed": {
     title: "The bucket was removed",
-    doc: "A node may still store the removed bucket's data, which would reappear under the same name. Choose another name, or wait. The name becomes available one to two hours after the removal, provided that all nodes are up, tombstone garbage collection is enabled (`--forget-after-ms`), and any upgrade from release 0.1.0 is finalised.",
+    doc: "The name of a removed bucket is reserved until every member has deleted its keys. That takes seconds, unless the bucket was large, a member is down, or the upgrade to release 0.8.0 is not finalised. The creation has already waited up to 5 s, and the message says what for. Retry later, or choose another name. To empty a bucket and keep its name, use `kv del --all`.",
   },
   "bucket-read-only": {
     title: "The bucket is a read-only mirror",

@@ -52,7 +52,7 @@ const REASON_TEXTS: ReadonlyMap<string, string> = new Map(
     "not-sent": "cannot be reached",
     expired: "received the request after its deadline",
     overloaded: "is overloaded",
-    "epoch-mismatch": "has a different layout",
+    "epoch-mismatch": "has a different cluster configuration",
     stopping: "is stopping",
     "damaged-record": "has a corrupt record",
     "damaged-message": "received a corrupt request",

@@ -7,6 +7,8 @@ import type { ClusterParts, Environment } from "./common-parts.ts";
 import type { Coordination } from "./coordination.ts";
 import type { ConfigChanges } from "./cluster-config/config-changes.ts";
 import { JoinCheck } from "./cluster-config/join-check.ts";
+import type { BucketPurger } from "./cluster-config/bucket-purger.ts";
+import { createWhenReleased } from "./cluster-config/removed-bucket-names.ts";
 import type { Reports } from "./peers/reports.ts";
 import type { Mirrors } from "../ports/mirrors.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -18,6 +20,7 @@ export interface BaseNodeParts {
   /** A member proposes configuration changes itself. A coordinator-only node forwards them to a member. */
   readonly changes: Pick<ConfigChanges, "change">;
   readonly mirrors: Mirrors;
+  readonly purger?: BucketPurger;
 }
 
 /** The part of `ServedNode` that is the same for members and coordinator-only nodes. It is documented there. */
@@ -68,7 +71,13 @@ export abstract class BaseNode {
   }
 
   async change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
-    const changed = await this.#parts.changes.change(change, timeoutMs);
+    const { changes, cluster, environment, purger } = this.#parts;
+    if (change.kind === "put" && change.expect !== "present") {
+      const modules = { ...environment, purger, transport: cluster.membership.transport };
+      const create = (leftMs: number): Promise<ClusterConfig> => changes.change(change, leftMs);
+      return createWhenReleased(create, { name: change.name, timeoutMs }, modules);
+    }
+    const changed = await changes.change(change, timeoutMs);
     await this.#joinCheck.check(change, changed);
     return changed;
   }

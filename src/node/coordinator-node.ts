@@ -89,6 +89,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       isInbound: () => false,
       membership,
       replica: undefined,
+      running: cluster.running,
     });
     const missedWrites = new MissedWritesReporter({
       clock,

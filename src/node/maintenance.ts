@@ -10,6 +10,7 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import type { Worker } from "./background/worker.ts";
 import type { ConfigChanges } from "./cluster-config/config-changes.ts";
 import type { ConfigManager } from "./cluster-config/config-manager.ts";
+import { BucketPurger } from "./cluster-config/bucket-purger.ts";
 import { ChangeRecovery } from "./cluster-config/change-recovery.ts";
 import { VoterEnrolment } from "./cluster-config/voter-enrolment.ts";
 import { RemovedBucketNames } from "./cluster-config/removed-bucket-names.ts";
@@ -65,6 +66,7 @@ export class Maintenance {
   readonly convergence: LocalConvergence;
   readonly enrolment: VoterEnrolment;
   readonly finaliser: Finaliser;
+  readonly purger: BucketPurger;
   readonly stage: Stage;
   readonly transfers: Transfers;
   readonly treeExchange: TreeExchange;
@@ -119,24 +121,8 @@ export class Maintenance {
       telemetry,
     });
     replicas.watch((peer, key) => this.missed(peer, key));
-    this.#sweeper = new Sweeper(options, {
-      clock,
-      clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
-      commits,
-      clusterConfig,
-      isBehind: () => configManager.isBehind || ownership.resync.soleCopies.lacksDefinitions,
-      storage,
-      telemetry,
-      tombstoneGc,
-    });
-    const removedNames = new RemovedBucketNames(options, {
-      changes,
-      clock,
-      clusterConfig,
-      isSteady: () => membership.propagation.isSteady,
-      replicas,
-      telemetry,
-    });
+    this.#sweeper = createSweeper(options, modules);
+    this.purger = createPurger(modules);
     this.finaliser = new Finaliser(options, {
       changes,
       clock,
@@ -158,11 +144,12 @@ export class Maintenance {
       this.#hints,
       this.transfers,
       this.treeExchange,
-      removedNames,
+      createRemovedNames(self, modules, this.purger),
       new LeaseRevoker(options, { ...modules, repair }),
     ];
     this.#local = [
       this.#sweeper,
+      this.purger,
       this.usage,
       createTreeBuilder(modules, this.treeExchange),
       new TreeCheck(options, modules),
@@ -202,6 +189,50 @@ function repairOf({
     ownership.clientLoad.onRepair();
     return coordinator.repair(key, replicas);
   };
+}
+
+function createSweeper(options: MaintenanceOptions, modules: MaintenanceModules): Sweeper {
+  const { clock, clusterConfig, configManager, ownership, store, telemetry } = modules;
+  const { commits, storage } = store;
+  const { tombstoneGc } = ownership;
+  return new Sweeper(options, {
+    clock,
+    clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
+    commits,
+    clusterConfig,
+    isBehind: () => configManager.isBehind || ownership.resync.soleCopies.lacksDefinitions,
+    storage,
+    telemetry,
+    tombstoneGc,
+  });
+}
+
+function createPurger(modules: MaintenanceModules): BucketPurger {
+  const { configManager, ownership, store } = modules;
+  const { clientLoad, resync } = ownership;
+  const isSalvaged = (bucket: BucketName): boolean =>
+    (!store.hadConfig && !(configManager.hasClusterConfig && resync.isFullyInSync)) ||
+    resync.soleCopies.loss?.undefinedBuckets.some(({ name }) => name === bucket) === true;
+  const purger = new BucketPurger({ ...modules, clientLoad, isSalvaged });
+  store.commits.admits = (key) => purger.admits(key);
+  configManager.prepare = (next) => purger.prepareFor(next);
+  configManager.watch(() => purger.wake());
+  return purger;
+}
+
+function createRemovedNames(
+  self: NodeId,
+  modules: MaintenanceModules,
+  purger: BucketPurger,
+): RemovedBucketNames {
+  const names = new RemovedBucketNames({
+    ...modules,
+    self,
+    purger,
+    transport: modules.membership.transport,
+  });
+  modules.configManager.watch(() => names.onConfig());
+  return names;
 }
 
 function createTreeExchange(

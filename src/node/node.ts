@@ -117,6 +117,7 @@ export class Node extends BaseNode implements ServedNode {
       coordination: requests.coordination,
       changes: control.changes,
       mirrors: control.mirroring.service,
+      purger: control.maintenance.purger,
     });
     this.#parts = parts;
     this.memberStatus = memberStatusOf(options, parts);
@@ -276,7 +277,7 @@ function createRequestParts(
     telemetry,
   });
   const isInbound = (): boolean => !inboundTransfers.isFullyInSync;
-  const local = { clock, clusterConfig, isInbound, membership, replica };
+  const local = { clock, clusterConfig, isInbound, membership, replica, running: cluster.running };
   const replicas = new MemberReplicas(self, local);
   // The sequencer and the coordinator share one budget of hedged requests.
   const hedging = new Hedging(options);

@@ -85,6 +85,7 @@ export class Peering {
       onConvergence: (action) => modules.maintenance.convergence.respond(action),
       onSizes: (bucket) => modules.quotaCounter.respond(bucket),
       onMirror: (json) => modules.mirrorMember.respond(json),
+      onPurge: () => maintenance.purger.respond(),
       onUsage: () => modules.usage.respond(),
       onPeerReport: (report) => reports.receive(report),
       isVouchedFor: () => resync.isVouchedFor,

@@ -3,9 +3,10 @@ import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 
-/** The running operations that began under one layout. */
+/** The running operations that began under one layout, and after the same removals of buckets. */
 export interface Cohort {
   readonly layout: Layout;
+  readonly lastRemoval: number;
   count: number;
 }
 
@@ -27,9 +28,10 @@ export class RunningOperations {
 
   /** Call this before the operation picks its replicas, or in the same synchronous step. */
   begin(): Cohort {
-    const { layout } = this.#clusterConfig();
-    if (this.#newest?.layout !== layout) {
-      this.#newest = { layout, count: 0 };
+    const { layout, removals } = this.#clusterConfig();
+    const lastRemoval = removals?.last ?? 0;
+    if (this.#newest?.layout !== layout || this.#newest.lastRemoval !== lastRemoval) {
+      this.#newest = { layout, lastRemoval, count: 0 };
       this.#cohorts = [...this.#cohorts.filter(({ count }) => count > 0), this.#newest];
     }
     this.#newest.count += 1;
@@ -44,6 +46,12 @@ export class RunningOperations {
   get oldestEpoch(): number {
     const { layout } = this.#cohorts.find(({ count }) => count > 0) ?? this.#clusterConfig();
     return layout.epoch.number;
+  }
+
+  /** No operation that runs now, or begins later, began before a removal up to this number. */
+  get drainedRemovals(): number {
+    for (const { count, lastRemoval } of this.#cohorts) if (count > 0) return lastRemoval;
+    return this.#clusterConfig().removals?.last ?? 0;
   }
 
   /**

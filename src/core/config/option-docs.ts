@@ -100,7 +100,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   antiEntropyEveryMs:
     "pause between anti-entropy passes, and between Merkle-tree exchanges; it ends early when a peer reconnects",
   forgetAfterMs:
-    "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them, and the data of removed buckets, forever",
+    "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them forever",
   finaliseAfterMs:
     "how long all nodes must run a new release before the upgrade is finalised, which rules out a rollback; 0: only by `kv upgrade finalise`. The member with the lowest id decides",
   acceptDataLoss:

@@ -39,11 +39,15 @@ export interface MirrorChange {
   readonly create?: Partial<BucketProperties> | undefined;
 }
 
-/** Releases the names of removed buckets whose data all members have deleted. Only `Layout.sequencer` proposes it. */
+/** Releases the names of the removals up to this number, whose records all members have deleted. Only nodes create it. */
 export interface NamesChange {
-  readonly kind: "forget-names";
-  readonly names: readonly BucketName[];
+  readonly kind: "release-names";
+  readonly upTo: number;
 }
+
+/** Ends the message about a reserved name. */
+export const NEXT_TIME =
+  "To empty a bucket and keep its name, use 'kv del --all' instead of removing it";
 
 /**
  * The configuration after the change, with the next version number; the same object if nothing changes.
@@ -60,7 +64,7 @@ function withBucket(
 ): ClusterConfig {
   const members = config.layout.replicasMax;
   const before = config.buckets.get(name);
-  if (config.removed.has(name)) throw removedError(name);
+  if (config.removed.has(name)) throw removedError(config, name);
   if (before === undefined && expect === "present") throw bucketNotFound(name);
   if (before === undefined && config.buckets.size >= BUCKETS_MAX) {
     const detail = `there are ${config.buckets.size} buckets already, and a cluster has at most ${BUCKETS_MAX}`;
@@ -138,7 +142,7 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
       `the bucket '${name}' always exists and cannot be removed`,
     );
   }
-  if (config.removed.has(name)) return config;
+  if (config.removed.has(name) || config.removals?.recent.includes(name) === true) return config;
   if (!config.buckets.has(name)) throw bucketNotFound(name);
   if (mirrorOf(config, name) !== undefined)
     throw new KvError("mirror-refused", `bucket '${name}' has a mirror; run 'kv mirror rm' first`);
@@ -200,19 +204,29 @@ function textOf(mirror: Mirror | undefined): string {
   );
 }
 
-/** Releases these names of removed buckets for reuse. */
-export function withoutNames(config: ClusterConfig, { names }: NamesChange): ClusterConfig {
-  const removed = new Set(config.removed);
-  const released = names.filter((name) => removed.delete(name));
-  if (released.length === 0) return config;
+/** A late repetition changes nothing, even if one of its names has been removed again. */
+export function withoutNames(config: ClusterConfig, { upTo }: NamesChange): ClusterConfig {
+  if (config.removals === undefined) return config;
+  const { last, released, reserved } = config.removals;
+  if (upTo <= released || upTo > last) return config;
+  const removed = new Set(
+    [...config.removed].filter((name) => (reserved.get(name) ?? last) > upTo),
+  );
   const kept = [...(config.removedSegments ?? [])].filter(([name]) => removed.has(name));
   const removedSegments = kept.length === 0 ? undefined : new Map(kept);
-  return { ...config, version: config.version + 1, removed, removedSegments };
+  const removals = { ...config.removals, released: upTo };
+  return { ...config, version: config.version + 1, removed, removedSegments, removals };
 }
 
-function removedError(name: BucketName): KvError {
-  const detail = `the name '${name}' cannot be used again until all nodes have deleted the removed bucket's data`;
-  return new KvError("bucket-removed", detail);
+function removedError({ removals }: ClusterConfig, name: BucketName): KvError {
+  const until =
+    removals === undefined
+      ? `the upgrade to ${FEATURES.removals.since} is finalised`
+      : "every member has deleted the removed bucket's keys, which takes seconds if all are up";
+  return new KvError(
+    "bucket-removed",
+    `the name '${name}' is reserved until ${until}. ${NEXT_TIME}`,
+  );
 }
 
 function sameProperties(a: BucketProperties, b: BucketProperties): boolean {

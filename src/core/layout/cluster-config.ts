@@ -1,5 +1,6 @@
 import { DEFAULT_BUCKET } from "../buckets/bucket.ts";
 import { defaultBucketProperties } from "../buckets/bucket-properties.ts";
+import type { BucketNames } from "../buckets/removals.ts";
 import type { PeerEntry } from "../config/config.ts";
 import type { BucketName, NodeId } from "../ids.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
@@ -19,13 +20,11 @@ export interface Finalisation {
  * The cluster configuration on which all members agree: the layout and the buckets. `version` counts every change. The
  * layout's epoch counts only layout changes, so that creating a bucket does not make requests stale.
  */
-export interface ClusterConfig extends MirrorConfig {
+export interface ClusterConfig extends BucketNames, MirrorConfig {
   readonly version: number;
   readonly layout: Layout;
   readonly buckets: ReadonlyMap<BucketName, Bucket>;
-  /** Names of removed buckets, reserved as long as a member may still store their data. */
-  readonly removed: ReadonlySet<BucketName>;
-  /** The `partitionSegments` of the removed buckets that had it, without which their records cannot be listed. */
+  /** The `partitionSegments` of the removed buckets that had it. Release 0.7.0 needs it to list their records. */
   readonly removedSegments?: ReadonlyMap<BucketName, number> | undefined;
   /** undefined: a member may still roll back to release 0.1.0. */
   readonly finality?: Finalisation | undefined;

@@ -1,3 +1,4 @@
+import { numberedRemovals } from "../buckets/removals.ts";
 import { parseNodeId, type NodeId } from "../ids.ts";
 import { transferLimitChange, type TransferLimitChange } from "../limits/transfer-limit.ts";
 import { FEATURES } from "../releases/features.ts";
@@ -63,8 +64,19 @@ export function changedConfig(
   change: ConfigChange,
   away: readonly NodeId[] = [],
 ): ClusterConfig {
+  const next = changedOnce(config, change, away);
+  if (next === config || !isFinal(next, FEATURES.removals.since)) return next;
+  const removals = numberedRemovals(config, next);
+  return removals === undefined ? next : { ...next, removals };
+}
+
+function changedOnce(
+  config: ClusterConfig,
+  change: ConfigChange,
+  away: readonly NodeId[],
+): ClusterConfig {
   switch (change.kind) {
-    case "forget-names":
+    case "release-names":
       return withoutNames(config, change);
     case "finalise":
       return finalised(config, change);

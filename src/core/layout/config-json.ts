@@ -1,5 +1,6 @@
 import { isLeftOut, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
 import { DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
+import { parseRemovals, removalsJson } from "../buckets/removals.ts";
 import { KvError } from "../errors.ts";
 import { parseBucketName, parseNodeId } from "../ids.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
@@ -23,6 +24,7 @@ export interface ClusterConfigJson {
   readonly buckets: Readonly<Record<string, unknown>>;
   readonly removed: readonly string[];
   readonly removedSegments?: Readonly<Record<string, number>>;
+  readonly removals?: unknown;
   /** Absent until finalisation, so that the JSON is identical to that of release 0.1.0. */
   readonly finality?: unknown;
   /** These three are absent until majority voting is enabled, because release 0.2.0 does not know them. */
@@ -39,6 +41,7 @@ export function clusterConfigJson({
   buckets,
   removed,
   removedSegments,
+  removals,
   finality,
   voters,
   votedSince,
@@ -54,6 +57,7 @@ export function clusterConfigJson({
     buckets: Object.fromEntries(properties),
     removed: [...removed],
     ...(removedSegments && { removedSegments: Object.fromEntries(removedSegments) }),
+    ...(removals && { removals: removalsJson(removals) }),
     ...(finality && { finality }),
     ...(voters && { voters: Object.fromEntries(voters) }),
     ...(votedSince !== undefined && { votedSince }),
@@ -127,7 +131,10 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
 function parseDecided(
   fields: ReadonlyMap<string, unknown>,
 ):
-  | Pick<ClusterConfig, "finality" | "voters" | "votedSince" | "gone" | "transferLimit">
+  | Pick<
+      ClusterConfig,
+      "finality" | "voters" | "votedSince" | "gone" | "transferLimit" | "removals"
+    >
   | undefined {
   const finality = parseFinalisation(fields.get("finality"));
   const voters = parseVoters(fields.get("voters"));
@@ -137,12 +144,15 @@ function parseDecided(
   if (gone === undefined && fields.has("gone")) return undefined;
   const transferLimit = fields.get("transferLimit");
   if (transferLimit !== undefined && !isTransferLimit(transferLimit)) return undefined;
+  const removals = parseRemovals(fields.get("removals"));
+  if (removals === undefined && fields.has("removals")) return undefined;
   const votedSince = fields.get("votedSince");
   return {
     ...(finality && { finality }),
     ...(voters && { voters }),
     ...(typeof votedSince === "number" && { votedSince }),
     ...(gone && { gone }),
+    ...(removals && { removals }),
     ...(transferLimit !== undefined && { transferLimit }),
   };
 }

@@ -1,4 +1,5 @@
 import type { Durability } from "../buckets/bucket.ts";
+import type { RemovalStamp } from "../buckets/removals.ts";
 import type { ConvergenceAction } from "../convergence.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { ByteReader, DecodeError, NewerFormatError, type ByteWriter } from "../encoding/codec.ts";
@@ -111,6 +112,8 @@ export type PeerRequest =
   | { readonly kind: "report" }
   /** Requests the number of keys and bytes that the member stores. */
   | { readonly kind: "usage" }
+  /** Requests how far the member has purged the removed buckets. Requires the feature `removals`. */
+  | { readonly kind: "purge" }
   /** Requests the size of each partition of a bucket with a quota. */
   | { readonly kind: "sizes"; readonly bucket: BucketName }
   /** Requests whether the member is behind, and may start a repair, on behalf of an operator. */
@@ -132,14 +135,23 @@ export interface Envelope {
   readonly remainingMs: number;
   /** The sender's span, if the request is sampled. It needs the feature `traces`, and its state `trace-state`. */
   readonly trace?: TraceContext | undefined;
+  /** Set once the configuration has `removals`. */
+  readonly stamp?: RemovalStamp | undefined;
 }
 
+/** @param drained as in `RemovalStamp`; it may be omitted for a request that carries no record */
 export function envelopeOf(
-  { layout }: ClusterConfig,
+  { layout, removals, version }: ClusterConfig,
   remainingMs: number,
   trace?: TraceContext,
+  drained?: number,
 ): Envelope {
-  return { epoch: layout.epoch, remainingMs, trace };
+  const stamp = removals && {
+    version,
+    released: removals.released,
+    drained: drained ?? removals.last,
+  };
+  return { epoch: layout.epoch, remainingMs, trace, stamp };
 }
 
 export const PROTOCOL_VERSION = 9;
@@ -147,7 +159,9 @@ export const PROTOCOL_VERSION = 9;
 const KIND_BYTES = 1;
 const TRACE_ID_BYTES = 16;
 const SPAN_ID_BYTES = 8;
-const ENVELOPE_BYTES = 12 + KIND_BYTES + TRACE_ID_BYTES + SPAN_ID_BYTES + 2 + TRACE_STATE_BYTES_MAX;
+const STAMP_BYTES = KIND_BYTES + 12;
+const ENVELOPE_BYTES =
+  12 + STAMP_BYTES + KIND_BYTES + TRACE_ID_BYTES + SPAN_ID_BYTES + 2 + TRACE_STATE_BYTES_MAX;
 const RECORD_KEY_BYTES_MAX = 2 + 3 + 64 + KEY_BYTES_MAX;
 
 /** The largest payload in a cluster with this limit on value size. */
@@ -181,6 +195,9 @@ const REQUEST_PEER_REPORT = 0x2d;
 const REQUEST_TRACED = 0x7e;
 /** The same, with a `tracestate` and its 16-bit length after the span id. */
 const REQUEST_TRACED_WITH_STATE = 0x7d;
+/** Followed by a `RemovalStamp` and a request. It comes after the trace context. */
+const REQUEST_STAMPED = 0x7b;
+const REQUEST_PURGE = 0xd1;
 const REQUEST_USAGE = 0x35;
 const REQUEST_SIZES = 0xc3;
 const REQUEST_CONVERGENCE = 0x6a;
@@ -207,11 +224,19 @@ const REQUEST_LISTS = {
 
 export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: PeerRequest): void {
   if (envelope.trace !== undefined) encodeTrace(writer, envelope.trace);
+  if (envelope.stamp !== undefined) encodeStamp(writer, envelope.stamp);
   writer.u8(kindByte(request));
   writer.u32(envelope.epoch.number);
   writer.u32(envelope.epoch.hash);
   writer.u32(Math.max(0, Math.ceil(envelope.remainingMs)));
   encodeBody(writer, request);
+}
+
+function encodeStamp(writer: ByteWriter, { version, released, drained }: RemovalStamp): void {
+  writer.u8(REQUEST_STAMPED);
+  writer.u32(version);
+  writer.u32(released);
+  writer.u32(drained);
 }
 
 function encodeTrace(writer: ByteWriter, { traceId, spanId, state }: TraceContext): void {
@@ -233,6 +258,7 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
       return encodeMissed(writer, request.missed);
     case "report":
     case "convergence":
+    case "purge":
     case "usage":
       return;
     case "sizes":
@@ -339,6 +365,8 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_REPORT;
     case "convergence":
       return request.action === "repair" ? REQUEST_START_REPAIR : REQUEST_CONVERGENCE;
+    case "purge":
+      return REQUEST_PURGE;
     case "usage":
       return REQUEST_USAGE;
     case "sizes":
@@ -365,9 +393,14 @@ export function decodeRequest(payload: Uint8Array): { envelope: Envelope; reques
   const reader = new ByteReader(payload);
   const first = reader.u8();
   const trace = decodeTrace(reader, first);
-  const kind = trace === undefined ? first : reader.u8();
+  const second = trace === undefined ? first : reader.u8();
+  const stamp =
+    second === REQUEST_STAMPED
+      ? { version: reader.u32(), released: reader.u32(), drained: reader.u32() }
+      : undefined;
+  const kind = stamp === undefined ? second : reader.u8();
   const epoch = { number: reader.u32(), hash: reader.u32() };
-  const envelope = { epoch, remainingMs: reader.u32(), trace };
+  const envelope = { epoch, remainingMs: reader.u32(), trace, stamp };
   return { envelope, request: decodeBody(reader, kind) };
 }
 
@@ -450,6 +483,8 @@ function decodeOtherBody(reader: ByteReader, kind: number): PeerRequest {
       return withoutBody(reader, { kind: "convergence", action: "repair" });
     case REQUEST_SIZES:
       return decodeSizes(reader);
+    case REQUEST_PURGE:
+      return withoutBody(reader, { kind: "purge" });
     case REQUEST_USAGE:
       return withoutBody(reader, { kind: "usage" });
     case REQUEST_PEER_REPORT:

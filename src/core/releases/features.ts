@@ -79,6 +79,8 @@ export const FEATURES = {
   attempts: { since: "0.8.0", sent: "final" },
   /** Pruning of version vectors (`MODE_SIBLINGS_PRUNABLE`), and garbage collection of `siblings` records. */
   "siblings-gc": { since: "0.8.0", sent: "final" },
+  /** Numbered removals in the cluster configuration, their stamp on requests, and queries about purges: `buckets/removals.ts`. */
+  removals: { since: "0.8.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

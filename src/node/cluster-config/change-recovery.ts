@@ -10,7 +10,7 @@ import type { ConfigManager } from "./config-manager.ts";
 const WAIT_MS_MAX = 1_000;
 const CHANGE_MS_MAX = 10_000;
 /** A no-op change. Proposing any change first completes the previous one. */
-const NO_CHANGE: NamesChange = { kind: "forget-names", names: [] };
+const NO_CHANGE: NamesChange = { kind: "release-names", upTo: 0 };
 
 interface ChangeRecoveryModules {
   readonly changes: Pick<ConfigChanges, "inOrder">;

@@ -36,6 +36,8 @@ interface ConfigManagerModules {
  * It must then get the version from one member that knows the newest configuration.
  */
 export class ConfigManager {
+  /** Runs before a newer configuration is stored. If it fails, the current one stays. */
+  prepare: ((next: ClusterConfig) => Promise<void>) | undefined;
   readonly #modules: ConfigManagerModules;
   /** Peers that have not yet reported whether they know the newest configuration. Empty once this node knows it. */
   readonly #awaited: Set<NodeId>;
@@ -187,6 +189,7 @@ export class ConfigManager {
         "this member belongs to a different cluster, which is already finalised",
       );
     }
+    if (clusterConfig.removals !== undefined) await this.prepare?.(clusterConfig);
     await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
     this.#modules.current.set(clusterConfig);
     this.#isMember = this.#modules.hasPart(clusterConfig);

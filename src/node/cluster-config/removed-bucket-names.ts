@@ -1,99 +1,133 @@
-import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
-import type { ReplicaResponse } from "../../core/response.ts";
-import { messageOf } from "../../core/errors.ts";
+import { utf8Text } from "../../core/encoding/bytes.ts";
+import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
+import { NEXT_TIME } from "../../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { PARTITION_COUNT } from "../../core/partition.ts";
-import type { ListResponse } from "../../core/messages/list.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Replicas } from "../../ports/replicas.ts";
+import { decodeReportResponse } from "../../core/messages/response.ts";
+import { reasonText } from "../../core/response.ts";
+import { sleep } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { Pacer } from "../background/pacer.ts";
 import { Worker } from "../background/worker.ts";
-import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
-import type { ConfigChanges } from "./config-changes.ts";
+import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
+import type { BucketPurger, PurgeState } from "./bucket-purger.ts";
+import { CHANGE_MS_MAX, type ConfigChanges } from "./config-changes.ts";
 
-/** The names checked in one round, oldest first. Each check reads every partition of every member. */
-const NAMES_MAX = 1_000;
-/** The timeout for all members' responses about one name, and for the configuration change. */
-const RESPONSE_MS_MAX = 10_000;
+/** The interval between queries doubles, because a small bucket is purged almost at once. */
+const POLL_MS_MIN = 50;
+const POLL_MS_MAX = 1_000;
+const RESPONSE_MS_MAX = 1_000;
+/** How long the creation of a bucket waits for its name, but at most half of its timeout. */
+const WAIT_MS_MAX = 5_000;
 
-interface RemovedBucketNamesModules {
+export interface PurgeQueryModules extends PeerRequestModules {
+  readonly self: NodeId;
+  /** undefined on a coordinator-only node. */
+  readonly purger: Pick<BucketPurger, "state"> | undefined;
+}
+
+interface RemovedBucketNamesModules extends PurgeQueryModules {
   readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
-  /** Every member is up and has this configuration, and no rebalance is in progress. */
-  readonly isSteady: () => boolean;
-  readonly replicas: Replicas;
   readonly telemetry: Telemetry;
 }
 
 /**
- * Frees the names of removed buckets for reuse. If a name were reused too early, records of the old bucket that remain
- * on some disk would reappear in the new one. So the sequencer queries every member, and frees a name only after all of
- * them have reported it empty in two consecutive rounds. Writes that were in flight during the first round have arrived
- * by the second.
- *
- * No name is freed before the cluster is finalised, because a member rolled back to release 0.1.0 could resurrect an
- * old value under a reused name.
+ * Releases the names of removed buckets once every member has purged them. A member that had not would have to purge
+ * before it could adopt the configuration, and would serve nothing meanwhile.
  */
 export class RemovedBucketNames extends Worker {
   readonly #modules: RemovedBucketNamesModules;
-  readonly #pacer = new Pacer(this, { isUrgent: () => false });
-  #gone: ReadonlySet<BucketName> = new Set();
+  #pollMs = POLL_MS_MIN;
 
-  constructor(options: TombstoneGcOptions, modules: RemovedBucketNamesModules) {
+  constructor(modules: RemovedBucketNamesModules) {
     super(modules.clock, {
       run: () => this.#round(),
-      // Twice as often as the sweep that deletes the records of removed buckets.
-      everyMs: options.forgetAfterMs / 4,
-      isDisabled: options.forgetAfterMs === 0,
-      // The change may fail because members are down. The next round finds the same names again.
+      firstMs: 0,
+      retryMs: POLL_MS_MAX,
       onError: (error) =>
         modules.telemetry.log.info(
           { why: messageOf(error) },
-          "could not free the names of removed buckets",
+          "could not release the names of removed buckets",
         ),
     });
     this.#modules = modules;
   }
 
-  async #round(): Promise<void> {
+  onConfig(): void {
+    this.#pollMs = POLL_MS_MIN;
+    if (this.#modules.clusterConfig().removed.size > 0) this.wake(POLL_MS_MIN);
+  }
+
+  /** @returns the delay before the next round; undefined if no name is reserved */
+  async #round(): Promise<number | undefined> {
     const { changes, clock, clusterConfig } = this.#modules;
-    const before = this.#gone;
-    const gone = new Set<BucketName>();
-    this.#gone = gone;
-    if (!changes.isSequencer || clusterConfig().finality === undefined) return;
-    for (const name of [...clusterConfig().removed].slice(0, NAMES_MAX)) {
-      if (this.isStopped || !this.#modules.isSteady()) return;
-      if (await this.#isGone(name)) gone.add(name);
-      await this.#pacer.pace();
-    }
-    const names = [...gone].filter((name) => before.has(name));
-    if (names.length === 0 || this.isStopped) return;
-    await changes.inOrder({ kind: "forget-names", names }, clock.now() + RESPONSE_MS_MAX);
-  }
-
-  /** Whether every member reports that it stores no record of the bucket. */
-  async #isGone(bucket: BucketName): Promise<boolean> {
-    const { clusterConfig, replicas } = this.#modules;
-    const members = clusterConfig().layout.members.map(({ id }) => id);
-    const responses = await Promise.all(members.map((member) => this.#request(member, bucket)));
-    return (
-      members.every((member) => replicas.isPrompt(member)) &&
-      responses.every((it) => it.kind === "ok" && it.value.ended && it.value.entries.length === 0)
-    );
-  }
-
-  #request(member: NodeId, bucket: BucketName): Promise<ReplicaResponse<ListResponse>> {
-    const { clock, clusterConfig, replicas } = this.#modules;
-    const partitionSegments = clusterConfig().removedSegments?.get(bucket);
-    const range = { bucket, partitionSegments, prefix: EMPTY_BYTES, after: undefined };
-    const request = { range, partitions: ALL, entriesMax: 1, withRecent: false };
-    return new Promise((resolve) => {
-      replicas.of(member).list(request, clock.now() + RESPONSE_MS_MAX, resolve);
-    });
+    const { removals } = clusterConfig();
+    if (removals === undefined || removals.reserved.size === 0) return undefined;
+    if (!changes.isSequencer) return POLL_MS_MAX;
+    const upTo = Math.min(...(await queryMembers(this.#modules)).map((state) => state.upTo));
+    if (upTo > removals.released && !this.isStopped)
+      await changes.inOrder({ kind: "release-names", upTo }, clock.now() + CHANGE_MS_MAX);
+    this.#pollMs = Math.min(2 * this.#pollMs, POLL_MS_MAX);
+    return this.#pollMs;
   }
 }
 
-const ALL = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
+/**
+ * Creates a bucket, and waits briefly if its name is still reserved.
+ * @throws KvError `bucket-removed`, which names what it waits for, and whatever `create` throws
+ */
+export async function createWhenReleased(
+  create: (timeoutMs: number) => Promise<ClusterConfig>,
+  {
+    name,
+    timeoutMs = CHANGE_MS_MAX,
+  }: { readonly name: BucketName; readonly timeoutMs: number | undefined },
+  modules: PurgeQueryModules,
+): Promise<ClusterConfig> {
+  const { clock, clusterConfig } = modules;
+  const begun = clock.now();
+  const until = begun + Math.min(WAIT_MS_MAX, timeoutMs / 2);
+  try {
+    return await create(timeoutMs);
+  } catch (error) {
+    if (!hasCode(error, "bucket-removed") || clusterConfig().removals === undefined) throw error;
+  }
+  while (clusterConfig().removed.has(name) && clock.now() < until) await sleep(clock, POLL_MS_MIN);
+  const number = clusterConfig().removals?.reserved.get(name) ?? 0;
+  const awaited =
+    number === 0 ? [] : (await queryMembers(modules)).filter(({ upTo }) => upTo < number);
+  if (awaited.length === 0) return create(Math.max(1, begun + timeoutMs - clock.now()));
+  const why = awaited.map(({ node, activity }) => `${node} ${activity}`).join(", ");
+  throw new KvError(
+    "bucket-removed",
+    `the name '${name}' is reserved until every member has deleted the removed bucket's keys: ${why}. ${NEXT_TIME}`,
+  );
+}
+
+/** A member that is being removed as dead is left out, because its data directory is never readmitted. */
+function queryMembers(
+  modules: PurgeQueryModules,
+): Promise<readonly (PurgeState & { readonly node: NodeId })[]> {
+  const { layout } = modules.clusterConfig();
+  const members = layout.members.filter(({ id }) => !layout.isDead(id));
+  return Promise.all(
+    members.map(async ({ id }) => ({ node: id, ...(await queryMember(id, modules)) })),
+  );
+}
+
+async function queryMember(peer: NodeId, modules: PurgeQueryModules): Promise<PurgeState> {
+  const { clock, purger, self } = modules;
+  if (peer === self && purger !== undefined) return purger.state;
+  const requested = {
+    peer,
+    request: { kind: "purge" },
+    deadline: clock.now() + RESPONSE_MS_MAX,
+  } as const;
+  const response = await requestPeer(requested, decodeReportResponse, modules);
+  if (response.kind !== "ok") return { upTo: 0, activity: reasonText(response.reason) };
+  try {
+    // Not validated further: the peer is authenticated.
+    return JSON.parse(utf8Text(response.value) ?? "") as PurgeState;
+  } catch {
+    return { upTo: 0, activity: reasonText("damaged-answer") };
+  }
+}

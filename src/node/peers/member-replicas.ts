@@ -1,3 +1,4 @@
+import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import { isKnownTo, type KnownFeature } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
@@ -17,6 +18,7 @@ interface MemberReplicasModules {
   readonly membership: Membership;
   /** The local replica; undefined on a coordinator-only node. */
   readonly replica: PeerHandler | undefined;
+  readonly running: Pick<RunningOperations, "drainedRemovals">;
 }
 
 type OnMissed = (peer: NodeId, key: RecordKey) => void;

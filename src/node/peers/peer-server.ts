@@ -56,6 +56,7 @@ import { spanNameOf, type Span } from "../../ports/tracing.ts";
 import type { FutureTimestamps } from "../membership/future-timestamps.ts";
 import type { ConvergenceAction } from "../../core/convergence.ts";
 import type { BucketName } from "../../core/ids.ts";
+import { isFencedByRemoval } from "./removal-fence.ts";
 import { keyWatermark } from "../../core/mirror/mirror.ts";
 
 interface PeerServerModules {
@@ -68,6 +69,7 @@ interface PeerServerModules {
   readonly onMissed: (missed: MissedWrites) => void;
   readonly onReport: () => ReplicaResponse<Report>;
   readonly onConvergence: (action: ConvergenceAction) => ReplicaResponse<Report>;
+  readonly onPurge: () => ReplicaResponse<Report>;
   readonly onUsage: () => ReplicaResponse<Report>;
   readonly onSizes: (bucket: BucketName) => ReplicaResponse<Report>;
   /** Never rejects. */
@@ -156,12 +158,14 @@ export class PeerServer {
       );
     }
     // Nodes that were started with different peer lists must not count each other's responses.
-    const { layout, voters } = this.#modules.clusterConfig();
-    const { epoch } = message.envelope;
+    const config = this.#modules.clusterConfig();
+    const { layout, voters } = config;
+    const { epoch, stamp } = message.envelope;
     const isLate = voters !== undefined && isFarFrom(epoch, layout.epoch);
     if (!areCompatible(epoch, layout.epoch) || (isLate && !ANY_EPOCH.has(message.request.kind))) {
       return refuse(to, "epoch-mismatch");
     }
+    if (isFencedByRemoval(config, stamp, message.request)) return refuse(to, "epoch-mismatch");
     this.#dispatch(message.request, message.envelope.remainingMs, to);
   }
 
@@ -238,6 +242,7 @@ export class PeerServer {
       case "missed":
       case "report":
       case "convergence":
+      case "purge":
       case "usage":
       case "sizes":
       case "mirror":
@@ -266,6 +271,8 @@ export class PeerServer {
         return encodedBy(encodeReportResponse, to)(this.#modules.onReport());
       case "convergence":
         return encodedBy(encodeReportResponse, to)(this.#modules.onConvergence(request.action));
+      case "purge":
+        return encodedBy(encodeReportResponse, to)(this.#modules.onPurge());
       case "usage":
         return encodedBy(encodeReportResponse, to)(this.#modules.onUsage());
       case "sizes":

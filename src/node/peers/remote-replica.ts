@@ -1,3 +1,4 @@
+import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import { sequenceEach } from "../../coordinator/sequencing/sequence-each.ts";
 import {
   gather,
@@ -56,6 +57,7 @@ interface RemoteReplicaModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   readonly membership: Membership;
+  readonly running: Pick<RunningOperations, "drainedRemovals">;
   /** Called with the key of a client write that did not reach the peer, or got no response. */
   readonly onMissed: (key: RecordKey) => void;
 }
@@ -365,10 +367,11 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<T>,
     span?: Span,
   ): void {
-    const { clock, clusterConfig, membership } = this.#modules;
+    const { clock, clusterConfig, membership, running } = this.#modules;
     const remainingMs = deadline - clock.now();
     if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
-    const envelope = envelopeOf(clusterConfig(), remainingMs, span && this.#traceOf(span));
+    const trace = span && this.#traceOf(span);
+    const envelope = envelopeOf(clusterConfig(), remainingMs, trace, running.drainedRemovals);
     membership.transport.send(this.#node, {
       deadline,
       waitsFor: thresholdsFor(request),

@@ -32,6 +32,8 @@ const PAGE_MS_MAX = 10_000;
 const PAGE_ATTEMPTS_MAX = 4;
 const PAGE_PAUSE_MS = 100;
 
+const OUTDATED: Failure = { kind: "refused", reason: "expired" };
+
 /** Failures for which retrying the same page from the same peer would give the same result. */
 const FINAL: ReadonlySet<string> = new Set([
   "not-sent",
@@ -121,6 +123,7 @@ export class PageCopier {
   async #page(request: PageRequest): Promise<ReplicaResponse<CopiedPage>> {
     const { metrics } = this.#modules.telemetry;
     const { peer, expected, isWanted } = request;
+    const { version } = this.#modules.clusterConfig();
     const { response, deadline } = await this.#fetch(request);
     if (response.kind !== "ok") return response;
     const { page: sent, isBusy } = response.value;
@@ -133,7 +136,9 @@ export class PageCopier {
     const entries = notIn(expected?.merged ?? [], merged);
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
     const failure =
-      entries.length === 0 ? undefined : await this.#merge({ after, entries }, deadline);
+      entries.length === 0
+        ? undefined
+        : await this.#merge({ after, entries }, { deadline, version });
     if (failure !== undefined) return failure;
     if (wasSent) {
       metrics.resyncRecords.with().add(page.entries.length);
@@ -158,11 +163,20 @@ export class PageCopier {
     });
   }
 
-  async #merge(range: CopiedRange, deadline: Instant): Promise<Failure | undefined> {
-    const { clock, commits } = this.#modules;
+  /** @param version of the configuration under which the page was requested */
+  async #merge(
+    range: CopiedRange,
+    { deadline, version }: { readonly deadline: Instant; readonly version: number },
+  ): Promise<Failure | undefined> {
+    const { clock, clusterConfig, commits } = this.#modules;
+    // The page may have records of a bucket whose name has been reused since.
+    const isOutdated = (): boolean =>
+      clusterConfig().removals !== undefined && clusterConfig().version !== version;
+    if (isOutdated()) return OUTDATED;
     const rest = await commits.copy(range);
     // Never submit more than the commit queue can hold, or the rest of every page would be rejected forever.
     for (let at = 0; at < rest.length;) {
+      if (isOutdated()) return OUTDATED;
       const some = rest.slice(at, at + this.#options.commitQueueMax);
       const failure = await this.#storeAll(some, deadline);
       if (failure === undefined) at += some.length;

@@ -74,6 +74,7 @@ interface CommitPhases {
 /** A shorter merge read nothing from disk, and is not worth a span. */
 const TRACED_MERGE_MS_MIN = 1;
 const ZERO = Uint8Array.of(0);
+const NO_BUCKET: Failure = { kind: "refused", reason: "epoch-mismatch" };
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
 
 export interface CommitQueueOptions {
@@ -119,6 +120,8 @@ interface CommitQueueModules {
  */
 export class CommitQueue {
   readonly sizes = new StoredSizes();
+  /** Whether the key's bucket accepts records. The node sets it before the first write. */
+  admits: (key: RecordKey) => boolean = () => true;
   readonly #options: CommitQueueOptions;
   readonly #modules: CommitQueueModules;
   readonly #slowLogBudget = new LogRateLimiter({ perSecond: 1, burst: 5 });
@@ -205,13 +208,28 @@ export class CommitQueue {
    * @returns the entries that were not stored. The caller must write each of them separately.
    */
   copy(range: CopiedRange): Promise<CopiedRange["entries"]> {
-    if (this.#state !== "open" || !this.#modules.space.admits("repair")) {
+    const isAdmitted = range.entries.every(({ key }) => this.admits(key));
+    if (this.#state !== "open" || !isAdmitted || !this.#modules.space.admits("repair")) {
       return Promise.resolve(range.entries);
     }
     return new Promise((resolve) => {
       this.#copies.push({ ...range, onDone: resolve });
       this.#schedule();
     });
+  }
+
+  /** Refuses the queued writes that `admits` no longer allows. Once it has resolved, none of them is being stored. */
+  expelRefused(): Promise<void> {
+    const waiting = this.#waiting;
+    this.#waiting = new WaitingWrites();
+    const refused: QueuedWrite[] = [];
+    for (const write of waiting.all()) {
+      if (this.#isAdmitted(write)) this.#waiting.push(write);
+      else refused.push(write);
+    }
+    for (const { onResponse } of refused) onResponse(NO_BUCKET);
+    for (const { entries, onDone } of this.#copies.splice(0)) onDone(entries);
+    return this.betweenCommits(() => Promise.resolve());
   }
 
   /** Runs a short read while no commit is in progress, so that it sees exactly the commits that have finished. */
@@ -241,10 +259,15 @@ export class CommitQueue {
   }
 
   #enqueue(write: QueuedWrite, purpose: WritePurpose | MaintenanceWrite): void {
+    if (!this.#isAdmitted(write)) return write.onResponse(NO_BUCKET);
     const reason = this.refusalOf(write, purpose);
     if (reason !== undefined) return write.onResponse({ kind: "refused", reason });
     this.#waiting.push(write);
     this.#schedule();
+  }
+
+  #isAdmitted({ isMaintenance, key, record }: QueuedWrite): boolean {
+    return (isMaintenance === true && record === undefined) || this.admits(key);
   }
 
   #limitExceededBy(

@@ -4,6 +4,7 @@ import type { ClusterId, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
+import { bucketOfRecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
@@ -143,6 +144,7 @@ export class Store implements StoreParts {
     const history = await WriteHistory.open(storage, {
       clock,
       fence: () => watermark.fence,
+      generationOf: (key) => current.get().removals?.generations.get(bucketOfRecordKey(key)) ?? 0,
       isStored: () => isFinal(current.get(), FEATURES.attempts.since),
     });
     const commits = new CommitQueue(options, {

@@ -12,6 +12,7 @@ import { REGISTER_GC } from "./register-gc.ts";
 import { REGISTERS } from "./registers.ts";
 import { REPAIR, TREES } from "./repair.ts";
 import { RETRIES } from "./retries.ts";
+import { REUSED_NAMES } from "./buckets/reused-names.ts";
 import { SIBLINGS } from "./siblings.ts";
 import type { Schedule } from "./schedule.ts";
 
@@ -24,6 +25,7 @@ export const SCHEDULES: readonly Schedule[] = [
   ...CLOCKS,
   ...LAYOUTS,
   ...CONFIG_CHANGES,
+  ...REUSED_NAMES,
   ...PLANS,
   ...DRAINS,
   ...LOST_DIRECTORIES,

@@ -8,6 +8,24 @@ export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
     find: "if (votes.granted >= votes.needed)",
     replace: "if (votes.granted >= 1)",
   },
+  "removal-fence-off": {
+    breaks: "a replica takes a request for a removed bucket as one for the new bucket of that name",
+    file: "src/node/peers/removal-fence",
+    find: "if (version === config.version && !isSenderStale)",
+    replace: "if (true)",
+  },
+  "removal-stamp-ignores-operations": {
+    breaks: "an operation that began before a removal passes for one that began after it",
+    file: "src/core/messages/request",
+    find: "drained ?? removals.last",
+    replace: "removals.last",
+  },
+  "reused-name-not-purged": {
+    breaks: "a rolled-back member adopts a new bucket while it stores records of the old one",
+    file: "src/node/cluster-config/config-manager",
+    find: "await this.prepare?.(clusterConfig);",
+    replace: ";",
+  },
   "accepted-config-ignored": {
     breaks: "a proposer replaces a configuration that may already be decided with its own",
     file: "src/node/cluster-config/majority-changes",

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Bucket, BucketSettings, KvClient } from "../../../client/client.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
@@ -8,6 +9,10 @@ import { completeReadQuorum } from "../../../client/calls/bucket-calls.ts";
 import type { LatestRows } from "../latest-rows.ts";
 import type { BucketCopy, ClusterName } from "../manifest.ts";
 import { Provenance } from "./provenance.ts";
+
+/** The name of a bucket that was just removed is released within seconds. */
+const RELEASE_POLLS_MAX = 20;
+const RELEASE_POLL_MS = 250;
 
 export type BucketState = "new" | "empty" | "has keys";
 
@@ -64,7 +69,16 @@ export async function planBuckets(
   { nameOf, cluster, rows, signal }: PlanOptions,
 ): Promise<readonly BucketPlan[]> {
   const options = { timeoutMs: ROW_TIMEOUT_MS, signal };
-  const { buckets, removed } = await client.admin.buckets(options);
+  const names = copies.map(({ properties }) => nameOf(properties.name));
+  let { buckets, removed } = await client.admin.buckets(options);
+  for (
+    let polls = 0;
+    polls < RELEASE_POLLS_MAX && removed.some((name) => names.includes(name));
+    polls++
+  ) {
+    await sleep(RELEASE_POLL_MS, undefined, { signal });
+    ({ buckets, removed } = await client.admin.buckets(options));
+  }
   const members = (await client.admin.members(options)).members.length;
   const plans: BucketPlan[] = [];
   for (const copy of copies) {
@@ -120,7 +134,7 @@ function removedError(name: string): CliError {
   return new CliError(
     EXIT.conflict,
     `bucket '${name}' was removed, and its name cannot be reused until its keys are purged from all disks`,
-    "Try again in an hour or two, or restore it under another name: --only NAME --as OTHER.",
+    "Try again when all members are up and have deleted them, or restore it under another name: --only NAME --as OTHER.",
   );
 }
 

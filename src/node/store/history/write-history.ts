@@ -54,6 +54,8 @@ interface WriteHistoryModules {
   readonly fence: () => HlcTimestamp;
   /** Whether the history may be written to disk. An earlier release would not maintain it. */
   readonly isStored: () => boolean;
+  /** The generation of the key's bucket, so that it does not find the write ids of an earlier bucket of that name. */
+  readonly generationOf?: (key: RecordKey) => number;
   readonly entriesMax?: number | undefined;
 }
 
@@ -159,7 +161,7 @@ export class WriteHistory implements EvictedWrites {
         const { version } = sibling;
         const idHash = hash64(version.writeId) as WriteIdHash;
         if (version.content === undefined || findRecent(recent, idHash) !== undefined) continue;
-        const id = keyedIdOf(key, idHash);
+        const id = this.#inGeneration(key, keyedIdOf(key, idHash));
         const isNew = !this.#table.find(id).some((entry) => entry.timestamp === timestamp);
         if (isNew)
           this.#table.add(
@@ -194,7 +196,7 @@ export class WriteHistory implements EvictedWrites {
     const flag = evictions.areConsecutive;
     for (const { idAt, timestamp, contentHash } of evictions.writes) {
       if (timestamp <= agedUpTo) return;
-      const id = keyedIdAt(key, before, idAt);
+      const id = this.#inGeneration(key, keyedIdAt(key, before, idAt));
       const isNoted = this.#table
         .find(id)
         .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
@@ -212,7 +214,7 @@ export class WriteHistory implements EvictedWrites {
 
   find(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
     if (this.#table.first === this.#table.end) return undefined;
-    const id = keyedIdOf(key, idHash);
+    const id = this.#inGeneration(key, keyedIdOf(key, idHash));
     if (this.#unstored.size > 0 && this.#unstored.has(textOf(id))) return undefined;
     const entries = this.#table.find(id);
     const entry = entries.find(({ flag }) => flag) ?? entries[0];
@@ -253,6 +255,11 @@ export class WriteHistory implements EvictedWrites {
     if (this.#unstored.size === 0) return;
     for (const [id, batch] of this.#unstored)
       if (batch === this.#batch - 1) this.#unstored.delete(id);
+  }
+
+  #inGeneration(key: RecordKey, id: KeyedId): KeyedId {
+    const generation = this.#modules.generationOf?.(key) ?? 0;
+    return generation === 0 ? id : { high: id.high ^ generation, low: id.low };
   }
 
   #now(): number {

@@ -79,13 +79,23 @@ test("removing a bucket is idempotent and reserves its name", () => {
   }
 });
 
-test("the name of a removed bucket can be reused once its reservation is released", () => {
-  const removed = changedConfig(CREATED, { kind: "remove", name: NAME });
-  const forget = { kind: "forget-names", names: [NAME] } as const;
-  const free = changedConfig(removed, forget);
+test("a released name gets a new generation, and a late repetition of the release does not free it again", () => {
+  const final = { ...CREATED, finality: { release: "0.8.0", identity: "0".repeat(16) } };
+  const remove = { kind: "remove", name: NAME } as const;
+  const release = { kind: "release-names", upTo: 1 } as const;
+  const removed = changedConfig(final, remove);
+  const free = changedConfig(removed, release);
   expect([free.version, free.removed.size]).toEqual([removed.version + 1, 0]);
-  expect(changedConfig(free, forget)).toBe(free);
-  expect(changedConfig(free, CREATE).buckets.has(NAME)).toBe(true);
+  expect(changedConfig(free, remove)).toBe(free);
+  const again = changedConfig(free, CREATE);
+  expect(again.removals?.generations).toEqual(new Map([[NAME, 1]]));
+  const removedAgain = changedConfig(again, remove);
+  expect(changedConfig(removedAgain, release)).toBe(removedAgain);
+});
+
+test("a removal is not numbered while a member may still be rolled back to release 0.7.0", () => {
+  const before = { ...CREATED, finality: { release: "0.7.0", identity: "0".repeat(16) } };
+  expect(changedConfig(before, { kind: "remove", name: NAME }).removals).toBeUndefined();
 });
 
 test("a bucket's change feed can be turned on only after the cluster upgrade is finalised, and starts from the current configuration version each time", () => {

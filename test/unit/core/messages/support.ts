@@ -213,6 +213,7 @@ const missed: fc.Arbitrary<PeerRequest> = fc
 const report: fc.Arbitrary<PeerRequest> = fc.constantFrom(
   { kind: "report" },
   { kind: "usage" },
+  { kind: "purge" },
   { kind: "mirror", json: Uint8Array.of(0x7b, 0x7d) },
   { kind: "sizes", bucket: DEFAULT_BUCKET },
   { kind: "convergence", action: "show" },
@@ -280,6 +281,7 @@ export function plain({ envelope: header, request }: Message): unknown {
     case "coordinator-heartbeat":
     case "report":
     case "convergence":
+    case "purge":
     case "usage":
     case "sizes":
     case "tree":

@@ -532,10 +532,9 @@ describe("a real node", () => {
     await expectResponse(change, 400, { bucket, body: "[]" });
     await expectResponse(change, 413, { bucket, body: OVERSIZED_BODY });
     for (const operation of [get, head]) await expectResponse(operation, 200, { bucket });
-    // Removal is idempotent, and the removed bucket's name cannot be reused here.
+    // Removal is idempotent.
     await expectResponse(drop, 204, { bucket });
     await expectResponse(drop, 204, { bucket });
-    await expectResponse(change, 409, { bucket });
     await expectResponse(drop, 404, { bucket: "none" });
     for (const operation of [list, headList]) await expectResponse(operation, 200);
   });

@@ -257,7 +257,7 @@ describe("a bucket configuration change (3 nodes)", () => {
     }
   });
 
-  test("that removes a bucket hides its keys on every node, and the name cannot be reused", async () => {
+  test("that removes a bucket hides its keys on every node", async () => {
     const cluster = await openCluster();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.change(CREATE_CARTS));
@@ -267,8 +267,8 @@ describe("a bucket configuration change (3 nodes)", () => {
       const failure = await failureOf(cluster.run(node.get("k", { bucket: CARTS })));
       expect([node.id, failure]).toMatchObject([node.id, { code: "bucket-not-found" }]);
     }
-    const again = await failureOf(cluster.run(n3.change(CREATE_CARTS)));
-    expect(again).toMatchObject({ code: "bucket-removed" });
+    await cluster.run(n3.change(CREATE_CARTS));
+    expect((await cluster.run(n1.get("k", { bucket: CARTS }))).version).toBeUndefined();
   });
 });
 

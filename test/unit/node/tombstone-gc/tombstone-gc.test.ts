@@ -124,11 +124,14 @@ describe("the name of a removed bucket", () => {
 
   async function withRemovedBucket(
     properties: Partial<BucketProperties> = {},
+    beforeRemoval: (cluster: VirtualCluster) => void = () => {},
   ): Promise<VirtualCluster> {
     const cluster = await openCluster();
     const node = cluster.node(2);
     await cluster.run(node.change({ ...create, properties }));
     await cluster.run(node.put("k", "old", { bucket: name }));
+    await cluster.time.advance(50);
+    beforeRemoval(cluster);
     await cluster.run(node.change({ kind: "remove", name }));
     return cluster;
   }
@@ -136,8 +139,6 @@ describe("the name of a removed bucket", () => {
   test("can be reused for an empty bucket of another mode once all disks are purged", async () => {
     const cluster = await withRemovedBucket();
     const node = cluster.node(2);
-    const early = await cluster.errorOf(node.change(create));
-    expect(early.code).toBe("bucket-removed");
     await cluster.time.runUntil(() => node.clusterConfig.removed.size === 0);
     await cluster.run(node.change({ ...create, properties: { mode: "strong" } }));
     expect((await cluster.run(node.get("k", { bucket: name }))).version).toBeUndefined();
@@ -147,10 +148,11 @@ describe("the name of a removed bucket", () => {
 
   test("stays reserved until its records are purged, and can then be reused with a different partitioning", async () => {
     // `partitionSegments` is how many leading segments of a key determine its partition.
-    const cluster = await withRemovedBucket({ partitionSegments: 2 });
-    const [node, { disk }] = [cluster.node(2), cluster.node(3)];
     const key = recordKey(name, parseKey(utf8("k")), 2);
-    disk.fail("batch", { key, times: 1_000, kind: "no-space" });
+    const cluster = await withRemovedBucket({ partitionSegments: 2 }, ({ nodes }) =>
+      nodes[2]?.disk.fail("batch", { key, times: 1_000, kind: "no-space" }),
+    );
+    const [node, { disk }] = [cluster.node(2), cluster.node(3)];
     await cluster.time.advance(5_000);
     expect([node.clusterConfig.removed.size, disk.get(key) === undefined]).toEqual([1, false]);
     // Clears the fault.
@@ -162,13 +164,16 @@ describe("the name of a removed bucket", () => {
   });
 
   test("can be reused with a different partitioning without exposing a leftover record of the old bucket", async () => {
-    const [old, cluster] = [await withRemovedBucket({ partitionSegments: 2 }), await openCluster()];
-    const node = cluster.node(1);
     const key = recordKey(name, parseKey(utf8("k")), 2);
+    let leftover: Uint8Array | undefined;
+    await withRemovedBucket({ partitionSegments: 2 }, (old) => {
+      leftover = old.node(1).disk.get(key);
+    });
+    const cluster = await openCluster();
+    const node = cluster.node(1);
     await cluster.run(node.change({ ...create, properties: { partitionSegments: 1 } }));
-    // Plants a record with the old partitioning. The `old` cluster serves only to produce its
-    // bytes.
-    node.disk.overwrite(key, old.node(1).disk.get(key) ?? new Uint8Array());
+    // Plants a record with the old partitioning. The first cluster served only to produce its bytes.
+    node.disk.overwrite(key, leftover ?? new Uint8Array());
     expect((await cluster.run(node.list({ bucket: name, r: "all" }))).keys).toEqual([]);
     await cluster.time.runUntil(() => node.disk.get(key) === undefined, { withinMs: 20_000 });
   });
@@ -196,9 +201,8 @@ describe("the name of a removed bucket", () => {
   });
 
   test("stays reserved while a member with its data is down or cannot purge it", async () => {
-    const cluster = await withRemovedBucket();
+    const cluster = await withRemovedBucket({}, ({ nodes }) => nodes[2]?.kill());
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
-    n3.kill();
     await cluster.time.advance(20_000);
     expect(n1.clusterConfig.removed.size).toBe(1);
     const storageKey = recordKey(name, parseKey(utf8("k")));

@@ -92,8 +92,8 @@ function Removed({ names }: { readonly names: readonly string[] }) {
   const named = [...names.slice(0, NAMED_MAX), ...(others > 0 ? [`${others} more`] : [])];
   return (
     <p class="small soft">
-      Removed: {listed(named)}. A name can be reused once the bucket’s keys are purged from all
-      nodes, after an hour or two.
+      Removed: {listed(named)}. A name can be reused once every member has deleted the bucket’s
+      keys.
     </p>
   );
 }

@@ -109,7 +109,7 @@ function RemoveBucket({ name, onClose }: { readonly name: string; readonly onClo
     >
       <p>
         This removes the bucket and all its keys, and cannot be undone. The name can be reused once
-        the keys are purged from all nodes, after an hour or two.
+        the keys are purged from all nodes, normally within seconds.
       </p>
       <label>
         <span>Type the bucket's name to confirm</span>

@@ -1,0 +1,105 @@
+import { fieldsOf } from "../encoding/json-fields.ts";
+import { parseBucketName, type BucketName } from "../ids.ts";
+
+/**
+ * What keeps a bucket apart from earlier buckets of the same name (docs/design/002-buckets.md). Removals are numbered
+ * from 1, and their names are released in that order.
+ */
+export interface Removals {
+  /** The number of the latest removal. */
+  readonly last: number;
+  /** The names of all removals up to this number have been released. */
+  readonly released: number;
+  /** The number of each removal whose name is still reserved. */
+  readonly reserved: ReadonlyMap<BucketName, number>;
+  /** For each bucket, `released` at its creation, unless that was 0. Two buckets of one name never have the same. */
+  readonly generations: ReadonlyMap<BucketName, number>;
+  /** The last names that were released, oldest first, so that a retry of their removal still succeeds. */
+  readonly recent: readonly BucketName[];
+}
+
+const RECENT_MAX = 256;
+
+/** The part of the cluster configuration that concerns the names of buckets. */
+export interface BucketNames {
+  readonly version: number;
+  readonly buckets: ReadonlyMap<BucketName, unknown>;
+  /** Names of removed buckets, reserved as long as a member may still store their data. */
+  readonly removed: ReadonlySet<BucketName>;
+  /** undefined until a bucket has been removed and the upgrade to 0.8.0 is finalised. */
+  readonly removals?: Removals | undefined;
+}
+
+/** What the sender of a request knew of removals. */
+export interface RemovalStamp {
+  /** The version of its configuration. */
+  readonly version: number;
+  readonly released: number;
+  /** All its running operations began after the removals up to this number. */
+  readonly drained: number;
+}
+
+/** @returns undefined if there is no such bucket */
+export function generationOf(
+  { buckets, removals }: BucketNames,
+  name: BucketName,
+): number | undefined {
+  return buckets.has(name) ? (removals?.generations.get(name) ?? 0) : undefined;
+}
+
+/**
+ * Whether operations that began after the removals up to `drained` can only mean the bucket that now has this name. One
+ * that began earlier may carry a record of its predecessor.
+ */
+export function isCurrentFor(config: BucketNames, name: BucketName, drained: number): boolean {
+  return (generationOf(config, name) ?? Infinity) <= drained;
+}
+
+/** Numbers the removals of a changed configuration, and gives its new buckets their generation. */
+export function numberedRemovals(before: BucketNames, after: BucketNames): Removals | undefined {
+  if (after.removals === undefined && after.removed.size === 0) return undefined;
+  const { last = 0, released = 0, reserved: known, recent = [] } = after.removals ?? {};
+  const reserved = new Map([...after.removed].map((name) => [name, known?.get(name) ?? last + 1]));
+  const generations = [...after.buckets.keys()].map(
+    (name) => [name, generationOf(before, name) ?? released] as const,
+  );
+  return {
+    last: [...reserved.values()].includes(last + 1) ? last + 1 : last,
+    released,
+    reserved,
+    generations: new Map(generations.filter(([, generation]) => generation > 0)),
+    recent: [...recent, ...before.removed]
+      .filter((name) => !after.removed.has(name) && !after.buckets.has(name))
+      .slice(-RECENT_MAX),
+  };
+}
+
+export function removalsJson({ last, released, reserved, generations, recent }: Removals): unknown {
+  return {
+    last,
+    released,
+    reserved: Object.fromEntries(reserved),
+    generations: Object.fromEntries(generations),
+    recent,
+  };
+}
+
+/** @returns undefined if the JSON is invalid */
+export function parseRemovals(json: unknown): Removals | undefined {
+  const fields = fieldsOf(json);
+  const [last, released] = [fields?.get("last"), fields?.get("released")];
+  const reserved = parseNumbers(fields?.get("reserved"));
+  const generations = parseNumbers(fields?.get("generations"));
+  const names: unknown = fields?.get("recent");
+  if (typeof last !== "number" || typeof released !== "number" || !Array.isArray(names))
+    return undefined;
+  const recent = names.map((name) => parseBucketName(String(name)));
+  return reserved && generations && { last, released, reserved, generations, recent };
+}
+
+function parseNumbers(json: unknown): ReadonlyMap<BucketName, number> | undefined {
+  const fields = fieldsOf(json);
+  return (
+    fields && new Map([...fields].map(([name, number]) => [parseBucketName(name), Number(number)]))
+  );
+}

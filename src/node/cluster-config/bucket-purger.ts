@@ -1,0 +1,197 @@
+import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
+import { generationOf, isCurrentFor } from "../../core/buckets/removals.ts";
+import { utf8 } from "../../core/encoding/bytes.ts";
+import { messageOf } from "../../core/errors.ts";
+import type { BucketName } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { Report } from "../../core/messages/report.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import {
+  bucketOfRecordKey,
+  parseRecordKey,
+  recordKeysOf,
+  type RecordKey,
+} from "../../core/record-key.ts";
+import { reasonText, type ReplicaResponse } from "../../core/response.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClientLoad } from "../background/client-load.ts";
+import { Pacer } from "../background/pacer.ts";
+import { Worker } from "../background/worker.ts";
+import type { Store } from "../store/store.ts";
+
+/** Together they limit the purge's share of the commit queue. */
+const PARTITIONS_AT_ONCE = 8;
+const PAGE_KEYS_MAX = 64;
+const OVERLOADED_PAUSE_MS = 20;
+const RETRY_MS = 1_000;
+
+/** How far a member is with the removed buckets. Peers exchange it as JSON. */
+export interface PurgeState {
+  /** For the removals up to this number, it stores no record and runs no operation that began before them. */
+  readonly upTo: number;
+  /** What it is doing about later ones. It continues a sentence that begins with the member's name. */
+  readonly activity: string;
+}
+
+interface BucketPurgerModules {
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  /** A salvage may have kept records of this bucket while it lost the configuration that describes them. */
+  readonly isSalvaged: (name: BucketName) => boolean;
+  readonly running: Pick<RunningOperations, "drainedRemovals">;
+  readonly store: Pick<Store, "commits" | "storage">;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * Deletes this member's records of removed buckets, and keeps new ones from being stored.
+ *
+ * Invariant: the records under a bucket's name belong to the generation that this node's configuration has for it. So
+ * the node purges a name before it adopts a new generation. That cannot delete a record of the new bucket: once it
+ * knows of any removal, it stores no record of a bucket that is not in its configuration, and until then
+ * `isFencedByRemoval` refuses the requests of every node that has released a name.
+ */
+export class BucketPurger extends Worker {
+  readonly #modules: BucketPurgerModules;
+  readonly #pacer: Pacer;
+  #purgedUpTo = 0;
+  #failure: string | undefined;
+  /** The buckets that the configuration of this version replaces. They accept no writes until it is adopted. */
+  #replaced: { readonly version: number; readonly names: ReadonlySet<BucketName> } | undefined;
+
+  constructor(modules: BucketPurgerModules) {
+    super(modules.clock, {
+      run: () => this.#purgeRemoved(),
+      firstMs: 0,
+      retryMs: RETRY_MS,
+      onError: (error) => {
+        if (this.#failure === undefined && !this.isStopped)
+          modules.telemetry.log.warn(
+            { err: error },
+            "could not purge a removed bucket; will retry",
+          );
+        this.#failure = messageOf(error);
+      },
+    });
+    this.#modules = modules;
+    this.#pacer = new Pacer(this, { isUrgent: () => true, clientLoad: modules.clientLoad });
+  }
+
+  get state(): PurgeState {
+    const { clusterConfig, running } = this.#modules;
+    const upTo = Math.min(this.#purgedUpTo, running.drainedRemovals);
+    if (this.#failure !== undefined)
+      return { upTo, activity: `cannot delete its keys (${this.#failure})` };
+    const last = clusterConfig().removals?.last ?? 0;
+    if (this.#purgedUpTo < last)
+      return { upTo, activity: "is still deleting the keys of removed buckets" };
+    const activity =
+      upTo < last ? "is finishing earlier requests" : "has not received the removal yet";
+    return { upTo, activity };
+  }
+
+  /** This member's response to a peer. */
+  respond(): ReplicaResponse<Report> {
+    return { kind: "ok", value: utf8(JSON.stringify(this.state)) };
+  }
+
+  /** Whether a record may be stored under this key now. */
+  admits(key: RecordKey): boolean {
+    const { clusterConfig, running } = this.#modules;
+    const config = clusterConfig();
+    if (config.removals === undefined && this.#replaced === undefined) return true;
+    const name = bucketOfRecordKey(key);
+    return !this.#isReplaced(name) && isCurrentFor(config, name, running.drainedRemovals);
+  }
+
+  /** Must finish before `next` is stored. It finds records only in a data directory that was rolled back. */
+  async prepareFor(next: ClusterConfig): Promise<void> {
+    const { clusterConfig, isSalvaged, store } = this.#modules;
+    const names = [...(next.removals?.generations ?? [])]
+      .filter(([name, generation]) => generationOf(clusterConfig(), name) !== generation)
+      .flatMap(([name]) => (isSalvaged(name) ? [] : [name]));
+    if (names.length === 0) return;
+    this.#replaced = { version: next.version, names: new Set(names) };
+    await store.commits.expelRefused();
+    for (const name of names) await this.#purge(name, () => this.#isReplaced(name));
+  }
+
+  #isReplaced(name: BucketName): boolean {
+    const replaced = this.#replaced;
+    return (
+      replaced !== undefined &&
+      replaced.version > this.#modules.clusterConfig().version &&
+      replaced.names.has(name)
+    );
+  }
+
+  async #purgeRemoved(): Promise<void> {
+    const { clusterConfig, store } = this.#modules;
+    const { removals } = clusterConfig();
+    if (removals === undefined || removals.last <= this.#purgedUpTo) return;
+    await store.commits.expelRefused();
+    for (const [name, number] of removals.reserved) {
+      if (number > this.#purgedUpTo)
+        await this.#purge(name, () => clusterConfig().removed.has(name));
+    }
+    this.#purgedUpTo = removals.last;
+    this.#failure = undefined;
+  }
+
+  /** @param isDue checked at each commit, because a member that restarts may still be here when the name is reused */
+  async #purge(name: BucketName, isDue: () => boolean): Promise<void> {
+    const partitions = Array.from(
+      { length: PARTITION_COUNT },
+      (_, partition) => partition,
+    ).values();
+    const work = async (): Promise<void> => {
+      for (const partition of partitions) await this.#purgePartition(partition, name, isDue);
+    };
+    const results = await Promise.allSettled(Array.from({ length: PARTITIONS_AT_ONCE }, work));
+    for (const result of results) if (result.status === "rejected") throw result.reason;
+  }
+
+  async #purgePartition(partition: number, name: BucketName, isDue: () => boolean): Promise<void> {
+    const range = recordKeysOf(partition, name);
+    for (let { after } = range; isDue();) {
+      if (this.isStopped) throw new Error("the node is stopping");
+      const page = await this.#modules.store.storage.scanKeys({ ...range, after }, PAGE_KEYS_MAX);
+      const last = page.keys.at(-1);
+      if (last === undefined) return;
+      const keys = page.keys.flatMap((bytes): RecordKey[] => {
+        const key = parseRecordKey(bytes);
+        return key === undefined ? [] : [key];
+      });
+      const purged = await this.#pacer.step(
+        () => Promise.all(keys.map((key) => this.#purgeKey(key, isDue))),
+        () => ({ units: keys.length, weight: 1 }),
+      );
+      if (purged.includes(false)) await this.pause(OVERLOADED_PAUSE_MS);
+      else if (page.ended) return;
+      else after = last;
+    }
+  }
+
+  /** @returns false if it must be tried again */
+  async #purgeKey(key: RecordKey, isDue: () => boolean): Promise<boolean> {
+    const { store, telemetry } = this.#modules;
+    const response = await store.commits.maintain({ kind: "purge", key, canPurge: isDue });
+    if (response.kind === "ok") {
+      telemetry.metrics.forgottenRecords.with().add();
+      return true;
+    }
+    if (response.reason === "damaged-record") {
+      if (isDue())
+        await store.commits.maintain({
+          kind: "restore",
+          key,
+          record: undefined,
+          deadline: Infinity,
+        });
+    } else if (response.reason !== "overloaded")
+      throw new Error(`it ${reasonText(response.reason)}`);
+    return false;
+  }
+}
