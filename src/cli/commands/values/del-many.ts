@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../../client/calls/call-options.ts";
 import type { DeletePrefixProgress } from "../../../client/client.ts";
-import { KvError } from "../../../core/errors.ts";
+import { hasCode, KvError } from "../../../core/errors.ts";
 import { CliError, EXIT, exitCodeOf } from "../../exit-code.ts";
 import { keyOf, type WriteFlags } from "../../key-options.ts";
 import { openClient } from "../../open-client.ts";
@@ -55,7 +55,10 @@ export async function deleteMany(
   );
   progress.close();
   const { deleted, failed, unknown } = totals;
-  if (stopped !== undefined && deleted + failed + unknown === 0) throw stopped;
+  if (stopped !== undefined && deleted + failed + unknown === 0) {
+    await adviseQuorum(stopped, flags, output);
+    throw stopped;
+  }
   const keysPerSecond = progress.rowsPerSecond();
   const complete = stopped === undefined;
   if (output.forPrograms) await output.json({ bucket, dryRun, ...totals, keysPerSecond, complete });
@@ -68,8 +71,10 @@ export async function deleteMany(
   if (complete) return EXIT.ok;
   // The totals above say what happened to the keys, so the error need only name the cause.
   const cause = stopped instanceof KvError && !dryRun ? withoutWriteId(stopped.cause) : stopped;
+  await adviseQuorum(cause, flags, output);
   await output.error(cause);
-  if (!dryRun) await output.warn("keys may be left: run the command again to delete them");
+  const when = cause instanceof KvError ? "once that is resolved, " : "";
+  if (!dryRun) await output.warn(`keys may be left: ${when}run the command again to delete them`);
   return cause instanceof KvError && unknown > 0 ? EXIT.unknown : exitCodeOf(cause);
 }
 
@@ -117,6 +122,14 @@ async function explain(
     );
   }
   if (unknown > 0) await output.warn(`deletes that may or may not be applied: ${unknown}`);
+}
+
+/** Explains why the listing fails although reads of the bucket may work. */
+async function adviseQuorum(error: unknown, { r }: DelFlags, output: Output): Promise<void> {
+  if (r !== undefined || !hasCode(error, "read-unavailable", "read-timeout")) return;
+  await output.note(
+    "to find every key, the listing needs max(r, n - w + 1) replicas; unless the bucket is strong, -r lowers that, and may miss keys",
+  );
 }
 
 /** The advice to repeat one write by its id does not apply here. */
