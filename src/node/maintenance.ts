@@ -1,5 +1,9 @@
 import type { RunningOperations } from "../coordinator/admission/running-operations.ts";
 import type { Coordinator } from "../coordinator/coordinator.ts";
+import type { CompactionAction } from "../core/compaction.ts";
+import { utf8 } from "../core/encoding/bytes.ts";
+import type { Report } from "../core/messages/report.ts";
+import type { ReplicaResponse } from "../core/response.ts";
 import type { NodeId, BucketName } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { RecordKey } from "../core/record-key.ts";
@@ -15,6 +19,7 @@ import { ChangeRecovery } from "./cluster-config/change-recovery.ts";
 import { VoterEnrolment } from "./cluster-config/voter-enrolment.ts";
 import { RemovedBucketNames } from "./cluster-config/removed-bucket-names.ts";
 import { Sweeper } from "./tombstone-gc/sweeper.ts";
+import { SyncBarrier } from "./repair/sync-barrier.ts";
 import type { TombstoneGcOptions } from "./tombstone-gc/tombstone-gc.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Membership } from "./membership/membership.ts";
@@ -71,6 +76,7 @@ export class Maintenance {
   readonly transfers: Transfers;
   readonly treeExchange: TreeExchange;
   readonly usage: UsageCounter;
+  readonly #barrier: SyncBarrier;
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
   /** Their runs wait for peers, so closing does not wait for them. */
@@ -90,14 +96,9 @@ export class Maintenance {
     const isUp = (member: NodeId): boolean =>
       member === self || membership.isAtLeast(member, "late");
 
-    this.antiEntropy = new AntiEntropy(options, {
-      clock,
-      clusterConfig,
-      repair,
-      replicas,
-      telemetry,
-      tombstoneGc,
-    });
+    this.#barrier = new SyncBarrier({ ...modules, self, resync: ownership.resync });
+    const scrubbing = { barrier: this.#barrier, clientLoad, commits, repair, storage, tombstoneGc };
+    this.antiEntropy = new AntiEntropy(options, { ...modules, ...scrubbing });
     this.treeExchange = createTreeExchange(options, modules);
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
     this.enrolment = new VoterEnrolment({
@@ -155,6 +156,13 @@ export class Maintenance {
       new TreeCheck(options, modules),
       new ValueCheck({ clock, commits, storage, stored, telemetry }),
     ];
+  }
+
+  /** Handles a peer's request. */
+  async respondToGc(action: CompactionAction | "flush"): Promise<ReplicaResponse<Report>> {
+    const result = action === "flush" ? await this.#barrier.flush() : undefined;
+    if (result === undefined) return { kind: "refused", reason: "no-space" };
+    return { kind: "ok", value: utf8(JSON.stringify(result)) };
   }
 
   /** Records a hint: the peer has missed a write of this key. */

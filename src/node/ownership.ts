@@ -107,6 +107,7 @@ export class Ownership {
       generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
       isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
       isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
+      confirmedDirectory: () => confirmedDirectory(modules, resync),
     });
     changeLog.watchOthers(() => tombstoneGc.watermarkOfOthers);
     const changes = new LogKeeper({
@@ -202,6 +203,14 @@ export class Ownership {
     this.copying.wake();
     this.handoffCleanup.wake();
   }
+}
+
+function confirmedDirectory(
+  { clusterConfig, store }: OwnershipModules,
+  resync: Resync,
+): string | undefined {
+  const hasBarriers = isFinal(clusterConfig(), FEATURES["sync-barriers"].since);
+  return hasBarriers && resync.hasAllPeerReports ? store.directory.voter.directory : undefined;
 }
 
 async function openTransfers(

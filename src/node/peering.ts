@@ -83,6 +83,7 @@ export class Peering {
       },
       onReport: () => reports.own(),
       onConvergence: (action) => modules.maintenance.convergence.respond(action),
+      onGc: (action) => maintenance.respondToGc(action),
       onSizes: (bucket) => modules.quotaCounter.respond(bucket),
       onMirror: (json) => modules.mirrorMember.respond(json),
       onPurge: () => maintenance.purger.respond(),

@@ -27,8 +27,8 @@ export const AREAS: readonly Area[] = [
       "node/convergence/",
       "node/repair/record-puller.ts",
       "node/repair/tree-",
-      "node/resync/client-load.ts",
-      "node/resync/throttle.ts",
+      "node/background/*.ts",
+      "node/resync/transfer-pace.ts",
       "node/store/trees/",
     ],
     tests: [

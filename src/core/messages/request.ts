@@ -1,5 +1,6 @@
 import type { Durability } from "../buckets/bucket.ts";
 import type { RemovalStamp } from "../buckets/removals.ts";
+import type { CompactionAction } from "../compaction.ts";
 import type { ConvergenceAction } from "../convergence.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { ByteReader, DecodeError, NewerFormatError, type ByteWriter } from "../encoding/codec.ts";
@@ -118,6 +119,8 @@ export type PeerRequest =
   | { readonly kind: "sizes"; readonly bucket: BucketName }
   /** Requests whether the member is behind, and may start a repair, on behalf of an operator. */
   | { readonly kind: "convergence"; readonly action: ConvergenceAction }
+  /** `flush` requires the feature `sync-barriers`, and the other actions `compaction`. */
+  | { readonly kind: "gc"; readonly action: CompactionAction | "flush" }
   /** A `MemberRequest` about a mirror. Requires the feature `mirrors`. */
   | { readonly kind: "mirror"; readonly json: Uint8Array }
   /** These three are sent by coordinator-only nodes. */
@@ -202,6 +205,7 @@ const REQUEST_USAGE = 0x35;
 const REQUEST_SIZES = 0xc3;
 const REQUEST_CONVERGENCE = 0x6a;
 const REQUEST_START_REPAIR = 0x6c;
+const REQUEST_GC = { flush: 0xe1, show: 0xe2, compact: 0xe4 } as const;
 const REQUEST_TURN = 0x3c;
 const REQUEST_TREE = 0x59;
 const REQUEST_READ_MANY = 0x41;
@@ -259,6 +263,7 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
     case "report":
     case "convergence":
     case "purge":
+    case "gc":
     case "usage":
       return;
     case "sizes":
@@ -367,6 +372,8 @@ function kindByte(request: PeerRequest): number {
       return request.action === "repair" ? REQUEST_START_REPAIR : REQUEST_CONVERGENCE;
     case "purge":
       return REQUEST_PURGE;
+    case "gc":
+      return REQUEST_GC[request.action];
     case "usage":
       return REQUEST_USAGE;
     case "sizes":
@@ -481,6 +488,12 @@ function decodeOtherBody(reader: ByteReader, kind: number): PeerRequest {
       return withoutBody(reader, { kind: "convergence", action: "show" });
     case REQUEST_START_REPAIR:
       return withoutBody(reader, { kind: "convergence", action: "repair" });
+    case REQUEST_GC.flush:
+      return withoutBody(reader, { kind: "gc", action: "flush" });
+    case REQUEST_GC.show:
+      return withoutBody(reader, { kind: "gc", action: "show" });
+    case REQUEST_GC.compact:
+      return withoutBody(reader, { kind: "gc", action: "compact" });
     case REQUEST_SIZES:
       return decodeSizes(reader);
     case REQUEST_PURGE:

@@ -81,6 +81,10 @@ export const FEATURES = {
   "siblings-gc": { since: "0.8.0", sent: "final" },
   /** Numbered removals in the cluster configuration, their stamp on requests, and queries about purges: `buckets/removals.ts`. */
   removals: { since: "0.8.0", sent: "final" },
+  /** The scrub makes all members flush, so that its progress survives restarts: `node/repair/sync-barrier.ts`. */
+  "sync-barriers": { since: "0.8.0", sent: "final" },
+  /** Requests to start a compaction, and to report its progress: `compaction.ts`. */
+  compaction: { since: "0.8.0", sent: "known" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

@@ -54,6 +54,7 @@ import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 import type { FutureTimestamps } from "../membership/future-timestamps.ts";
+import type { CompactionAction } from "../../core/compaction.ts";
 import type { ConvergenceAction } from "../../core/convergence.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { isFencedByRemoval } from "./removal-fence.ts";
@@ -70,6 +71,8 @@ interface PeerServerModules {
   readonly onReport: () => ReplicaResponse<Report>;
   readonly onConvergence: (action: ConvergenceAction) => ReplicaResponse<Report>;
   readonly onPurge: () => ReplicaResponse<Report>;
+  /** Never rejects. */
+  readonly onGc: (action: CompactionAction | "flush") => Promise<ReplicaResponse<Report>>;
   readonly onUsage: () => ReplicaResponse<Report>;
   readonly onSizes: (bucket: BucketName) => ReplicaResponse<Report>;
   /** Never rejects. */
@@ -243,6 +246,7 @@ export class PeerServer {
       case "report":
       case "convergence":
       case "purge":
+      case "gc":
       case "usage":
       case "sizes":
       case "mirror":
@@ -273,6 +277,9 @@ export class PeerServer {
         return encodedBy(encodeReportResponse, to)(this.#modules.onConvergence(request.action));
       case "purge":
         return encodedBy(encodeReportResponse, to)(this.#modules.onPurge());
+      case "gc":
+        void this.#modules.onGc(request.action).then(encodedBy(encodeReportResponse, to));
+        return;
       case "usage":
         return encodedBy(encodeReportResponse, to)(this.#modules.onUsage());
       case "sizes":

@@ -1,6 +1,7 @@
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { BucketProperties } from "../../core/buckets/bucket.ts";
-import { equalBytes } from "../../core/encoding/bytes.ts";
+import { equalBytes, latin1, latin1Text } from "../../core/encoding/bytes.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, Key, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
@@ -17,9 +18,12 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
+import { ResumableScan, type ResumableScanModules } from "../background/resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
-import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
+import type { SyncBarrier } from "./sync-barrier.ts";
+import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { Repairs } from "./repairs.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 
@@ -30,6 +34,10 @@ const PAGE_MS_MAX = 10_000;
 /** The polling interval and the time limit while waiting for reconnected peers to respond to heartbeats. */
 const RETURN_MS = 1_000;
 const RETURN_MS_MAX = 30_000;
+/** A segment, the work that a restart can cost, takes a twelfth of `forgetAfterMs` within these limits. */
+const SEGMENT_MS = { min: 2_000, max: 300_000 };
+/** After this many failures, a pass that only repairs comes first, so that one bad key does not starve all others. */
+const SEGMENT_ATTEMPTS_MAX = 3;
 
 export interface AntiEntropyOptions {
   /** 0 disables anti-entropy. */
@@ -37,7 +45,9 @@ export interface AntiEntropyOptions {
   readonly antiEntropyEveryMs: number;
 }
 
-interface AntiEntropyModules {
+interface AntiEntropyModules extends ResumableScanModules {
+  readonly barrier: Pick<SyncBarrier, "close" | "open">;
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   readonly tombstoneGc: TombstoneGc;
@@ -49,6 +59,28 @@ interface AntiEntropyModules {
    */
   readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
   readonly telemetry: Telemetry;
+}
+
+/** The next page to compare. Buckets are compared in the order of their names. */
+interface Position {
+  readonly bucket: string;
+  /** The index of the group of partitions with the same replicas. */
+  readonly group: number;
+  /** Set once the group has turned out to need more than one page. */
+  readonly partition?: number;
+  /** In Latin-1. */
+  readonly after?: string;
+}
+
+const START: Position = { bucket: "", group: 0 };
+
+/** The progress that counts as evidence for the GC watermark. `SyncBarrier` explains why it survives restarts. */
+interface Evidence {
+  readonly scope: string;
+  /** The fence of the last complete pass. */
+  readonly compared: HlcTimestamp;
+  /** Before `next`, the replicas of every key are equal up to `fence`. */
+  readonly pass?: { readonly fence: HlcTimestamp; readonly next: Position };
 }
 
 /** How many replicas returned a page, and how many rejected the request because the page contains corrupt data. */
@@ -74,15 +106,22 @@ interface PartitionGroup extends PlacedBucket {
  * as for a key listing. See docs/design/003-anti-entropy.md for the rationale and the costs.
  */
 export class AntiEntropy extends Worker {
+  /** Set while an operator waits for the GC watermark. */
+  isUrgent = false;
+  readonly #segmentMs: number;
+  readonly #evidence: ResumableScan<Evidence>;
+  /** The position of passes that only repair, because they cannot count as evidence. */
+  readonly #repairing: ResumableScan<Position>;
+  #failures = 0;
   readonly #modules: AntiEntropyModules;
   readonly #repairs: Repairs;
   readonly #pacer: Pacer;
   /** A pass is about to begin. */
   #isWaiting = false;
-  /** So far in this pass, all replicas of every key were compared, and all differences were repaired. */
+  /** So far in this segment, all replicas of every key were compared, and all differences were repaired. */
   #isComplete = true;
 
-  constructor(options: AntiEntropyOptions, modules: AntiEntropyModules) {
+  constructor(options: AntiEntropyOptions & TombstoneGcOptions, modules: AntiEntropyModules) {
     super(modules.clock, {
       run: () => this.#run(),
       firstMs: 0,
@@ -91,8 +130,17 @@ export class AntiEntropy extends Worker {
     });
     this.#modules = modules;
     this.#repairs = new Repairs(modules);
-    const perSecond = (): number => options.antiEntropyKeysPerSecond;
-    this.#pacer = new Pacer(this, { isUrgent: () => false, perSecond });
+    this.#segmentMs = Math.min(
+      Math.max(options.forgetAfterMs / 12 || Infinity, SEGMENT_MS.min),
+      SEGMENT_MS.max,
+    );
+    this.#evidence = new ResumableScan("scrub-evidence", this, modules);
+    this.#repairing = new ResumableScan("scrub", this, modules);
+    this.#pacer = new Pacer(this, {
+      clientLoad: modules.clientLoad,
+      isUrgent: () => this.isUrgent,
+      perSecond: () => (this.isUrgent ? Infinity : options.antiEntropyKeysPerSecond),
+    });
   }
 
   /** Called when a peer has reconnected. Either node may have missed writes. */
@@ -101,15 +149,90 @@ export class AntiEntropy extends Worker {
   }
 
   async #run(): Promise<void> {
-    const { tombstoneGc, telemetry } = this.#modules;
     this.#isWaiting = true;
     await this.#waitForReconnected();
     this.#isWaiting = false;
-    this.#isComplete = true;
+    for (let isOver = false; !isOver && !this.isStopped;)
+      isOver = (await this.#proveSegment()) ?? (await this.#repairSegment());
+    this.#modules.telemetry.metrics.antiEntropyWalks.with().add();
+  }
+
+  /**
+   * Continues the pass that counts as evidence. It keeps the fence with which it began, and advances only by segments
+   * that had no gap and whose barrier has closed.
+   * @returns whether the segment reached the last key; undefined if no evidence can be gathered now
+   */
+  async #proveSegment(): Promise<boolean | undefined> {
+    const { barrier, tombstoneGc } = this.#modules;
+    const stored = await this.#evidence.load();
     const fence = await tombstoneGc.begin();
-    await this.#compareAll();
-    if (this.#isComplete && !this.isStopped) tombstoneGc.compared(fence);
-    telemetry.metrics.antiEntropyWalks.with().add();
+    const opening = barrier.open();
+    if (opening === undefined) this.#failures = 0;
+    if (opening === undefined || this.#failures >= SEGMENT_ATTEMPTS_MAX) return undefined;
+    const { scope } = opening;
+    const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
+    tombstoneGc.compared(known.compared);
+    const pass = known.pass ?? { fence, next: START };
+    if (pass.fence === NO_TIMESTAMP) return undefined;
+    const next = await this.#compareSegment(pass.next);
+    if (!this.#isComplete || this.isStopped || !(await barrier.close(opening, this))) {
+      // A single segment has repaired all that it could.
+      if (next !== undefined || known.pass !== undefined) this.#failures += 1;
+      return next === undefined;
+    }
+    this.#failures = 0;
+    if (next !== undefined) await this.#evidence.save({ ...known, pass: { ...pass, next } });
+    else {
+      // A pass of one segment is cheaper to repeat than to store.
+      await this.#evidence.save(known.pass && { scope, compared: pass.fence });
+      tombstoneGc.compared(pass.fence);
+    }
+    return next === undefined;
+  }
+
+  /** @returns whether the segment reached the last key */
+  async #repairSegment(): Promise<boolean> {
+    const next = await this.#compareSegment((await this.#repairing.load()) ?? START);
+    if (!this.isStopped) await this.#repairing.save(next);
+    if (next === undefined) this.#failures = 0;
+    return next === undefined;
+  }
+
+  /** @returns where the next segment begins; undefined after the last key */
+  async #compareSegment(from: Position): Promise<Position | undefined> {
+    const until = this.clock.now() + this.#segmentMs;
+    this.#isComplete = true;
+    const buckets = [...this.#modules.clusterConfig().buckets].filter(
+      ([name]) => name >= from.bucket,
+    );
+    for (const [bucket, properties] of buckets.toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+      const groups = this.#groupsToCompare(bucket, properties);
+      let at = bucket === from.bucket ? from : { bucket, group: 0 };
+      for (let group = groups[at.group]; group !== undefined; group = groups[at.group]) {
+        if (this.isStopped || this.clock.now() >= until) return at;
+        at = await this.#comparePage(group, at);
+      }
+    }
+    return undefined;
+  }
+
+  /** @returns the position of the next page */
+  async #comparePage(group: PartitionGroup, at: Position): Promise<Position> {
+    const { bucket, partition: from = 0 } = at;
+    const nextGroup = { bucket, group: at.group + 1 };
+    const partition = group.partitions.find((one) => one >= from);
+    if (partition === undefined) return nextGroup;
+    // Most buckets are small, so one page covers all their keys in these partitions.
+    if (at.partition === undefined)
+      return (await this.#compare(group, undefined)) === undefined
+        ? nextGroup
+        : { ...at, partition };
+    const after =
+      partition === from && at.after !== undefined ? (latin1(at.after) as Key) : undefined;
+    const through = await this.#compare({ ...group, partitions: [partition] }, after);
+    return through === undefined
+      ? { bucket, group: at.group, partition: partition + 1 }
+      : { bucket, group: at.group, partition, after: latin1Text(through) };
   }
 
   /**
@@ -129,18 +252,6 @@ export class AntiEntropy extends Worker {
     );
   }
 
-  async #compareAll(): Promise<void> {
-    const { buckets } = this.#modules.clusterConfig();
-    for (const [bucket, properties] of buckets) {
-      for (const group of this.#groupsToCompare(bucket, properties)) {
-        if (this.isStopped) return;
-        // Most buckets are small, so one page covers all their keys in these partitions.
-        if ((await this.#compare(group, undefined)) !== undefined)
-          await this.#compareEachPartition(group);
-      }
-    }
-  }
-
   /**
    * The partitions that this node compares: those for which it is the first replica that is up. A node that is only
    * gaining a partition is excluded, because it has yet to copy it.
@@ -154,37 +265,25 @@ export class AntiEntropy extends Worker {
     const replicasOf = (partition: number): readonly NodeId[] => layout.sources(partition, { n });
     const isFirst = (partition: number): boolean =>
       replicasOf(partition).find((node) => this.#modules.replicas.isPrompt(node)) === replicas.self;
-    return replicaGroups(replicasOf)
-      .map(({ partitions, replicas: nodes }) => ({
-        bucket,
-        partitionSegments,
-        replicas: nodes,
-        partitions: partitions.filter(isFirst),
-        // A single replica cannot differ, but in these modes a repair is also what removes expired values.
-        responsesMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
-      }))
-      .filter(({ partitions }) => partitions.length > 0);
+    return replicaGroups(replicasOf).map(({ partitions, replicas: nodes }) => ({
+      bucket,
+      partitionSegments,
+      replicas: nodes,
+      partitions: partitions.filter(isFirst),
+      // A single replica cannot differ, but in these modes a repair is also what removes expired values.
+      responsesMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
+    }));
   }
 
   /** Compares the partitions one by one. */
   async #compareEachPartition(group: PartitionGroup): Promise<void> {
-    for (const partition of group.partitions) {
-      await this.#compareThrough({ ...group, partitions: [partition] });
-    }
-  }
-
-  async #compareThrough(group: PartitionGroup): Promise<void> {
-    let after: Key | undefined;
-    // The loop ends, because each page reaches further than the one before.
-    do {
-      if (this.isStopped) return;
-      after = await this.#compare(group, after);
-    } while (after !== undefined);
+    let at: Position = { bucket: group.bucket, group: 0, partition: 0 };
+    while (at.group === 0 && !this.isStopped) at = await this.#comparePage(group, at);
   }
 
   /**
-   * Runs {@link #compareOnce}, and retries once if that made the pass incomplete. A replica that was briefly busy must
-   * not invalidate the whole pass.
+   * Runs {@link #compareOnce}, and retries once if that made the segment incomplete. A replica that was briefly busy must
+   * not invalidate the whole segment.
    */
   async #compare(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
@@ -281,7 +380,7 @@ export class AntiEntropy extends Worker {
     );
   }
 
-  /** Marks the pass as incomplete. That matters only for buckets with more than one replica. */
+  /** Marks the segment as incomplete. That matters only for buckets with more than one replica. */
   #missed(bucket: BucketName): void {
     const properties = this.#modules.clusterConfig().buckets.get(bucket);
     if (properties !== undefined && properties.n > 1) this.#isComplete = false;

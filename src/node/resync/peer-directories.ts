@@ -83,6 +83,19 @@ export class PeerDirectories {
     if (isDue) void this.#persist(peer, state, now);
   }
 
+  /**
+   * Stores the peer's history now, if its heartbeats have reached this state in its current run.
+   * @returns whether the history on disk covers the state
+   */
+  async store(peer: NodeId, state: DirectoryState): Promise<boolean> {
+    const covers = (other: DirectoryState | undefined): other is DirectoryState =>
+      other !== undefined && !isOtherRun(other, state) && other.position >= state.position;
+    const known = this.#known.get(peer);
+    if (covers(known?.state) && !covers(known.persisted))
+      await this.#persist(peer, known.state, this.#modules.clock.now());
+    return covers(this.#known.get(peer)?.persisted);
+  }
+
   async #persist(peer: NodeId, state: RememberedDirectory, at: Instant): Promise<void> {
     if (this.#persisting.has(peer)) return;
     this.#persisting.add(peer);

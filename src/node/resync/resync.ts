@@ -2,6 +2,7 @@ import type { ReplicaResponse } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type {
+  DirectoryState,
   Heartbeat,
   HeartbeatResponse,
   RememberedDirectory,
@@ -158,6 +159,11 @@ export class Resync {
   /** What this node remembers of the peer's data directory, to report to that peer. */
   remembered(peer: NodeId): RememberedDirectory | undefined {
     return this.#peerDirectories.remembered(peer);
+  }
+
+  /** See `PeerDirectories.store`. */
+  storeHistory(peer: NodeId, state: DirectoryState): Promise<boolean> {
+    return this.#peerDirectories.store(peer, state);
   }
 
   onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {

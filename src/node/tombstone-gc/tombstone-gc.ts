@@ -44,6 +44,11 @@ interface TombstoneGcModules {
   readonly isFullyInSync: () => boolean;
   /** The upgrade to the release with this feature is finalised. */
   readonly isFinal: (feature: "register-gc" | "siblings-gc") => boolean;
+  /**
+   * The id of this data directory, once every peer has had its say about a rollback of it, and the upgrade to the
+   * release with `SyncBarrier` is finalised.
+   */
+  readonly confirmedDirectory: () => string | undefined;
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly telemetry: Telemetry;
 }
@@ -77,7 +82,7 @@ export class TombstoneGc extends Worker {
   #highestFence: HlcTimestamp;
   /** Readings of the slowest member clock during this run, oldest first. */
   #readings: readonly { readonly at: Instant; readonly timestamp: HlcTimestamp }[] = [];
-  /** The first write fence of this run. Data that was compared before it may have been lost since. */
+  /** The first write fence of this run. Data that was compared before it, and not flushed, may have been lost since. */
   #since: HlcTimestamp | undefined;
   #generation: string;
   /** The generation in which the current pass began. */
@@ -99,7 +104,9 @@ export class TombstoneGc extends Worker {
     this.#modules = modules;
     this.#generation = modules.generation();
     this.#highestFence = modules.watermark.fence;
-    this.#announce({ ...NOTHING, local: modules.watermark.local });
+    const { fence, flushed, local } = modules.watermark;
+    // Without sync barriers, a pass up to a fence of an earlier run would not count.
+    this.#announce({ ...NOTHING, local, ...(flushed && { fence }) });
   }
 
   get state(): WatermarkState {
@@ -108,6 +115,21 @@ export class TombstoneGc extends Worker {
     const known = isStale ? { ...NOTHING, local: this.#announced.local } : this.#announced;
     const state = isFullyInSync() ? known : NOTHING;
     return { ...state, highestFence: this.#highestFence };
+  }
+
+  /** Why the watermark cannot advance now; undefined if it can. */
+  get blocker(): string | undefined {
+    const { isFullyInSync, isInSync, isSteady, peers } = this.#modules;
+    const { antiEntropyKeysPerSecond, forgetAfterMs } = this.#options;
+    if (forgetAfterMs === 0) return "--forget-after-ms is 0";
+    if (antiEntropyKeysPerSecond === 0) return "--anti-entropy-keys-per-second is 0";
+    const peer = peers().find((one) => !isInSync(one));
+    if (peer !== undefined)
+      return `${peer} is ${this.#peerStates.get(peer)?.isResyncing === true ? "resyncing" : "down or not responding"}`;
+    if (!isFullyInSync())
+      return "this member is resyncing, or lacks the newest cluster configuration";
+    // A member with a different layout would compare different keys, so some keys might not be compared at all.
+    return isSteady() ? undefined : "a rebalance or a configuration change is in progress";
   }
 
   /** The peer's local GC watermark; undefined while the peer is out of sync or has not reported. */
@@ -201,7 +223,7 @@ export class TombstoneGc extends Worker {
     this.#passGeneration = this.#modules.generation();
     await this.#step;
     const isCurrent = this.#passGeneration === this.#generation;
-    return isCurrent && this.#mayAdvance() ? this.#lowest("fence") : NO_TIMESTAMP;
+    return isCurrent && this.blocker === undefined ? this.#lowest("fence") : NO_TIMESTAMP;
   }
 
   /** Called when the pass since `begin` has found all of this node's keys equal on their replicas, or repaired them. */
@@ -258,20 +280,15 @@ export class TombstoneGc extends Worker {
       this.#pending = undefined;
       this.#announce({ ...NOTHING, local: this.#modules.watermark.local });
     }
-    if (!this.#mayAdvance()) return;
+    if (this.blocker !== undefined) return;
     try {
       await this.#includeModes();
+      await this.#includeFlushedPasses();
       await this.#raiseWatermark();
       await this.#raiseFence();
     } catch (error) {
       this.#modules.telemetry.log.warn({ err: error }, "could not store the GC watermark");
     }
-  }
-
-  #mayAdvance(): boolean {
-    const { isSteady, isInSync, isFullyInSync, peers } = this.#modules;
-    // A member with a different layout would compare different keys, so some keys might not be compared at all.
-    return isFullyInSync() && peers().every(isInSync) && isSteady();
   }
 
   /**
@@ -286,11 +303,37 @@ export class TombstoneGc extends Worker {
       await put(watermark.raise({ siblingsAbove: this.highestFence }));
   }
 
+  /**
+   * All members know that the upgrade is finalised, and none has a higher fence yet. So a pass up to a higher one begins
+   * after this, and covers this data directory with sync barriers. A new directory id needs a new limit, because earlier
+   * passes compared the data that was lost.
+   */
+  async #includeFlushedPasses(): Promise<void> {
+    const { confirmedDirectory, put, watermark } = this.#modules;
+    const directoryId = confirmedDirectory();
+    if (directoryId === undefined || directoryId === watermark.flushed?.directoryId) return;
+    // This node may have learned of the finalisation since the tick began, before its peers have.
+    if (!this.collectsSiblings || this.blocker !== undefined) return;
+    await put(watermark.raise({ flushed: { directoryId, above: this.highestFence } }));
+  }
+
+  /** Whether this node still has all that passes up to this fence have seen on it: they began in this run, or flushed. */
+  #retains(compared: HlcTimestamp): boolean {
+    const { confirmedDirectory, watermark } = this.#modules;
+    const { flushed } = watermark;
+    if (this.#since !== undefined && compared >= this.#since) return true;
+    return (
+      flushed !== undefined &&
+      flushed.directoryId === confirmedDirectory() &&
+      compared > flushed.above
+    );
+  }
+
   async #raiseWatermark(): Promise<void> {
     const { commits, watermark, generation, put } = this.#modules;
     const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
     const lowest = this.#lowest("compared");
-    if (this.#since === undefined || lowest < this.#since || lowest <= watermark.local) return;
+    if (!this.#retains(lowest) || lowest <= watermark.local) return;
     // A read that fetched a value just before the pass replaced it may write it back until its deadline.
     const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + DELIVERY_MS;
     this.#pending ??= { compared: lowest, leftMs };

@@ -21,8 +21,9 @@ export const TREES: Readonly<Record<string, Mutant>> = {
   "tombstone-collected-on-equal-trees": {
     breaks: "equal trees count as an anti-entropy pass, so a wrong tree resurrects a deleted value",
     file: "src/node/repair/anti-entropy",
-    find: "await this.#compareAll();",
-    replace: 'this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified");',
+    find: "await this.#compareSegment(pass.next);",
+    replace:
+      'void (this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified"));',
     also: [
       {
         file: "src/node/maintenance",

@@ -218,6 +218,9 @@ const report: fc.Arbitrary<PeerRequest> = fc.constantFrom(
   { kind: "sizes", bucket: DEFAULT_BUCKET },
   { kind: "convergence", action: "show" },
   { kind: "convergence", action: "repair" },
+  { kind: "gc", action: "flush" },
+  { kind: "gc", action: "show" },
+  { kind: "gc", action: "compact" },
 );
 const TREE = { partition: 255, bucket: parseBucketName("a.b-c") };
 const tree: fc.Arbitrary<PeerRequest> = nodeId
@@ -282,6 +285,7 @@ export function plain({ envelope: header, request }: Message): unknown {
     case "report":
     case "convergence":
     case "purge":
+    case "gc":
     case "usage":
     case "sizes":
     case "tree":

@@ -30,6 +30,7 @@ async function startMember() {
       generation: () => cluster.generation,
       isFullyInSync: () => true,
       isFinal: () => true,
+      confirmedDirectory: () => undefined,
       put: () => Promise.resolve(),
       telemetry: new RecordingTelemetry(),
     },

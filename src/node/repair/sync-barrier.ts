@@ -1,0 +1,136 @@
+import { utf8Text } from "../../core/encoding/bytes.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
+import type { DirectoryState } from "../../core/messages/heartbeat.ts";
+import { decodeReportResponse } from "../../core/messages/response.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { StorageError } from "../../ports/storage.ts";
+import type { Worker } from "../background/worker.ts";
+import type { Membership } from "../membership/membership.ts";
+import { requestPeer } from "../request-peer.ts";
+import { isDirectoryState } from "../resync/directory-state.ts";
+import type { Resync } from "../resync/resync.ts";
+import type { Store } from "../store/store.ts";
+
+/** The time for a member to flush, and then to report its commit position in a heartbeat. */
+const FLUSH_MS_MAX = 30_000;
+const POLL_MS = 100;
+
+interface SyncBarrierModules {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly membership: Pick<Membership, "isInSync" | "responseOf" | "transport">;
+  readonly resync: Pick<Resync, "isFullyInSync" | "storeHistory">;
+  readonly store: Pick<Store, "commits" | "directory" | "put" | "putTracked" | "watermark">;
+}
+
+/** The members as they were before a part of the scrub. */
+export interface Opening {
+  /** Progress of the scrub is valid only within the same scope. */
+  readonly scope: string;
+  readonly runs: ReadonlyMap<NodeId, DirectoryState>;
+}
+
+/**
+ * Makes what the scrub has compared count across restarts. The scrub works in segments, and encloses each in `open` and
+ * `close`.
+ *
+ * Invariant: a segment counts only if everything that it read from any member is on that member's disk, and stays there
+ * unless the member gets a new directory id. Three events would break it, and each could resurrect a deleted value:
+ *
+ * 1. A member loses power after the segment, and with it an unsynced tombstone or a newer value that hid an older one.
+ *    So `close` makes every member flush.
+ * 2. It loses power during the segment, and flushes only after its restart. So the flush must come from the run that
+ *    `open` saw.
+ * 3. Its disk is restored to a state from before the flush. Peers detect that only up to the commit position that they
+ *    have stored, which lags by seconds. So `close` waits until this node has stored the position of the flush. The
+ *    member then takes a new directory id, which changes the scope. If this node's own disk is restored, the scrub's
+ *    cursor goes back with it.
+ *
+ * Before finalisation members cannot be asked to flush, so the scope ends with any restart.
+ */
+export class SyncBarrier {
+  readonly #modules: SyncBarrierModules;
+  #trackedFence: HlcTimestamp | undefined;
+
+  constructor(modules: SyncBarrierModules) {
+    this.#modules = modules;
+  }
+
+  /** @returns undefined while a member is down or out of sync */
+  open(): Opening | undefined {
+    const { clusterConfig, membership, resync, self, store } = this.#modules;
+    const { layout } = clusterConfig();
+    if (!resync.isFullyInSync) return undefined;
+    const runs = new Map([[self, store.directory.state]]);
+    for (const peer of layout.others(self)) {
+      const response = membership.responseOf(peer);
+      if (response === undefined || !membership.isInSync(peer)) return undefined;
+      runs.set(peer, response.directory);
+    }
+    const members = [...runs.values()].map((run) => (this.#isFinal ? run.directoryId : idOf(run)));
+    return { scope: [layout.epoch.number, layout.epoch.hash, ...members].join(), runs };
+  }
+
+  /** @returns whether the segment since `open` counts */
+  async close({ runs, scope }: Opening, worker: Worker): Promise<boolean> {
+    const flushes = this.#isFinal ? [...runs].map((run) => this.#flushMember(...run, worker)) : [];
+    const isFlushed = (await Promise.all(flushes)).every(Boolean);
+    return isFlushed && this.open()?.scope === scope;
+  }
+
+  /** Makes this node's writes durable, and their loss detectable. @returns undefined if its disk does not allow that */
+  async flush(): Promise<DirectoryState | undefined> {
+    const { store } = this.#modules;
+    const { fence } = store.watermark;
+    try {
+      await store.commits.flush();
+      // Either advances the commit position past unsynced batches. The scrub also relies on the stored fence.
+      await (fence === this.#trackedFence ? store.put() : store.putTracked());
+    } catch (error) {
+      if (error instanceof StorageError) return undefined;
+      throw error;
+    }
+    this.#trackedFence = fence;
+    return store.directory.state;
+  }
+
+  get #isFinal(): boolean {
+    return isFinal(this.#modules.clusterConfig(), FEATURES["sync-barriers"].since);
+  }
+
+  async #flushMember(member: NodeId, run: DirectoryState, worker: Worker): Promise<boolean> {
+    const { clock, clusterConfig, membership, resync, self } = this.#modules;
+    if (member === self) return (await this.flush()) !== undefined;
+    const deadline = clock.now() + FLUSH_MS_MAX;
+    const response = await requestPeer(
+      { peer: member, request: { kind: "gc", action: "flush" }, deadline, isLongPoll: true },
+      decodeReportResponse,
+      { clock, clusterConfig, transport: membership.transport },
+    );
+    const flushed = response.kind === "ok" ? stateOf(response.value) : undefined;
+    if (flushed === undefined || idOf(flushed) !== idOf(run)) return false;
+    while (!(await resync.storeHistory(member, flushed))) {
+      if (worker.isStopped || clock.now() >= deadline || !membership.isInSync(member)) return false;
+      await worker.pause(POLL_MS);
+    }
+    return true;
+  }
+}
+
+function idOf({ directoryId, startEpoch }: DirectoryState): string {
+  return `${directoryId}.${startEpoch}`;
+}
+
+function stateOf(json: Uint8Array): DirectoryState | undefined {
+  try {
+    const state: unknown = JSON.parse(utf8Text(json) ?? "");
+    return isDirectoryState(state) ? state : undefined;
+  } catch {
+    return undefined;
+  }
+}
