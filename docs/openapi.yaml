@@ -1336,6 +1336,55 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+  /v1/compaction:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      operationId: getCompaction
+      tags: [operators]
+      summary: Show what the latest compaction has freed, and what holds it back
+      description: Requires the role `operator`. Needs no quorum, and responds within about 1.5 seconds.
+      responses:
+        "200": { $ref: "#/components/responses/Compaction" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+    head:
+      operationId: headCompaction
+      tags: [operators]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/Compaction" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+    post:
+      operationId: startCompaction
+      tags: [operators]
+      summary: Make every member collect tombstones and compact its database, as far as is safe
+      description: |
+        Requires the role `operator`, and is safe to repeat: a request joins a compaction that is still running. The
+        members whose `compaction` is not null in the response have started. Poll GET until each is in the phase `done`.
+      responses:
+        "200": { $ref: "#/components/responses/Compaction" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
   /v1/mirrors:
     parameters:
       - $ref: "#/components/parameters/MirrorTimeout"
@@ -2326,6 +2375,16 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Repair" }
+    Compaction:
+      description: The progress of each member
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Compaction" }
     Mirrors:
       description: The mirrors, sorted by bucket
       headers:
@@ -3260,6 +3319,50 @@ components:
                   done: { type: integer, description: Comparisons of one partition with one peer. }
                   total: { type: integer }
                   repairedKeys: { type: integer }
+    Compaction:
+      type: object
+      required: [members]
+      additionalProperties: false
+      properties:
+        members:
+          type: array
+          items:
+            type: object
+            required: [node, problem, compaction]
+            additionalProperties: false
+            properties:
+              node: { type: string }
+              problem: { type: [string, "null"], description: Why the member has not reported. }
+              compaction:
+                type: [object, "null"]
+                description: The latest requested compaction; null if there was none since the member started.
+                required: [phase, collectedRecords, bytesBefore, bytesAfter, kept, blockers]
+                additionalProperties: false
+                properties:
+                  phase: { type: string, enum: [scrubbing, collecting, compacting, done] }
+                  collectedRecords: { type: integer }
+                  bytesBefore: { type: [integer, "null"], description: The size of the database. }
+                  bytesAfter: { type: [integer, "null"] }
+                  kept:
+                    type: array
+                    items: { $ref: "#/components/schemas/KeptRecords" }
+                  blockers:
+                    type: array
+                    description: What kept the member from freeing more, and needs an operator's attention.
+                    items: { type: string }
+    KeptRecords:
+      type: object
+      description: Tombstones and expired values that cannot be collected yet.
+      required: [cause, bucket, records, bytes, collectableAtMs]
+      additionalProperties: false
+      properties:
+        cause: { type: string, enum: [age, watermark, changes, mirror] }
+        bucket: { type: [string, "null"], description: Set for `changes` and `mirror`. }
+        records: { type: integer }
+        bytes: { type: integer }
+        collectableAtMs:
+          type: [integer, "null"]
+          description: When all are old enough, in Unix milliseconds; null if time alone does not release them.
     Mirrors:
       type: object
       required: [mirrors]

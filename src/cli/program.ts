@@ -26,6 +26,7 @@ import { addPlanCommands } from "./commands/plan.ts";
 import { addProfileCommands } from "./commands/profile.ts";
 import { addProxyConfig } from "./commands/proxy-config.ts";
 import { addPut } from "./commands/values/put.ts";
+import { addCompact } from "./commands/compact.ts";
 import { addRepair } from "./commands/repair.ts";
 import { addServe } from "./commands/serve.ts";
 import { addStatus } from "./commands/status.ts";
@@ -120,6 +121,7 @@ const GROUPS = [
       addStatus,
       addTop,
       addRepair,
+      addCompact,
       addKeyCommands,
       addBucketCommands,
       addMemberCommands,

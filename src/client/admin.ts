@@ -28,7 +28,13 @@ import {
   type PlanStatus,
   type TransferLimit,
 } from "./calls/plan-calls.ts";
-import { SHOW_REPAIR, START_REPAIR } from "./calls/repair-calls.ts";
+import {
+  SHOW_COMPACTION,
+  SHOW_REPAIR,
+  START_COMPACTION,
+  START_REPAIR,
+} from "./calls/maintenance-calls.ts";
+import type { CompactionStatus } from "../core/compaction.ts";
 import type { RepairStatus } from "../core/convergence.ts";
 import { SHOW_USAGE } from "./calls/usage-call.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
@@ -176,6 +182,16 @@ export class Admin {
   /** Reports which members are behind, and when each was last verified. `endpoint` works as in `usage`. */
   async repairStatus(options: NodeOptions = {}): Promise<RepairStatus> {
     return this.#query(SHOW_REPAIR, options);
+  }
+
+  /** Makes all members collect tombstones and compact their databases in the background, as far as is safe. */
+  async startCompaction(options: RequestOptions = {}): Promise<CompactionStatus> {
+    return this.#perform(START_COMPACTION, options);
+  }
+
+  /** Reports what the latest compaction has freed, and what holds it back. `endpoint` works as in `usage`. */
+  async compactionStatus(options: NodeOptions = {}): Promise<CompactionStatus> {
+    return this.#query(SHOW_COMPACTION, options);
   }
 
   /** Checks whether the node at this endpoint is ready for requests. Not retried. */

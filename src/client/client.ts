@@ -148,6 +148,7 @@ import { deleteCall, putCall, type Identity, type WriteCall } from "./calls/writ
 import { IncrementHistory } from "./calls/increment-history.ts";
 import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";
+import type { CompactionStatus } from "../core/compaction.ts";
 import type { RepairStatus } from "../core/convergence.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 
@@ -174,7 +175,7 @@ export type { Merge, Merged, Value };
 export type { Absent, Conflict, Found, ReadResult, Sibling, SiblingContent };
 export type { ClientModules, ClientOptions, ClientSettings, Readiness, WriteResult };
 export type { Change, ChangedValue, ChangesPage, ChangeEvent };
-export type { ClusterStatus, ClusterUsage, RepairStatus, UpgradeStatus };
+export type { ClusterStatus, ClusterUsage, CompactionStatus, RepairStatus, UpgradeStatus };
 export type { Bucket, BucketExpectation, BucketSettings, BucketList };
 export type { Member, MemberList, MemberPlace };
 export type { Instance, Leader, Lease, LeaseOptions, LockOptions, ObserveOptions, Registration };

@@ -30,6 +30,8 @@ import type { ServedNode } from "./served-node.ts";
 import { TimestampLease } from "./store/timestamp-lease.ts";
 import { UsageReports } from "./usage/usage-reports.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
+import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
+import { collectCompaction } from "./compaction/compaction-reports.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import { collectConvergence } from "./convergence/convergence-reports.ts";
 import { MirrorService } from "./mirror/mirror-service.ts";
@@ -140,6 +142,11 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       ...environment,
       membership: cluster.membership,
     });
+  }
+
+  compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus> {
+    const { cluster, environment } = this.#parts;
+    return collectCompaction(action, timeoutMs, { ...environment, ...cluster });
   }
 
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]> {

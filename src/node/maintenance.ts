@@ -18,6 +18,7 @@ import { BucketPurger } from "./cluster-config/bucket-purger.ts";
 import { ChangeRecovery } from "./cluster-config/change-recovery.ts";
 import { VoterEnrolment } from "./cluster-config/voter-enrolment.ts";
 import { RemovedBucketNames } from "./cluster-config/removed-bucket-names.ts";
+import { LocalCompaction } from "./compaction/local-compaction.ts";
 import { Sweeper } from "./tombstone-gc/sweeper.ts";
 import { SyncBarrier } from "./repair/sync-barrier.ts";
 import type { TombstoneGcOptions } from "./tombstone-gc/tombstone-gc.ts";
@@ -68,6 +69,7 @@ interface MaintenanceModules {
 export class Maintenance {
   readonly antiEntropy: AntiEntropy;
   readonly changeRecovery: ChangeRecovery;
+  readonly compaction: LocalCompaction;
   readonly convergence: LocalConvergence;
   readonly enrolment: VoterEnrolment;
   readonly finaliser: Finaliser;
@@ -124,6 +126,25 @@ export class Maintenance {
     replicas.watch((peer, key) => this.missed(peer, key));
     this.#sweeper = createSweeper(options, modules);
     this.purger = createPurger(modules);
+    this.#sweeper = new Sweeper(options, {
+      clientLoad,
+      clock,
+      clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
+      commits,
+      clusterConfig,
+      isBehind: () => configManager.isBehind || ownership.resync.soleCopies.lacksDefinitions,
+      storage,
+      telemetry,
+      tombstoneGc,
+    });
+    const removedNames = new RemovedBucketNames(options, {
+      changes,
+      clock,
+      clusterConfig,
+      isSteady: () => membership.propagation.isSteady,
+      replicas,
+      telemetry,
+    });
     this.finaliser = new Finaliser(options, {
       changes,
       clock,
@@ -137,6 +158,13 @@ export class Maintenance {
     this.transfers = createTransfers(modules, this.stage, isUp);
     this.convergence = createConvergence(options, modules, this);
     this.usage = createUsageCounter(options, modules);
+    this.compaction = new LocalCompaction(options, {
+      ...modules,
+      self,
+      scrub: this.antiEntropy,
+      sweeper: this.#sweeper,
+      tombstoneGc,
+    });
     this.#remote = [
       this.antiEntropy,
       this.changeRecovery,
@@ -149,6 +177,7 @@ export class Maintenance {
       new LeaseRevoker(options, { ...modules, repair }),
     ];
     this.#local = [
+      this.compaction,
       this.#sweeper,
       this.purger,
       this.usage,
@@ -160,7 +189,8 @@ export class Maintenance {
 
   /** Handles a peer's request. */
   async respondToGc(action: CompactionAction | "flush"): Promise<ReplicaResponse<Report>> {
-    const result = action === "flush" ? await this.#barrier.flush() : undefined;
+    const result =
+      action === "flush" ? await this.#barrier.flush() : this.compaction.handle(action);
     if (result === undefined) return { kind: "refused", reason: "no-space" };
     return { kind: "ok", value: utf8(JSON.stringify(result)) };
   }

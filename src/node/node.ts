@@ -38,6 +38,8 @@ import { Maintenance, type MaintenanceOptions } from "./maintenance.ts";
 import { UsageReports } from "./usage/usage-reports.ts";
 import { INCREMENT_WINDOW_MAX } from "../core/version/strong/increment-window.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
+import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
+import { collectCompaction } from "./compaction/compaction-reports.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import { collectConvergence } from "./convergence/convergence-reports.ts";
 import { QuotaCounter } from "./usage/quota-counter.ts";
@@ -211,6 +213,12 @@ export class Node extends BaseNode implements ServedNode {
       membership: cluster.membership,
       local: control.maintenance.convergence,
     });
+  }
+
+  compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus> {
+    const { cluster, control, environment } = this.#parts;
+    const local = control.maintenance.compaction;
+    return collectCompaction(action, timeoutMs, { ...environment, ...cluster, local });
   }
 
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]> {

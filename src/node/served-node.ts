@@ -18,6 +18,7 @@ import type { Reports } from "./peers/reports.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../core/usage/usage.ts";
 import type { StorageSpace } from "../ports/storage.ts";
+import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import type { Mirrors } from "../ports/mirrors.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -48,6 +49,8 @@ export interface ServedNode {
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]>;
   /** Requests from all members whether they are behind. Takes at most 1.5 seconds. */
   convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus>;
+  /** Requests the progress of a compaction from all members, and may start one. Takes at most 1.5 seconds. */
+  compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus>;
   /** Updates the gauges of the node's state before a scrape. */
   showState(): void;
   /** Resolves when the node has heard enough from its peers to serve clients safely. */

@@ -11,6 +11,7 @@ import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { PeerState } from "./transport.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { CopyEstimate } from "../core/resync/copy-progress.ts";
+import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 
 export type MemberState =
@@ -146,6 +147,8 @@ export interface NodeView {
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]>;
   /** Requests from all members whether they are behind. Takes at most 1.5 seconds. */
   convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus>;
+  /** Requests the progress of a compaction from all members, and may start one. Takes at most 1.5 seconds. */
+  compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus>;
   bucket(name: BucketName): BucketProperties | undefined;
 }
 

@@ -19,6 +19,13 @@ export interface BatchOptions {
   readonly sync: boolean;
 }
 
+export interface CompactRequest {
+  /** Called once earlier writes are flushed. The storage cannot write by itself, because its caller must see failures. */
+  readonly afterFlush: () => Promise<void>;
+  /** Checked between the steps. */
+  readonly isCancelled: () => boolean;
+}
+
 /** The space on the disk that holds the storage, including what other programs use. */
 export interface StorageSpace {
   readonly freeBytes: number;
@@ -118,6 +125,13 @@ export interface Storage {
   /** Makes all earlier writes durable, including batches without fsync. */
   flush(): Promise<void>;
   space(): Promise<StorageSpace>;
+  /** The size of its files. Absent if it has none. */
+  sizeBytes?(): Promise<number | undefined>;
+  /**
+   * Frees the space of all deleted and overwritten entries. Absent if writes do that at once.
+   * @returns what prevented it, in words for an operator
+   */
+  compact?(request: CompactRequest): Promise<string | undefined>;
   /**
    * Closes and reopens the storage, which settles the outcome of a failed batch. Calls made meanwhile wait. If `reopen`
    * fails for lack of space, the storage stays open as it was. After any other failure, every call is rejected until a

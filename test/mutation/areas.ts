@@ -27,7 +27,7 @@ export const AREAS: readonly Area[] = [
       "node/convergence/",
       "node/repair/record-puller.ts",
       "node/repair/tree-",
-      "node/background/*.ts",
+      "node/background/",
       "node/resync/transfer-pace.ts",
       "node/store/trees/",
     ],

@@ -39,7 +39,11 @@ export function addRepair(program: KvCommand, shell: Shell): void {
       const { signal } = shell;
       const timeoutMs = explicitTimeout(self);
       const deadline = performance.now() + (timeoutMs ?? Infinity);
-      const endpoints = await supportingEndpoints(flags, signal);
+      const endpoints = await supportingEndpoints(flags, signal, {
+        command: "kv repair",
+        since: FEATURES.convergence.since,
+        meanwhile: "anti-entropy repairs replicas in the background",
+      });
       await using client = await openClient({ ...flags, endpoints: endpoints.join() });
       if (flags.wait === true) {
         await showResult(output, await repairAndWait(client.admin, output, { deadline, signal }));
@@ -49,23 +53,23 @@ export function addRepair(program: KvCommand, shell: Shell): void {
 }
 
 /** The endpoints whose release has the route. If none responds, all of them, so that the request reports why. */
-async function supportingEndpoints(
+export async function supportingEndpoints(
   flags: GlobalFlags,
   signal: AbortSignal,
+  { command, meanwhile, since }: Record<"command" | "meanwhile" | "since", string>,
 ): Promise<readonly string[]> {
   await using client = await openClient(flags);
   const endpoints = endpointsOf(flags);
   const found = await Promise.all(endpoints.map((one) => queryStatuses(client, [one], signal)));
   if (found.flat().length === 0) return endpoints;
-  const { since } = FEATURES.convergence;
   const supporting = endpoints.filter((_, at) =>
     found[at]?.some(({ version }) => !isEarlier(version, since)),
   );
   if (supporting.length > 0) return supporting;
   throw new CliError(
     EXIT.conflict,
-    `\`kv repair\` needs release ${since}, but the nodes that responded run an earlier one`,
-    "Upgrade them first. Until then, anti-entropy repairs replicas in the background.",
+    `\`${command}\` needs release ${since}, but the nodes that responded run an earlier one`,
+    `Upgrade them first. Until then, ${meanwhile}.`,
   );
 }
 

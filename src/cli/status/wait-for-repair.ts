@@ -10,7 +10,7 @@ import type { Output } from "../output/output.ts";
 const POLL_MS_MIN = 100;
 const POLL_MS_MAX = 1_000;
 /** A busy member may miss a few polls. After this long without a report, its repair counts as failed. */
-const SILENT_MS_MAX = 15_000;
+export const SILENT_MS_MAX = 15_000;
 /** The pauses before the retries of a request or a repair: about 30 s, which outlasts a stall or a restart of a member. */
 const RETRY_PAUSES_MS = [500, 1_000, 2_000, 4_000, 8_000, 8_000, 8_000];
 /** The reason that a node gives for a member of an earlier release. No retry helps. */
@@ -18,7 +18,7 @@ const UNSUPPORTED = /does not report or start repairs/;
 const CONTINUES =
   "The repair continues in the cluster. `kv status` shows which members are verified.";
 
-interface WaitOptions {
+export interface WaitOptions {
   /** On the clock of `performance.now()`. */
   readonly deadline: number;
   readonly signal: AbortSignal;
@@ -75,11 +75,11 @@ async function pauseForRetry(
 }
 
 /** Both requests are idempotent, so an unknown outcome is retried too. */
-async function withRetries(
-  request: () => Promise<RepairStatus>,
+export async function withRetries<T>(
+  request: () => Promise<T>,
   output: Notes,
   options: WaitOptions,
-): Promise<RepairStatus> {
+): Promise<T> {
   for (let retries = 0; ; retries++) {
     try {
       return await request();

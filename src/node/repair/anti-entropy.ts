@@ -108,6 +108,8 @@ interface PartitionGroup extends PlacedBucket {
 export class AntiEntropy extends Worker {
   /** Set while an operator waits for the GC watermark. */
   isUrgent = false;
+  /** The passes that have ended. */
+  passes = 0;
   readonly #segmentMs: number;
   readonly #evidence: ResumableScan<Evidence>;
   /** The position of passes that only repair, because they cannot count as evidence. */
@@ -143,7 +145,7 @@ export class AntiEntropy extends Worker {
     });
   }
 
-  /** Called when a peer has reconnected. Either node may have missed writes. */
+  /** Requests a pass. Called when a peer has reconnected, because either node may have missed writes. */
   returned(): void {
     if (!this.#isWaiting) this.wake();
   }
@@ -154,6 +156,7 @@ export class AntiEntropy extends Worker {
     this.#isWaiting = false;
     for (let isOver = false; !isOver && !this.isStopped;)
       isOver = (await this.#proveSegment()) ?? (await this.#repairSegment());
+    this.passes += 1;
     this.#modules.telemetry.metrics.antiEntropyWalks.with().add();
   }
 

@@ -5,6 +5,7 @@ import { decodeRecord, type KvRecord } from "../../core/version/record.ts";
 import {
   restOfRange,
   type BatchOptions,
+  type CompactRequest,
   type KeyPage,
   type MetadataStorage,
   type ScanBounds,
@@ -89,6 +90,14 @@ export class ValueSeparatingStorage implements MetadataStorage {
 
   flush(): Promise<void> {
     return this.#storage.flush();
+  }
+
+  async sizeBytes(): Promise<number | undefined> {
+    return this.#storage.sizeBytes?.();
+  }
+
+  async compact(request: CompactRequest): Promise<string | undefined> {
+    return this.#storage.compact?.(request);
   }
 
   space(): Promise<StorageSpace> {

@@ -1,3 +1,5 @@
+import { messageOf } from "../../core/errors.ts";
+import { reasonText } from "../../core/response.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
@@ -10,11 +12,13 @@ import {
   type RecordKey,
 } from "../../core/record-key.ts";
 import { isCollectable } from "../../core/version/gc-eligibility.ts";
-import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
+import { decodeMetadataRecord, type MetadataRecord } from "../../core/version/metadata-record.ts";
+import { timestampOfBallot } from "../../core/version/strong/ballot.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { ResumableScan } from "../background/resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
@@ -27,6 +31,7 @@ import { bucketWatermark, retainsTombstones, type Mirror } from "../../core/mirr
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
 interface SweeperModules {
+  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain" | "put">;
   /** The cluster GC watermark (see `TombstoneGc`): tombstones up to this timestamp can be garbage-collected. */
@@ -51,6 +56,26 @@ interface Cursor extends KeyCursor {
   hasGaps: boolean;
 }
 
+/** A tombstone or an expired value that a sweep may not delete yet. */
+export interface KeptRecord {
+  readonly bucket: BucketName;
+  readonly bytes: number;
+  /** The GC watermark that it needs. */
+  readonly deadSince: HlcTimestamp;
+  /** Set if the GC watermark has passed it. */
+  readonly heldBy: "changes" | "mirror" | undefined;
+  /** How long the bucket's change feed keeps tombstones. */
+  readonly heldForMs: number;
+}
+
+/** A sweep that an operator waits for, and its progress. */
+export interface SweepRequest {
+  readonly onKept: (record: KeptRecord) => void;
+  collected: number;
+  failure?: string;
+  isDone: boolean;
+}
+
 /** Deletes collectable tombstones, expired values and empty registers, and the records of removed buckets. */
 export class Sweeper extends Worker {
   readonly #options: TombstoneGcOptions;
@@ -64,10 +89,13 @@ export class Sweeper extends Worker {
   #swept = NO_TIMESTAMP;
   #versionSwept = 0;
   #retained: Retained = new Map();
+  #nextRequest: SweepRequest | undefined;
+  /** The request that the current sweep serves. */
+  #request: SweepRequest | undefined;
 
   constructor(options: TombstoneGcOptions, modules: SweeperModules) {
     super(modules.clock, {
-      run: () => this.#sweep(),
+      run: () => this.#run(),
       // A sweep reads all stored records, so it runs only twice per `forgetAfterMs`.
       everyMs: options.forgetAfterMs / 2,
       isDisabled: options.forgetAfterMs === 0,
@@ -75,8 +103,10 @@ export class Sweeper extends Worker {
     });
     this.#options = options;
     this.#modules = modules;
-    const perSecond = (): number => Math.max(1, this.#options.antiEntropyKeysPerSecond);
-    this.#pacer = new Pacer(this, { isUrgent: () => false, perSecond });
+    const isUrgent = (): boolean => this.#request !== undefined;
+    const perSecond = (): number =>
+      isUrgent() ? Infinity : Math.max(1, this.#options.antiEntropyKeysPerSecond);
+    this.#pacer = new Pacer(this, { clientLoad: modules.clientLoad, isUrgent, perSecond });
     this.#scan = new ResumableScan("sweep", this, modules);
   }
 
@@ -87,12 +117,33 @@ export class Sweeper extends Worker {
     return this.#retained.get(retentionId(mirror)) ?? 0;
   }
 
+  /** Replaces the current sweep with one of all records, without a rate limit. */
+  sweepNow(onKept: SweepRequest["onKept"]): SweepRequest {
+    const request = { onKept, collected: 0, isDone: false };
+    this.#nextRequest = request;
+    this.wake();
+    return request;
+  }
+
+  async #run(): Promise<void> {
+    const request = this.#nextRequest;
+    [this.#request, this.#nextRequest] = [request, undefined];
+    if (request === undefined) return this.#sweep();
+    try {
+      await this.#scan.save(undefined);
+      await this.#sweep();
+    } catch (error) {
+      request.failure = messageOf(error);
+    }
+    request.isDone = true;
+  }
+
   async #sweep(): Promise<void> {
     const { clusterConfig, clusterWatermarkNow, storage, telemetry } = this.#modules;
     const clusterWatermark = clusterWatermarkNow();
     const { mirrors, removed, version } = clusterConfig();
     const isDue = (removed.size > 0 || mirrors !== undefined) && version > this.#versionSwept;
-    if (clusterWatermark <= this.#swept && !isDue) return;
+    if (clusterWatermark <= this.#swept && !isDue && this.#request === undefined) return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
     const first = { watermark: clusterWatermark, version, retained: [], hasGaps: false };
     const swept = await this.#scan.run(first, async (cursor) => {
@@ -106,9 +157,9 @@ export class Sweeper extends Worker {
       cursor.retained = [...retained];
       cursor.after = after;
       await this.#pacer.pace(entries.length);
-      return after !== undefined;
+      return after !== undefined && this.#nextRequest === undefined;
     });
-    if (swept === undefined) return;
+    if (swept === undefined || swept.after !== undefined) return;
     this.#retained = new Map(swept.retained);
     if (swept.hasGaps) return;
     this.#swept = swept.watermark;
@@ -134,6 +185,8 @@ export class Sweeper extends Worker {
       const decoded = decodeMetadataRecord(key, value);
       if (decoded.kind !== "metadata") return [];
       if (mayDrop(decoded.record)) return [{ key, mayDrop }];
+      if (this.#request !== undefined)
+        this.#reportKept(key, decoded, { clusterWatermark, unmirrored });
       if (mirror !== undefined && isCollectable(decoded.record, unmirrored)) {
         const id = retentionId(mirror);
         retained.set(id, (retained.get(id) ?? 0) + key.length + decoded.recordBytes);
@@ -145,7 +198,39 @@ export class Sweeper extends Worker {
       drops.map(({ key, mayDrop }) => commits.maintain({ kind: "purge", key, canPurge: mayDrop })),
     );
     const dropped = responses.filter(({ kind }) => kind === "ok").length;
+    if (this.#request !== undefined) {
+      this.#request.collected += dropped;
+      const failed = responses.find((response) => response.kind !== "ok");
+      if (failed !== undefined) this.#request.failure = `the member ${reasonText(failed.reason)}`;
+    }
     return { dropped, left: drops.length - dropped };
+  }
+
+  #reportKept(
+    key: RecordKey,
+    { record, recordBytes }: MetadataRecord,
+    { clusterWatermark, unmirrored }: Record<"clusterWatermark" | "unmirrored", HlcTimestamp>,
+  ): void {
+    const { clock, clusterConfig, tombstoneGc } = this.#modules;
+    if (
+      !isCollectable(
+        record,
+        Math.max(timestampOfMs(clock.wallMs()), record.timestamp) as HlcTimestamp,
+      )
+    )
+      return;
+    const bucket = bucketOfRecordKey(key);
+    const isPassed = isCollectable(record, tombstoneGc.watermarkFor(record.mode, clusterWatermark));
+    const holder = isCollectable(record, unmirrored) ? "mirror" : "changes";
+    const expiries = record.versions.map(({ expiresAt = 0 }) => timestampOfMs(expiresAt));
+    const promised = record.mode === "strong" ? timestampOfBallot(record.promised) : NO_TIMESTAMP;
+    this.#request?.onKept({
+      bucket,
+      bytes: key.length + recordBytes,
+      deadSince: Math.max(record.timestamp, promised, ...expiries) as HlcTimestamp,
+      heldBy: isPassed ? holder : undefined,
+      heldForMs: 1_000 * (clusterConfig().buckets.get(bucket)?.deletesKeptSeconds ?? 0),
+    });
   }
 
   /**

@@ -179,6 +179,34 @@ export class TombstoneGc extends Worker {
     return this.#lowest("local");
   }
 
+  /** All members reject writes up to this timestamp, so a pass that begins now can raise the watermark to it. */
+  get lowestFence(): HlcTimestamp {
+    return this.#lowest("fence");
+  }
+
+  /** The peers that keep the cluster GC watermark below the timestamp, or else this member. */
+  membersBehind(timestamp: HlcTimestamp): readonly string[] {
+    const behind = (which: "compared" | "local"): readonly NodeId[] =>
+      this.#modules
+        .peers()
+        .filter((peer) => (this.#peerStates.get(peer)?.state[which] ?? NO_TIMESTAMP) < timestamp);
+    return (
+      [behind("compared"), behind("local")].find(({ length }) => length > 0) ?? ["this member"]
+    );
+  }
+
+  /** By when the write fence will have passed the timestamp if nothing blocks it, in Unix milliseconds. */
+  agedAtMs(timestamp: HlcTimestamp): number {
+    const { forgetAfterMs } = this.#options;
+    if (timestamp <= this.lowestFence) return 0;
+    // The fence rises only to clock readings of the current run.
+    const firstReading = this.#readings[0]?.timestamp ?? NO_TIMESTAMP;
+    return (
+      msOfTimestamp(Math.max(timestamp, firstReading) as HlcTimestamp) +
+      forgetAfterMs * (1 + 1 / FENCE_STEPS)
+    );
+  }
+
   /** Up to this timestamp, all other members have everything that any replica has. */
   get watermarkOfOthers(): HlcTimestamp {
     const locals = this.#modules.peers().map((peer) => this.watermarkOf(peer) ?? NO_TIMESTAMP);
@@ -223,7 +251,7 @@ export class TombstoneGc extends Worker {
     this.#passGeneration = this.#modules.generation();
     await this.#step;
     const isCurrent = this.#passGeneration === this.#generation;
-    return isCurrent && this.blocker === undefined ? this.#lowest("fence") : NO_TIMESTAMP;
+    return isCurrent && this.blocker === undefined ? this.lowestFence : NO_TIMESTAMP;
   }
 
   /** Called when the pass since `begin` has found all of this node's keys equal on their replicas, or repaired them. */

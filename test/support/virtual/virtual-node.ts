@@ -135,6 +135,10 @@ export class VirtualNode extends Machine {
     return this.#running.convergence(...request);
   }
 
+  compaction(...request: Parameters<Node["compaction"]>): ReturnType<Node["compaction"]> {
+    return this.#running.compaction(...request);
+  }
+
   usage(): ReturnType<Node["usage"]> {
     return this.#running.usage();
   }

@@ -4,6 +4,7 @@ import {
   StorageError,
   storageErrorKind,
   type BatchOptions,
+  type CompactRequest,
   type KeyPage,
   type ScanBounds,
   type ScanRange,
@@ -117,6 +118,14 @@ export class CheckedStorage implements Storage {
 
   space(): Promise<StorageSpace> {
     return this.#level.space();
+  }
+
+  sizeBytes(): Promise<number> {
+    return this.#level.sizeBytes();
+  }
+
+  compact(request: CompactRequest): Promise<string | undefined> {
+    return this.#damage === undefined ? this.#level.compact(request) : Promise.reject(this.#damage);
   }
 
   stats(): LevelStats {

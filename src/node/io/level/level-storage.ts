@@ -7,6 +7,7 @@ import {
   sizeOfBatch,
   StorageError,
   type BatchOptions,
+  type CompactRequest,
   type KeyPage,
   type ScanBounds,
   type ScanRange,
@@ -58,6 +59,9 @@ const OPEN_BYTES = 4 * 1024 * 1024;
 const SWITCH_POLL_MS = 1;
 /** A manual compaction waits while level 0 has this many tables, because automatic ones are then more urgent. */
 const BUSY_TABLES = 6;
+/** How often, and for how long, a requested compaction checks whether level 0 is still busy. */
+const BUSY_POLL_MS = 200;
+const BUSY_MS_MAX = 600_000;
 /** Sorts before all other keys. */
 const NO_KEY = Uint8Array.of(0);
 
@@ -108,7 +112,7 @@ export class LevelStorage implements Storage {
     this.#compactor = new RangeCompactor({
       clock,
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
-      canCompact: () => this.#canCompact(),
+      canCompact: async () => (await this.#compactionObstacle()) === undefined && !this.#isBusy,
       compact: (range) => this.#compact(range),
       save: (counts) => writeGarbage(path, counts),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
@@ -262,6 +266,34 @@ export class LevelStorage implements Storage {
     }
   }
 
+  async sizeBytes(): Promise<number> {
+    try {
+      return await sizeOfFiles(this.#path, await readdir(this.#path));
+    } catch (error) {
+      throw storageError(error);
+    }
+  }
+
+  async compact({ afterFlush, isCancelled }: CompactRequest): Promise<string | undefined> {
+    let obstacle = await this.#compactionObstacle();
+    if (obstacle !== undefined) return obstacle;
+    await this.flush();
+    await afterFlush();
+    const mayContinue = async (): Promise<boolean> => {
+      const until = this.#clock.now() + BUSY_MS_MAX;
+      while (this.#isBusy && !isCancelled() && this.#clock.now() < until)
+        await sleep(this.#clock, BUSY_POLL_MS);
+      obstacle = this.#isBusy
+        ? "LevelDB is behind with its own compactions"
+        : await this.#compactionObstacle();
+      return obstacle === undefined && !isCancelled();
+    };
+    await this.#compactor.compactAll(mayContinue).catch((error: unknown) => {
+      throw storageError(error);
+    });
+    return obstacle;
+  }
+
   /** The last known values while the database is not open. */
   stats(): LevelStats {
     if (this.#db.status === "open")
@@ -307,11 +339,18 @@ export class LevelStorage implements Storage {
   }
 
   /** A compaction that meets corruption or a full disk makes LevelDB reject all further writes. */
-  async #canCompact(): Promise<boolean> {
+  async #compactionObstacle(): Promise<string | undefined> {
     const { freeBytes } = await this.space();
-    if (this.#isDamaged || this.#hasFailedWrite || this.#reopening !== undefined) return false;
+    if (this.#isDamaged) return "part of it is corrupt";
+    if (this.#hasFailedWrite || this.#reopening !== undefined)
+      return "a write has failed, and the disk must have free space again first";
     const neededBytes = this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes;
-    return freeBytes >= neededBytes && this.stats().level0Tables < BUSY_TABLES;
+    const missingMiB = Math.ceil((neededBytes - freeBytes) / 2 ** 20);
+    return missingMiB > 0 ? `that needs ${missingMiB} MiB more free disk space` : undefined;
+  }
+
+  get #isBusy(): boolean {
+    return this.stats().level0Tables >= BUSY_TABLES;
   }
 
   /** Disk space for compactions, which never need more than a second copy of all tables. */

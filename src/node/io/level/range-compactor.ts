@@ -88,6 +88,15 @@ export class RangeCompactor {
     if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.#schedule();
   }
 
+  /** Compacts all records and separated values, after the compaction in progress. */
+  async compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
+    while (this.#running !== undefined) await this.#running;
+    const ranges = Array.from({ length: 2 * PARTITION_COUNT }, (_, range) => range);
+    const compaction = this.#compact(ranges, () => true, mayContinue);
+    this.#running = Promise.allSettled([compaction]).then(() => (this.#running = undefined));
+    await compaction;
+  }
+
   /** Waits for the compaction in progress, and saves the counts. */
   async stop(): Promise<void> {
     this.#isStopped = true;
@@ -158,8 +167,12 @@ export class RangeCompactor {
     return dueBytes < bytesMin ? [] : [...due.keys()].toSorted((a, b) => a - b);
   }
 
-  async #compact(ranges: readonly number[], isWanted: () => boolean): Promise<void> {
-    const { canCompact, compact, sizeOf } = this.#modules;
+  async #compact(
+    ranges: readonly number[],
+    isWanted: () => boolean,
+    canCompact = this.#modules.canCompact,
+  ): Promise<void> {
+    const { compact, sizeOf } = this.#modules;
     for (const step of await this.#stepsFor(ranges)) {
       let taken: ReadonlyMap<number, Changes> | undefined;
       for (const part of await splitRange(keysOf(step.first, step.last), STEP_BYTES, sizeOf)) {

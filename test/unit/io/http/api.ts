@@ -164,6 +164,7 @@ export function startApi(overrides: {
           },
         bucket: () => undefined,
         reports: () => Promise.resolve([]),
+        compaction: () => Promise.resolve({ members: [] }),
         convergence: () => Promise.resolve({ members: [] }),
         usage: () => Promise.resolve([]),
         ...overrides.view,

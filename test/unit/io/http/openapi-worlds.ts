@@ -115,6 +115,7 @@ export async function failingNode(error: unknown, clockProblem?: string): Promis
       state: clockProblem === undefined ? (broken as never) : "ready",
       clockProblem,
       clusterId: broken as never,
+      compaction: fail,
       convergence: fail,
       usage: fail,
       bucket: () => defaultBucketProperties(1),

@@ -619,14 +619,17 @@ describe("a real node", () => {
     }
   });
 
-  test("starts a repair and reports it, also while members are down", async () => {
-    for (const id of ["startRepair", "getRepair", "headRepair"]) {
-      await expectResponse(operationById(id), 200);
-      await expectResponse(operationById(id), 200, { on: isolated });
-    }
-    await expectResponse(operationById("startRepair"), 400, { body: '{"bucket": "default"}' });
-    await expectResponse(operationById("startRepair"), 413, { body: OVERSIZED_BODY });
-  });
+  test.for(["Repair", "Compaction"])(
+    "starts a %s and reports it, also while members are down",
+    async (job) => {
+      for (const id of [`start${job}`, `get${job}`, `head${job}`]) {
+        await expectResponse(operationById(id), 200);
+        await expectResponse(operationById(id), 200, { on: isolated });
+      }
+      await expectResponse(operationById(`start${job}`), 400, { body: '{"bucket": "default"}' });
+      await expectResponse(operationById(`start${job}`), 413, { body: OVERSIZED_BODY });
+    },
+  );
 
   test("adds, shows, compares and removes a mirror", async () => {
     await using on = await realNode();

@@ -207,6 +207,8 @@ describe("a node with a users file", () => {
     const writer = await addUser("w", "--role", "writer");
     expect(await statusFor(writer, "GET /v1/repair")).toBe(200);
     expect(await statusFor(writer, "POST /v1/repair")).toBe(403);
+    expect(await statusFor(writer, "GET /v1/compaction")).toBe(403);
+    expect(await statusFor(writer, "POST /v1/compaction")).toBe(403);
     expect(await statusFor(await addUser("o", "--role", "operator"), "POST /v1/repair")).toBe(200);
   });
 

@@ -31,7 +31,7 @@ import {
 import { showNodes, type NodesRouteModules } from "./nodes-route.ts";
 import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
-import { handleRepair } from "./repair-route.ts";
+import { handleCompaction, handleRepair } from "./maintenance-routes.ts";
 import { showRouting } from "./routing-route.ts";
 import { handleUpgrade } from "./upgrade-route.ts";
 import { KEY_METHODS } from "../../../../core/key-operations.ts";
@@ -98,6 +98,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/debug/state", methods: ["GET"], handle: showDebugState },
   { path: "/v1/usage", methods: READ, handle: showUsage },
   { path: "/v1/repair", methods: ["GET", "HEAD", "POST"], handle: handleRepair },
+  { path: "/v1/compaction", methods: ["GET", "HEAD", "POST"], handle: handleCompaction },
   { path: "/livez", methods: READ, handle: livez, isOpen: true },
   { path: "/readyz", methods: READ, handle: readyz, isOpen: true },
   { path: "/metrics", methods: READ, handle: metrics },

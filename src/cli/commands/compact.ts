@@ -1,0 +1,45 @@
+import type { Command } from "commander";
+import { FEATURES } from "../../core/releases/features.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { wholeNumber } from "../key-options.ts";
+import type { KvCommand } from "../kv-command.ts";
+import { openClient } from "../open-client.ts";
+import { explicitTimeout } from "../settings/apply.ts";
+import type { GlobalFlags } from "../settings/global-flags.ts";
+import type { Shell } from "../shell.ts";
+import { compactAndWait, printCompaction, problemsOf } from "../status/compaction.ts";
+import { supportingEndpoints } from "./repair.ts";
+
+export function addCompact(program: KvCommand, shell: Shell): void {
+  program
+    .command("compact")
+    .summary("free the disk space of deleted data now")
+    .description(
+      "For operators: every member collects the tombstones and expired values that are old enough, deletes the " +
+        "records of removed buckets, and compacts its database. It then prints what was freed, and what has to " +
+        "stay and why. It reads and rewrites all stored data. Exit code 0: all members have freed what is safe " +
+        "to free. 9: something holds a member back, as printed.",
+    )
+    .option("--timeout <MS>", "stop waiting after this long; the compaction continues", wholeNumber)
+    .examples("kv compact", "kv compact --timeout 600000 -o json")
+    .run(async (output, _flags: unknown, self: Command) => {
+      const flags = self.optsWithGlobals<GlobalFlags>();
+      const { signal } = shell;
+      const deadline = performance.now() + (explicitTimeout(self) ?? Infinity);
+      const endpoints = await supportingEndpoints(flags, signal, {
+        command: "kv compact",
+        since: FEATURES.compaction.since,
+        meanwhile: "nodes collect and compact in the background",
+      });
+      await using client = await openClient({ ...flags, endpoints: endpoints.join() });
+      const status = await compactAndWait(client.admin, output, { deadline, signal });
+      await output.list(status, status.members, () => printCompaction(output, status));
+      const problems = problemsOf(status);
+      if (problems.length === 0) return EXIT.ok;
+      throw new CliError(
+        EXIT.checkFailed,
+        `the compaction is incomplete. ${problems.join(". ")}`,
+        "Fix that, with the help of `kv status`. Then run `kv compact` again.",
+      );
+    });
+}

@@ -1,0 +1,27 @@
+import type {
+  CompactionAction,
+  CompactionStatus,
+  MemberCompaction,
+} from "../../core/compaction.ts";
+import { queryMembers, type QueryMembersModules } from "../peers/query-members.ts";
+import type { LocalCompaction } from "./local-compaction.ts";
+
+/** Sends the action to all members, and collects their progress. A coordinator-only node has no `local`. */
+export async function collectCompaction(
+  action: CompactionAction,
+  timeoutMs: number | undefined,
+  { local, ...modules }: QueryMembersModules & { readonly local?: Pick<LocalCompaction, "handle"> },
+): Promise<CompactionStatus> {
+  const members = await queryMembers<MemberCompaction>(
+    {
+      request: { kind: "gc", action },
+      timeoutMs,
+      feature: "compaction",
+      ability: "compact on request",
+      own: local && (() => local.handle(action)),
+      missing: (node, problem) => ({ node, problem, compaction: null }),
+    },
+    modules,
+  );
+  return { members };
+}

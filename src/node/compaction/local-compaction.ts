@@ -1,0 +1,183 @@
+import type {
+  CompactionAction,
+  CompactionProgress,
+  KeptRecords,
+  MemberCompaction,
+} from "../../core/compaction.ts";
+import { messageOf } from "../../core/errors.ts";
+import { msOfTimestamp } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { Worker } from "../background/worker.ts";
+import type { AntiEntropy } from "../repair/anti-entropy.ts";
+import type { Store } from "../store/store.ts";
+import type { KeptRecord, Sweeper, SweepRequest } from "../tombstone-gc/sweeper.ts";
+import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
+
+const POLL_MS = 200;
+/** A member that is slow for less than this does not count as blocking the GC watermark. */
+const BLOCKED_MS_MAX = 3_000;
+/** The first pass may have begun before the request. */
+const PASSES_MAX = 4;
+/** The other members get this long for their passes, plus three times as long as this one took. */
+const PEERS_MS_MAX = 120_000;
+/**
+ * Deletions of two keys that never exist, and that enclose all others. LevelDB rewrites a table of its lowest level only
+ * if a higher table overlaps it, and a small database may have nothing else.
+ */
+const SPANNING_WRITES = [0x00, 0xff].map((byte) => ({
+  key: Uint8Array.of(byte),
+  value: undefined,
+}));
+
+interface LocalCompactionModules {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly scrub: Pick<AntiEntropy, "isUrgent" | "passes" | "returned">;
+  readonly store: Pick<Store, "put" | "space" | "storage">;
+  readonly sweeper: Pick<Sweeper, "sweepNow">;
+  readonly telemetry: Telemetry;
+  readonly tombstoneGc: TombstoneGc;
+}
+
+/**
+ * Frees this member's disk space on an operator's request. It only runs the usual scrub, sweep and LevelDB compaction
+ * sooner and faster, so it collects nothing that the rules of tombstone GC would keep.
+ */
+export class LocalCompaction extends Worker {
+  readonly #options: TombstoneGcOptions;
+  readonly #modules: LocalCompactionModules;
+  /** undefined until the first request. */
+  #phase: CompactionProgress["phase"] | undefined;
+  #sweep: SweepRequest | undefined;
+  #bytesBefore: number | undefined;
+  #bytesAfter: number | undefined;
+  #kept = new Map<string, KeptRecords>();
+  #blockers = new Set<string>();
+
+  constructor(options: TombstoneGcOptions, modules: LocalCompactionModules) {
+    super(modules.clock, {
+      run: () => this.#run(),
+      onError: (err) => {
+        modules.telemetry.log.warn({ err }, "the requested compaction failed");
+        this.#blockers.add(`the compaction failed: ${messageOf(err)}`);
+        this.#phase = "done";
+      },
+    });
+    this.#options = options;
+    this.#modules = modules;
+  }
+
+  /** A request joins a compaction that is still running. */
+  handle(action: CompactionAction): MemberCompaction {
+    if (action === "compact" && !this.isPending) this.wake();
+    const compaction = this.#phase && {
+      phase: this.#phase,
+      collectedRecords: this.#sweep?.collected ?? 0,
+      bytesBefore: this.#bytesBefore ?? null,
+      bytesAfter: this.#bytesAfter ?? null,
+      kept: [...this.#kept.values()],
+      blockers: [...this.#blockers],
+    };
+    return { node: this.#modules.self, problem: null, compaction: compaction ?? null };
+  }
+
+  async #run(): Promise<void> {
+    const { scrub, store, telemetry } = this.#modules;
+    telemetry.log.info({}, "an operator requested a compaction");
+    this.#phase = "scrubbing";
+    [this.#sweep, this.#bytesBefore, this.#bytesAfter] = [undefined, undefined, undefined];
+    [this.#kept, this.#blockers] = [new Map(), new Set()];
+    this.#bytesBefore = await store.storage.sizeBytes();
+    scrub.isUrgent = true;
+    // A nearly full disk must not wait for the scrub. An obstacle is reported if it remains.
+    if (store.space.readOnly) await this.#compact();
+    const blocker = await this.#raiseWatermark().finally(() => (scrub.isUrgent = false));
+    if (blocker !== undefined) this.#blockers.add(`the GC watermark cannot advance: ${blocker}`);
+    if (this.#options.forgetAfterMs > 0) await this.#collect();
+    const obstacle = await this.#compact();
+    if (obstacle !== undefined) this.#blockers.add(`the database was not compacted: ${obstacle}`);
+    this.#bytesAfter = await store.storage.sizeBytes();
+    this.#phase = "done";
+    if (!this.isStopped)
+      telemetry.log.info(
+        { ...this.handle("show").compaction },
+        "the requested compaction has ended",
+      );
+  }
+
+  /** Waits until the cluster GC watermark has reached the current write fence. @returns why it has not */
+  async #raiseWatermark(): Promise<string | undefined> {
+    const { clock, scrub, tombstoneGc } = this.#modules;
+    this.#phase = "scrubbing";
+    const [target, begun, passesBefore] = [tombstoneGc.lowestFence, clock.now(), scrub.passes];
+    let unblockedAt = begun;
+    let deadline = Infinity;
+    let requestedPass: number | undefined;
+    for (; !this.isStopped; await this.pause(POLL_MS)) {
+      const { blocker, lowestWatermark, state } = tombstoneGc;
+      const now = clock.now();
+      if (blocker !== undefined) {
+        if (now - unblockedAt >= BLOCKED_MS_MAX) return blocker;
+        continue;
+      }
+      unblockedAt = now;
+      if (lowestWatermark >= target) break;
+      if (state.compared >= target) {
+        deadline = Math.min(
+          deadline,
+          now + 3 * (now - begun) + PEERS_MS_MAX + this.#options.requestTimeoutMaxMs,
+        );
+        if (now >= deadline) return `it waits for ${tombstoneGc.membersBehind(target).join(", ")}`;
+      } else if (scrub.passes - passesBefore >= PASSES_MAX) {
+        return "the scrub could not compare or repair some keys; a disk may be full or have corrupt records";
+      } else if (requestedPass !== scrub.passes) {
+        requestedPass = scrub.passes;
+        scrub.returned();
+      }
+    }
+    return undefined;
+  }
+
+  async #collect(): Promise<void> {
+    this.#phase = "collecting";
+    const sweep = this.#modules.sweeper.sweepNow((record) => this.#count(record));
+    this.#sweep = sweep;
+    while (!sweep.isDone && !this.isStopped) await this.pause(POLL_MS);
+    if (sweep.failure !== undefined)
+      this.#blockers.add(`some records could not be collected: ${sweep.failure}`);
+  }
+
+  #count({ bucket, bytes, deadSince, heldBy, heldForMs }: KeptRecord): void {
+    const { clock, tombstoneGc } = this.#modules;
+    const agedAtMs = tombstoneGc.agedAtMs(deadSince);
+    const cause = heldBy ?? (agedAtMs > clock.wallMs() ? "age" : "watermark");
+    const atMs = {
+      age: agedAtMs,
+      changes: msOfTimestamp(deadSince) + heldForMs,
+      mirror: null,
+      watermark: null,
+    }[cause];
+    const id = heldBy === undefined ? cause : `${cause} ${bucket}`;
+    const before = this.#kept.get(id);
+    this.#kept.set(id, {
+      cause,
+      bucket: heldBy === undefined ? null : bucket,
+      records: 1 + (before?.records ?? 0),
+      bytes: bytes + (before?.bytes ?? 0),
+      collectableAtMs: atMs && Math.ceil(Math.max(atMs, before?.collectableAtMs ?? 0)),
+    });
+  }
+
+  /** @returns what prevented it */
+  async #compact(): Promise<string | undefined> {
+    const { store } = this.#modules;
+    if (this.isStopped) return undefined;
+    this.#phase = "compacting";
+    return store.storage.compact({
+      afterFlush: () => store.put(...SPANNING_WRITES),
+      isCancelled: () => this.isStopped,
+    });
+  }
+}

@@ -1,0 +1,59 @@
+import { utf8Text } from "../../core/encoding/bytes.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { PeerRequest } from "../../core/messages/request.ts";
+import { decodeReportResponse } from "../../core/messages/response.ts";
+import { isKnownTo, type KnownFeature } from "../../core/releases/features.ts";
+import { reasonText } from "../../core/response.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Membership } from "../membership/membership.ts";
+import { requestPeer } from "../request-peer.ts";
+
+/** Below the timeout of `kv status`, so that a hung member does not hide the others. */
+const RESPONSE_MS_MAX = 1_400;
+
+export interface QueryMembersModules {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly membership: Pick<Membership, "nodeInfoOf" | "transport" | "view">;
+}
+
+interface MemberQuery<T> {
+  readonly request: PeerRequest;
+  readonly timeoutMs: number | undefined;
+  readonly feature: KnownFeature;
+  /** What a release without the feature does not do. */
+  readonly ability: string;
+  /** undefined on a coordinator-only node. */
+  readonly own: (() => T) | undefined;
+  readonly missing: (node: NodeId, reason: string) => T;
+}
+
+/** Sends an operator's request to all members, and collects their JSON responses. */
+export function queryMembers<T>(
+  { ability, feature, missing, own, request, timeoutMs }: MemberQuery<T>,
+  { clock, clusterConfig, membership, self }: QueryMembersModules,
+): Promise<readonly T[]> {
+  const deadline = clock.now() + Math.min(timeoutMs ?? Infinity, RESPONSE_MS_MAX);
+  const query = async (peer: NodeId): Promise<T> => {
+    if (peer === self && own !== undefined) return own();
+    const { release } = membership.view(peer);
+    if (release === undefined) return missing(peer, "it is unreachable");
+    if (!isKnownTo(membership.nodeInfoOf(peer), feature))
+      return missing(peer, `it runs release ${release}, which does not ${ability}`);
+    const response = await requestPeer({ peer, request, deadline }, decodeReportResponse, {
+      clock,
+      clusterConfig,
+      transport: membership.transport,
+    });
+    if (response.kind !== "ok") return missing(peer, `it ${reasonText(response.reason)}`);
+    try {
+      // Not validated further: the peer is authenticated.
+      return JSON.parse(utf8Text(response.value) ?? "") as T;
+    } catch {
+      return missing(peer, "its response is not valid JSON");
+    }
+  };
+  return Promise.all(clusterConfig().layout.members.map(({ id }) => query(id)));
+}
