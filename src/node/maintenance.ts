@@ -85,7 +85,6 @@ export class Maintenance {
   readonly #remote: readonly Worker[];
   /** Their runs use the storage, which must stay open until they have ended. */
   readonly #local: readonly Worker[];
-  readonly #damageRepair: DamageRepair;
 
   constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
     const { changes, clock, coordinator, clusterConfig, configManager, ownership } = modules;
@@ -154,7 +153,6 @@ export class Maintenance {
       rng,
       telemetry,
     });
-    this.#damageRepair = createDamageRepair(options, modules);
     this.transfers = createTransfers(modules, this.stage, isUp);
     this.convergence = createConvergence(options, modules, this);
     this.usage = createUsageCounter(options, modules);
@@ -174,6 +172,8 @@ export class Maintenance {
       this.transfers,
       this.treeExchange,
       createRemovedNames(self, modules, this.purger),
+      removedNames,
+      createDamageRepair(options, modules),
       new LeaseRevoker(options, { ...modules, repair }),
     ];
     this.#local = [
@@ -207,12 +207,10 @@ export class Maintenance {
 
   start(): void {
     for (const worker of [...this.#remote, ...this.#local]) worker.start();
-    this.#damageRepair.start();
   }
 
   /** Stops all tasks. Requests in flight are not cancelled. */
   async close(): Promise<void> {
-    this.#damageRepair.stop();
     for (const worker of this.#remote) worker.stop();
     await Promise.all(this.#local.map((worker) => worker.close()));
   }

@@ -2,9 +2,10 @@ import type { RunningOperations } from "../../coordinator/admission/running-oper
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ActorId } from "../../core/ids.ts";
 import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
-import type { Clock, Instant, Timer } from "../../ports/clock.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { Quarantine } from "../store/quarantine.ts";
 import { readFromOthers } from "./repair-read.ts";
@@ -47,39 +48,33 @@ interface Task {
  * in flight to the other replicas, and its coordinator may count this replica towards W. After that delay, either the
  * coordinator has given up or enough other replicas have the write.
  */
-export class DamageRepair {
+export class DamageRepair extends Worker {
   readonly #waitMs: number;
   readonly #modules: DamageRepairModules;
-  readonly #pauses = new Set<Timer>();
   #due: Task[] = [];
   #renewal: Promise<void> | undefined;
   #renewals = 0;
   #renewedAt: Instant = Number.NEGATIVE_INFINITY;
   #inFlight = 0;
-  #stopped = false;
 
   constructor(
     { requestTimeoutMaxMs }: { requestTimeoutMaxMs: number },
     modules: DamageRepairModules,
   ) {
+    super(modules.clock, { run: async () => this.#runDue() });
     this.#waitMs = requestTimeoutMaxMs;
     this.#modules = modules;
   }
 
-  start(): void {
+  override start(): void {
     const { actor, quarantine } = this.#modules;
-    quarantine.watch((key) =>
-      this.#runLater({ key, actor: actor(), retryMs: RETRY_MS }, this.#waitMs),
+    quarantine.watch(
+      (key) => void this.#runLater({ key, actor: actor(), retryMs: RETRY_MS }, this.#waitMs),
     );
   }
 
-  stop(): void {
-    this.#stopped = true;
-    for (const pause of this.#pauses) pause.cancel();
-  }
-
   #runDue(): void {
-    while (!this.#stopped && this.#inFlight < REPAIRS_IN_FLIGHT_MAX) {
+    while (!this.isStopped && this.#inFlight < REPAIRS_IN_FLIGHT_MAX) {
       const task = this.#due.shift();
       if (task === undefined) return;
       this.#inFlight += 1;
@@ -96,7 +91,7 @@ export class DamageRepair {
     this.#inFlight -= 1;
     if (result !== "repaired") {
       const retryMs = Math.min(2 * task.retryMs, RETRY_MS_MAX);
-      this.#runLater({ ...task, retryMs }, task.retryMs);
+      void this.#runLater({ ...task, retryMs }, task.retryMs);
     }
     this.#runDue();
   }
@@ -154,13 +149,9 @@ export class DamageRepair {
     }
   }
 
-  #runLater(task: Task, pauseMs: number): void {
-    if (this.#stopped) return;
-    const pause = this.#modules.clock.after(pauseMs, () => {
-      this.#pauses.delete(pause);
-      this.#due.push(task);
-      this.#runDue();
-    });
-    this.#pauses.add(pause);
+  async #runLater(task: Task, pauseMs: number): Promise<void> {
+    await this.pause(pauseMs);
+    this.#due.push(task);
+    this.wake();
   }
 }

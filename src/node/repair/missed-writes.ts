@@ -4,7 +4,8 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { decodeWriteResponse } from "../../core/messages/response.ts";
 import { MISSED_KEYS_MAX } from "../../core/messages/missed-writes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { Worker } from "../background/worker.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 
@@ -23,15 +24,15 @@ interface MissedWritesModules extends PeerRequestModules {
  * Reports to members which replicas missed writes from this coordinator-only node. The members keep them as hints, so
  * that they survive this node's shutdown.
  */
-export class MissedWritesReporter {
+export class MissedWritesReporter extends Worker {
   readonly #modules: MissedWritesModules;
   readonly #missed = new Map<NodeId, Set<string>>();
   #count = 0;
-  #timer: Timer | undefined;
-  #reporting: Promise<void> | undefined;
-  #isClosed = false;
 
   constructor(modules: MissedWritesModules) {
+    super(modules.clock, {
+      run: () => this.#report().then(() => (this.#count > 0 ? REPORT_EVERY_MS : Infinity)),
+    });
     this.#modules = modules;
   }
 
@@ -40,25 +41,13 @@ export class MissedWritesReporter {
     const keys = this.#missed.get(replica) ?? new Set();
     this.#count += keys.has(latin1Text(key)) ? 0 : 1;
     this.#missed.set(replica, keys.add(latin1Text(key)));
-    this.#reportLater();
+    if (!this.isPending) this.wake(REPORT_EVERY_MS);
   }
 
   /** Sends the remaining keys. Resolves when a member has them, or none responds. */
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#timer?.cancel();
-    await this.#reporting;
+  override async close(): Promise<void> {
+    await super.close();
     await this.#report();
-  }
-
-  #reportLater(): void {
-    if (this.#isClosed) return;
-    this.#timer ??= this.#modules.clock.after(REPORT_EVERY_MS, () => {
-      this.#reporting = this.#report().then(() => {
-        this.#timer = undefined;
-        if (this.#count > 0) this.#reportLater();
-      });
-    });
   }
 
   async #report(): Promise<void> {

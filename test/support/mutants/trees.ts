@@ -27,8 +27,8 @@ export const TREES: Readonly<Record<string, Mutant>> = {
     also: [
       {
         file: "src/node/maintenance",
-        find: "this.#damageRepair.start();",
-        replace: "this.antiEntropy.trees = this.treeExchange; this.#damageRepair.start();",
+        find: "this.#remote = [",
+        replace: "this.antiEntropy.trees = this.treeExchange; this.#remote = [",
       },
     ],
   },

@@ -309,7 +309,7 @@ export class LevelStorage implements Storage {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#compactor.stop(), this.#filter.stop(), this.#reaper.close()]);
+    await Promise.all([this.#compactor.close(), this.#filter.stop(), this.#reaper.close()]);
     await this.#reopened();
     await this.#gate.idle();
     await this.#db.close();

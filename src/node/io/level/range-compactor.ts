@@ -1,8 +1,10 @@
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
 import { VALUE_RANGE } from "../../../core/value-key.ts";
-import type { Clock, Timer } from "../../../ports/clock.ts";
+import type { Clock } from "../../../ports/clock.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
+import { Worker } from "../../background/worker.ts";
+import { SerialQueue } from "../../serial-queue.ts";
 import type { GarbageCounts } from "./garbage-file.ts";
 import { splitRange, type KeyRange } from "./split-range.ts";
 
@@ -50,19 +52,20 @@ interface Step {
  * - **When idle after a bulk load.** Reads that pass through several levels make LevelDB merge those levels ("seek
  *   compactions"). It would do that work just when clients begin to read.
  */
-export class RangeCompactor {
+export class RangeCompactor extends Worker {
   readonly #modules: RangeCompactorModules;
   /** By range number. */
   readonly #changes = new Map<number, Changes>();
   #bytesSinceCheck = 0;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
-  #saving: Promise<void> = Promise.resolve();
+  readonly #compactions = new SerialQueue();
   #savedJson = "[]";
   #hasUncheckedCounts = false;
-  #isStopped = false;
 
   constructor(modules: RangeCompactorModules) {
+    super(modules.clock, {
+      run: () => this.#compactions.run(() => this.#run()),
+      onError: modules.onError,
+    });
     this.#modules = modules;
   }
 
@@ -85,24 +88,19 @@ export class RangeCompactor {
       // A tombstone replaces a record with a much smaller one. Other overwrites make the levels grow.
       else if (2 * value.length < replacedBytes) changes.garbage += replacedBytes - value.length;
     }
-    if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.#schedule();
+    if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.wake(CHECK_EVERY_MS);
   }
 
   /** Compacts all records and separated values, after the compaction in progress. */
-  async compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
-    while (this.#running !== undefined) await this.#running;
+  compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
     const ranges = Array.from({ length: 2 * PARTITION_COUNT }, (_, range) => range);
-    const compaction = this.#compact(ranges, () => true, mayContinue);
-    this.#running = Promise.allSettled([compaction]).then(() => (this.#running = undefined));
-    await compaction;
+    return this.#compactions.run(() => this.#compact(ranges, () => true, mayContinue));
   }
 
   /** Waits for the compaction in progress, and saves the counts. */
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#timer?.cancel();
-    await this.#running;
-    await this.#save();
+  override async close(): Promise<void> {
+    await super.close();
+    await this.#compactions.run(() => this.#save());
   }
 
   #changesOf(range: number): Changes {
@@ -111,39 +109,23 @@ export class RangeCompactor {
     return changes;
   }
 
-  /** Saves the garbage counts if they have changed, one save at a time. Never rejects. */
-  #save(): Promise<void> {
-    const save = async (): Promise<void> => {
-      const counts: GarbageCounts = [...this.#changes]
-        .filter(([, { garbage }]) => garbage > 0)
-        .map(([range, { garbage }]) => [range, garbage]);
-      const json = JSON.stringify(counts);
-      if (json === this.#savedJson) return;
-      await this.#modules.save(counts);
-      this.#savedJson = json;
-    };
-    this.#saving = this.#saving.then(save).catch(this.#modules.onError);
-    return this.#saving;
-  }
-
-  #schedule(): void {
-    if (this.#timer !== undefined || this.#isStopped) return;
-    this.#timer = this.#modules.clock.after(CHECK_EVERY_MS, () => {
-      this.#timer = undefined;
-      void this.#save();
-      if (this.#running !== undefined) return this.#schedule();
-      this.#running = this.#run()
-        .catch(this.#modules.onError)
-        .finally(() => (this.#running = undefined));
-    });
+  /** Saves the garbage counts if they have changed. Never rejects. */
+  async #save(): Promise<void> {
+    const counts: GarbageCounts = [...this.#changes]
+      .filter(([, { garbage }]) => garbage > 0)
+      .map(([range, { garbage }]) => [range, garbage]);
+    const json = JSON.stringify(counts);
+    if (json === this.#savedJson) return;
+    await this.#modules.save(counts).then(() => (this.#savedJson = json), this.#modules.onError);
   }
 
   async #run(): Promise<void> {
     const wasIdle = this.#isIdle();
     this.#bytesSinceCheck = 0;
     this.#hasUncheckedCounts = false;
+    await this.#save();
     await this.#compact(await this.#due("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN), () => true);
-    if (!wasIdle) return this.#schedule();
+    if (!wasIdle) return this.wake(CHECK_EVERY_MS);
     await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
       this.#isIdle(),
     );
@@ -176,9 +158,9 @@ export class RangeCompactor {
     for (const step of await this.#stepsFor(ranges)) {
       let taken: ReadonlyMap<number, Changes> | undefined;
       for (const part of await splitRange(keysOf(step.first, step.last), STEP_BYTES, sizeOf)) {
-        if (!(await canCompact()) || !isWanted() || this.#isStopped) {
+        if (!(await canCompact()) || !isWanted() || this.isStopped) {
           this.#putBack(taken);
-          return this.#schedule();
+          return this.wake(CHECK_EVERY_MS);
         }
         taken ??= this.#take(step);
         // Saved first: if LevelDB aborts on a corrupt table, the next start must not repeat the step.

@@ -95,7 +95,7 @@ test("a bulk load is compacted only while writes pause", async () => {
 test("stopping the compactor waits for the running compaction and starts no other", async () => {
   overwrite([1, 10], 50);
   await time.runUntil(() => compacted.length > 0);
-  await time.settled(compactor.stop());
+  await time.settled(compactor.close());
   await time.advance(60_000);
   expect(compacted).toEqual(["1-1"]);
 });
@@ -144,7 +144,7 @@ test.each([false, true])(
     });
     overwrite([1], 500);
     await time.runUntil(() => sizes.length > 0);
-    if (isStopped) await time.settled(compactor.stop());
+    if (isStopped) await time.settled(compactor.close());
     await time.advance(60_000);
     expect(Math.max(...sizes)).toBeLessThanOrEqual(256 * MiB);
     expect(sizes.reduce((sum, bytes) => sum + bytes)).toBe(isStopped ? sizes[0] : 1_000 * MiB);
