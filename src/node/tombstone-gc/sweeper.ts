@@ -11,7 +11,7 @@ import {
   isPlacedBy,
   type RecordKey,
 } from "../../core/record-key.ts";
-import { isCollectable } from "../../core/version/gc-eligibility.ts";
+import { hasNoValue, isCollectable } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord, type MetadataRecord } from "../../core/version/metadata-record.ts";
 import { timestampOfBallot } from "../../core/version/strong/ballot.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -212,22 +212,18 @@ export class Sweeper extends Worker {
     { clusterWatermark, unmirrored }: Record<"clusterWatermark" | "unmirrored", HlcTimestamp>,
   ): void {
     const { clock, clusterConfig, tombstoneGc } = this.#modules;
-    if (
-      !isCollectable(
-        record,
-        Math.max(timestampOfMs(clock.wallMs()), record.timestamp) as HlcTimestamp,
-      )
-    )
-      return;
+    const now = Math.max(timestampOfMs(clock.wallMs()), record.timestamp) as HlcTimestamp;
+    if (!hasNoValue(record, now)) return;
     const bucket = bucketOfRecordKey(key);
     const isPassed = isCollectable(record, tombstoneGc.watermarkFor(record.mode, clusterWatermark));
     const holder = isCollectable(record, unmirrored) ? "mirror" : "changes";
     const expiries = record.versions.map(({ expiresAt = 0 }) => timestampOfMs(expiresAt));
     const promised = record.mode === "strong" ? timestampOfBallot(record.promised) : NO_TIMESTAMP;
+    const writtenAt = record.mode === "siblings" ? record.lastWriteAt : record.timestamp;
     this.#request?.onKept({
       bucket,
       bytes: key.length + recordBytes,
-      deadSince: Math.max(record.timestamp, promised, ...expiries) as HlcTimestamp,
+      deadSince: Math.max(writtenAt, promised, ...expiries) as HlcTimestamp,
       heldBy: isPassed ? holder : undefined,
       heldForMs: 1_000 * (clusterConfig().buckets.get(bucket)?.deletesKeptSeconds ?? 0),
     });
