@@ -56,7 +56,7 @@ const CASES = [
   ["kv put greeting hello --durability ", ["async", "sync"]],
   ["kv put greeting --durab", ["--durability"]],
   ["kv completion ", ["bash", "fish", "zsh"]],
-  ["kv help comp", ["completion"]],
+  ["kv help compl", ["completion"]],
   ["kv help key ", ["inspect", "locate", "repair"]],
   ["kv key help ins", ["inspect"]],
   ["kv bucket create carts --mode ", ["lww", "siblings", "strong"]],
@@ -149,7 +149,7 @@ describe.skipIf(!needs("zsh"))("zsh", () => {
       ["kv put k --durability a", "put|k|--durability|async"],
       ["kv put k --durab", "put|k|--durability"],
       ["kv completion f", "completion|fish"],
-      ["kv help comp", "help|completion"],
+      ["kv help compl", "help|completion"],
       ["kv import ro", "import|rows.jsonl"],
       ["kv export out --keys ro", "export|out|--keys|rows.jsonl"],
     ] as const;
