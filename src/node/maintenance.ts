@@ -125,25 +125,6 @@ export class Maintenance {
     replicas.watch((peer, key) => this.missed(peer, key));
     this.#sweeper = createSweeper(options, modules);
     this.purger = createPurger(modules);
-    this.#sweeper = new Sweeper(options, {
-      clientLoad,
-      clock,
-      clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
-      commits,
-      clusterConfig,
-      isBehind: () => configManager.isBehind || ownership.resync.soleCopies.lacksDefinitions,
-      storage,
-      telemetry,
-      tombstoneGc,
-    });
-    const removedNames = new RemovedBucketNames(options, {
-      changes,
-      clock,
-      clusterConfig,
-      isSteady: () => membership.propagation.isSteady,
-      replicas,
-      telemetry,
-    });
     this.finaliser = new Finaliser(options, {
       changes,
       clock,
@@ -172,7 +153,6 @@ export class Maintenance {
       this.transfers,
       this.treeExchange,
       createRemovedNames(self, modules, this.purger),
-      removedNames,
       createDamageRepair(options, modules),
       new LeaseRevoker(options, { ...modules, repair }),
     ];
@@ -232,6 +212,7 @@ function createSweeper(options: MaintenanceOptions, modules: MaintenanceModules)
   const { commits, storage } = store;
   const { tombstoneGc } = ownership;
   return new Sweeper(options, {
+    clientLoad: ownership.clientLoad,
     clock,
     clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
     commits,

@@ -64,6 +64,7 @@ function bucketsOf(
     case "sizes":
       return [request.bucket];
     case "convergence":
+    case "gc":
     case "coordinator-heartbeat":
     case "document":
     case "heartbeat":
