@@ -16,6 +16,8 @@ const CALLS = { start: 256, min: 16 };
 const BYTES = { start: 2 * 1024 * 1024, min: 1 };
 /** An endpoint that keeps failing is avoided for at most this many times `endpointRestMs`. */
 const COOLDOWN_FACTOR_MAX = 10;
+/** For a rate limit whose response names no time. */
+const RATE_LIMITED_MS = 1_000;
 
 export interface Endpoint {
   readonly url: string;
@@ -34,6 +36,8 @@ export interface Endpoint {
   cooldownMs: number;
   /** When it last rejected a request because of the user's rate limit. */
   rateLimitedAt: number;
+  /** The end of that rejection's `Retry-After`. Each node has its own allowance, so others are preferred until then. */
+  rateLimitedUntil: number;
   /** Limits on the requests in flight, on the calls that they carry, and on the bytes of the large ones. */
   readonly requests: CongestionWindow;
   readonly calls: CongestionWindow;
@@ -122,7 +126,7 @@ export class EndpointSet {
     }
   }
 
-  /** Prefers endpoints that this call has not tried, and among those the ones that are not in cooldown. */
+  /** Prefers endpoints that this call has not tried, and among those the ones that are not in cooldown or rate-limited. */
   pick(tried: ReadonlySet<Endpoint>): Endpoint {
     return this.#select(this.#best(tried, () => true) as Endpoint);
   }
@@ -142,12 +146,14 @@ export class EndpointSet {
       endpoint.calls.hasCapacity(1) &&
       endpoint.bytes.hasCapacity(bytes);
     const best = this.#best(tried, () => true) as Endpoint;
-    const free = isFree(best)
-      ? best
-      : this.#best(tried, (endpoint) => isFree(endpoint) && !this.#isCoolingDown(endpoint));
+    const isAvailable = (endpoint: Endpoint): boolean =>
+      isFree(endpoint) &&
+      !this.#isCoolingDown(endpoint) &&
+      (this.#limitedMs(endpoint) === 0 || this.#limitedMs(best) > 0);
+    const free = isFree(best) ? best : this.#best(tried, isAvailable);
     if (free === undefined) return undefined;
     const preferred = (tried.size === 0 ? route() : undefined)?.filter(
-      (endpoint) => isFree(endpoint) && !this.#isCoolingDown(endpoint) && endpoint.isInUse,
+      (endpoint) => isAvailable(endpoint) && endpoint.isInUse,
     );
     return this.#select(preferred?.[Math.floor(this.#random() * preferred.length)] ?? free);
   }
@@ -162,12 +168,28 @@ export class EndpointSet {
     let bestRank = Infinity;
     for (let step = 0; step < length && bestRank > 0; step++) {
       const endpoint = this.#endpoints[(this.#next + step) % length] as Endpoint;
-      const rank = (tried.has(endpoint) ? 2 : 0) + (this.#isCoolingDown(endpoint) ? 1 : 0);
+      const rank = 2 * this.#healthRank(endpoint, tried) + (this.#limitedMs(endpoint) > 0 ? 1 : 0);
       if (rank >= bestRank || !isEligible(endpoint)) continue;
       best = endpoint;
       bestRank = rank;
     }
     return best;
+  }
+
+  #healthRank(endpoint: Endpoint, tried: ReadonlySet<Endpoint>): number {
+    return (tried.has(endpoint) ? 2 : 0) + (this.#isCoolingDown(endpoint) ? 1 : 0);
+  }
+
+  #limitedMs({ rateLimitedUntil }: Endpoint): number {
+    return rateLimitedUntil === 0 ? 0 : Math.max(0, rateLimitedUntil - this.#now());
+  }
+
+  /** The time until {@link pick} returns an endpoint that is not rate-limited. */
+  rateLimitedMs(tried: ReadonlySet<Endpoint>): number {
+    const ranks = this.#endpoints.map((endpoint) => this.#healthRank(endpoint, tried));
+    const bestRank = Math.min(...ranks);
+    const candidates = this.#endpoints.filter((_, at) => ranks[at] === bestRank);
+    return Math.min(...candidates.map((endpoint) => this.#limitedMs(endpoint)));
   }
 
   #select(endpoint: Endpoint): Endpoint {
@@ -198,6 +220,11 @@ export class EndpointSet {
   /** @param waitMs how long the endpoint has asked to be left alone */
   failed(endpoint: Endpoint, waitMs = 0): void {
     this.#coolDown(endpoint, Math.max(endpoint.cooldownMs, waitMs));
+  }
+
+  rateLimited(endpoint: Endpoint, retryAfterMs: number = RATE_LIMITED_MS): void {
+    endpoint.rateLimitedAt = this.#now();
+    endpoint.rateLimitedUntil = endpoint.rateLimitedAt + retryAfterMs;
   }
 
   responded(endpoint: Endpoint): void {
@@ -245,6 +272,7 @@ export class EndpointSet {
       cooldownUntil: 0,
       cooldownMs: 0,
       rateLimitedAt: -Infinity,
+      rateLimitedUntil: 0,
       requests: new CongestionWindow({ ...REQUESTS, max: connectionsMax }),
       calls: new CongestionWindow({ ...CALLS, max: callsMax }),
       bytes: new CongestionWindow({ ...BYTES, max: bytesInFlightMax }),

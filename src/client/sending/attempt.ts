@@ -78,7 +78,7 @@ export async function attemptAt<T>(
   { timeoutMs, nth, errorsIn }: AttemptPlan<T>,
   callContext: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
-  const { endpoints, discovery, modules } = callContext;
+  const { endpoints, discovery } = callContext;
   const { signal } = call;
   const from = begin();
   let ended: AttemptEnd["end"] = "unsent";
@@ -108,9 +108,7 @@ export async function attemptAt<T>(
     }
     if (exchanged.kind !== "responded") discovery?.missed();
     if (exchanged.kind !== "responded" && exchanged.timedOut) ended = "silent";
-    const isLimited = codes.includes("rate-limited");
-    if (isLimited) endpoint.rateLimitedAt = modules.now();
-    if (isLimited || codes.includes("overloaded")) ended = "overloaded";
+    if (codes.includes("rate-limited") || codes.includes("overloaded")) ended = "overloaded";
     return result;
   } finally {
     end({ from, end: ended });
@@ -130,6 +128,8 @@ function noteResponse(
     return false;
   }
   endpoints.responded(endpoint);
+  if (refusal?.error.code === "rate-limited")
+    endpoints.rateLimited(endpoint, refusal.error.data.retryAfterMs);
   outage.end(from);
   if (response.status < 300) discovery?.served();
   else discovery?.reached();

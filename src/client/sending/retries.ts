@@ -122,7 +122,8 @@ export class Retries {
     // Without a response, the write may have been applied. `not-applied` guarantees that it never will be.
     this.mayBeApplied ||= isWrite(this.#call) && error.outcome === "unknown";
     if (this.mayBeApplied) this.#unknownSince = Math.min(this.#unknownSince, sentAt);
-    this.tried = new Set([...this.tried, endpoint]);
+    // A rate-limited endpoint works, and is avoided only until its `Retry-After` ends.
+    if (error.code !== "rate-limited") this.tried = new Set([...this.tried, endpoint]);
     const askedMs = gatewayWaitMs(error);
     if (askedMs !== undefined) {
       // A call without a timeout, such as a change feed's, is a loop that no single header may stop for days.
@@ -155,7 +156,9 @@ export class Retries {
     const isLocal =
       gatewayWaitMs(error) !== undefined || (NODE_LOCAL_ERRORS.has(error.code) && hasUntried);
     const heldMs = Math.min(...endpoints.all.map((endpoint) => this.#heldMs(endpoint)));
-    const askedMs = isLocal ? undefined : error.data.retryAfterMs;
+    const retryAfterMs =
+      error.code === "rate-limited" ? endpoints.rateLimitedMs(this.tried) : error.data.retryAfterMs;
+    const askedMs = isLocal ? undefined : retryAfterMs;
     if (askedMs !== undefined || heldMs > 0) {
       return Math.max(askedMs ?? 0, heldMs) + modules.random() * limits.backoffMs;
     }

@@ -606,6 +606,32 @@ test.each([
   },
 );
 
+test("a client gets the rate limit of every node, and waits only when all are exhausted", async () => {
+  let nowMs = 0;
+  /** Admits two requests in each second. */
+  const limited = (): Behaviour => {
+    const counts = new Map<number, number>();
+    return () => {
+      counts.set(nowMs, (counts.get(nowMs) ?? 0) + 1);
+      return (counts.get(nowMs) ?? 0) <= 2
+        ? WRITTEN
+        : problem("rate-limited", { retryAfterMs: 1_000 });
+    };
+  };
+  await using a = await FakeNode.open(limited());
+  await using b = await FakeNode.open(limited());
+  await using c = await FakeNode.open(() => problem("rate-limited", { retryAfterMs: 60_000 }));
+  const modules = {
+    now: () => nowMs,
+    random: () => 0,
+    sleep: async (ms: number) => void (nowMs += ms),
+  };
+  await using client = new KvClient({ endpoints: [a.url, b.url, c.url] }, modules);
+  for (let count = 0; count < 12; count++) await client.put("k", "v");
+  // The third node is left alone for its Retry-After.
+  expect([nowMs, c.requests.length]).toEqual([2_000, 1]);
+});
+
 test("rate-limited attempts do not increment the KV-Attempt header", async () => {
   const limited: Behaviour = () => problem("rate-limited", { retryAfterMs: 1 });
   await using node = await FakeNode.open(
