@@ -171,6 +171,8 @@ export interface ListResult {
   readonly cursor: string | undefined;
   readonly session?: string | undefined;
   readonly quorum: QuorumFacts;
+  /** What the page has cost, in records scanned by one replica of each partition. */
+  readonly work?: number | undefined;
 }
 
 export interface ChangesRequest extends Traced {

@@ -93,10 +93,11 @@ export class LeaseKey {
   /** @returns false if the key has another version, or none */
   async remove(etag: string, timeoutMs: number): Promise<boolean> {
     const options = { bucket: this.bucket, ifMatch: etag };
+    const call = deleteCall(this.name, { options, writeId: this.newWriteId(), timeoutMs });
+    // The label puts a release ahead of other deletes in the user's rate limit.
+    call.headers["content-type"] = labelled(UNTYPED, { ttlSeconds: this.ttlMs / 1000 });
     try {
-      await this.#perform(
-        deleteCall(this.name, { options, writeId: this.newWriteId(), timeoutMs }),
-      );
+      await this.#perform(call);
       return true;
     } catch (error) {
       if (hasCode(error, "condition-unmet")) return false;

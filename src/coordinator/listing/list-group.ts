@@ -43,6 +43,8 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   acked = Infinity;
   /** The highest clock reading among the responding replicas. */
   clock: HlcTimestamp = NO_TIMESTAMP;
+  /** The records that one replica has read on average. Each partition of each request counts as one more. */
+  work = 0;
   /** All keys up to this one are known. */
   through: Key | undefined;
   readonly #plan: GroupPlan;
@@ -148,6 +150,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
       withRecent: false,
       withSizes,
       withValues,
+      withWork: true,
     };
     // Rounds run concurrently here, and a deadline can notify only one round, so each gets its own.
     const leftMs = this.#plan.deadline.at - modules.clock.now();
@@ -165,7 +168,10 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
         modules,
       );
       const end = await round.run();
-      for (const { entries } of quorum.pages) sizes?.add(entries);
+      for (const { entries, scanned = entries.length } of quorum.pages) {
+        sizes?.add(entries);
+        this.work += (partitions.length + scanned) / quorum.pages.length;
+      }
       return { quorum, end, failures: round.failures };
     } finally {
       deadline.cancel();

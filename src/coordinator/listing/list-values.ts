@@ -7,6 +7,8 @@ import type { Listings } from "./listings.ts";
 
 /** Limit on the value bytes in one page. A page always includes its first value. */
 const VALUES_BYTES_MAX = 4 * 1024 * 1024;
+/** Reading a value separately costs about as much as scanning this many records. */
+const READ_WORK = 10;
 
 interface ListValuesModules extends ReadValuesModules {
   readonly admission: Pick<Admission, "timeoutMs">;
@@ -59,7 +61,9 @@ export async function listValues(
   const acked = Math.min(listed.quorum.acked, ...values.map(({ quorum }) => quorum.acked));
   const last = results.length < listed.keys.length ? listed.keys[results.length - 1] : undefined;
   const cursor = last === undefined ? listed.cursor : cursors.tokenOf(request, last);
-  return { keys, values, cursor, session: listed.session, quorum: { ...listed.quorum, acked } };
+  const work = (listed.work ?? 0) + READ_WORK * read.length;
+  const quorum = { ...listed.quorum, acked };
+  return { keys, values, cursor, session: listed.session, quorum, work };
 }
 
 function hasValue(result: ReadResult | undefined): result is ReadResult {

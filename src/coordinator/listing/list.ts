@@ -21,7 +21,10 @@ const HEDGE_DELAY_MS = 250;
 const HEDGE_DELAY_MIN_MS = 25;
 /** A page ends with the key that brings its keys to this many bytes. */
 const PAGE_BYTES_MAX = 256 * 1024;
-/** Limit on request rounds per page. Tombstones do not fill a page, so it may end with fewer keys than its limit. */
+/**
+ * Limit on request rounds for a page that has a key. Tombstones do not fill a page, so it may end with fewer keys than
+ * its limit. An empty page goes on for half of its time, because a consumer may take it for an empty queue.
+ */
 const ROUNDS_MAX = 16;
 /** Minimum entries per request, so that a few tombstones do not cost another round. */
 const ENTRIES_MIN = 16;
@@ -51,6 +54,8 @@ export interface ListedPage {
   readonly last: Key | undefined;
   /** The minimum number of replicas that responded for each key. */
   readonly acked: number;
+  /** As in `ListResult`. */
+  readonly work: number;
 }
 
 /** Listings share one hedging delay and budget per node, separate from those of other operations. */
@@ -84,7 +89,8 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
     await queryFurther(groups, { wanted: page.entriesWanted, isSkewed }, modules);
     page.add(groups);
     // A short page with a cursor is a success; a full page that comes too late is a failure.
-    if (page.isOver || rounds === ROUNDS_MAX || clock.now() > halfway) return page;
+    const isSpent = rounds >= ROUNDS_MAX && page.keys.length > 0;
+    if (page.isOver || isSpent || clock.now() > halfway) return page;
   }
 }
 
@@ -124,6 +130,7 @@ class Page implements ListedPage {
   readonly views: (RecordView | undefined)[] = [];
   last: Key | undefined;
   acked = Infinity;
+  work = 0;
   isOver = false;
   #bytes = 0;
   /** Keys examined, including deleted and expired ones. */
@@ -147,6 +154,7 @@ class Page implements ListedPage {
   add(groups: readonly ListGroup[]): void {
     const { clock, limit, sizes, withValues } = this.#plan;
     this.acked = Math.min(...groups.map(({ acked }) => acked));
+    this.work = groups.reduce((sum, { work }) => sum + work, 0);
     const now = this.#timestamps.latest(
       groups.reduce((max, it) => (it.clock > max ? it.clock : max), clock),
     );

@@ -127,7 +127,7 @@ export class Listings {
         withValues,
         clock: aliveAt,
       };
-      const { keys, metadata, views, last, acked } = await list(plan, modules);
+      const { keys, metadata, views, last, acked, work } = await list(plan, modules);
       if (withValues && needsLease) {
         const { version } = config;
         await checkLease(
@@ -142,6 +142,7 @@ export class Listings {
         cursor: last === undefined ? undefined : cursors.tokenOf(request, last),
         session: session === undefined ? undefined : sessions.tokenOf(session),
         quorum,
+        work,
         known: withValues ? views.map((view) => view && resultOf(view, quorum)) : undefined,
       };
     };

@@ -127,7 +127,7 @@ export function boundsIn(
  * - For x 00 the bound is x: nothing lies between them.
  * - For x c the bound is x (c-1) ff ff …, longer than any key and so above everything that sorts before x c.
  */
-function justBelow(begin: Uint8Array, prefixBytes: number): Uint8Array {
+export function justBelow(begin: Uint8Array, prefixBytes: number = begin.length): Uint8Array {
   if (prefixBytes === 0) return begin;
   const head = begin.subarray(0, -1);
   const last = begin.at(-1) ?? 0;

@@ -22,6 +22,8 @@ export interface ListRequest {
   readonly withSizes?: boolean | undefined;
   /** With `aliveAt`: includes small records in full; see `listing/listed-values.ts`. Requires the feature `list-values`. */
   readonly withValues?: boolean | undefined;
+  /** Reports the number of records that were read. Requires the feature `list-work`. */
+  readonly withWork?: boolean | undefined;
   /** Omits keys that are deleted or expired at this timestamp, so the page may extend far beyond its last entry. */
   readonly aliveAt?: HlcTimestamp | undefined;
   /** Requests only these keys, whether live or not; in the range's order, exactly `entriesMax` of them. */
@@ -29,7 +31,12 @@ export interface ListRequest {
 }
 
 /** Record metadata, including deleted and expired records unless `aliveAt` was set. */
-export interface ListResponse extends OrderedPage<KvRecord> {
+export interface ListPage extends OrderedPage<KvRecord> {
+  /** The number of records that were read for the page, including dead ones. A response has it only `withWork`. */
+  readonly scanned?: number | undefined;
+}
+
+export interface ListResponse extends ListPage {
   /** The replica's clock, for checking expiry. */
   readonly clock: HlcTimestamp;
 }
@@ -45,14 +52,14 @@ const WITH_VALUES = 4;
 const REVERSE = 8;
 const HAS_END = 16;
 const HAS_SEGMENTS = 32;
+const WITH_WORK = 64;
 const BITMAP_BYTES = PARTITION_COUNT / 8;
 /** The two length fields before an entry's key and record. */
 const LENGTHS_BYTES = 6;
 
-export function encodeList(
-  writer: ByteWriter,
-  { range, partitions, entriesMax, withRecent, withSizes, withValues, aliveAt, keys }: ListRequest,
-): void {
+export function encodeList(writer: ByteWriter, request: ListRequest): void {
+  const { range, partitions, entriesMax, aliveAt, keys } = request;
+  const { withRecent, withSizes, withValues, withWork } = request;
   const { bucket, prefix, after = EMPTY_BYTES, before, reverse, partitionSegments } = range;
   writer.shortText(bucket);
   for (const bytes of [prefix, after]) {
@@ -64,6 +71,7 @@ export function encodeList(
     (withRecent ? WITH_RECENT : 0) |
       (withSizes === true ? WITH_SIZES : 0) |
       (withValues === true ? WITH_VALUES : 0) |
+      (withWork === true ? WITH_WORK : 0) |
       (reverse === true ? REVERSE : 0) |
       (before === undefined ? 0 : HAS_END) |
       (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
@@ -118,6 +126,7 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
     withRecent: (flags & WITH_RECENT) !== 0,
     ...((flags & WITH_SIZES) !== 0 && { withSizes: true }),
     ...((flags & WITH_VALUES) !== 0 && { withValues: true }),
+    ...((flags & WITH_WORK) !== 0 && { withWork: true }),
   };
   if (aliveAt !== undefined) return Object.assign(request, { aliveAt });
   if (keys === undefined) return request;
@@ -131,7 +140,7 @@ function decodeRangeExtensions(
   reader: ByteReader,
   flags: number,
 ): Pick<KeyRange, "reverse" | "before" | "partitionSegments"> {
-  if (flags >= 2 * HAS_SEGMENTS) throw new DecodeError("invalid flag");
+  if (flags >= 2 * WITH_WORK) throw new DecodeError("invalid flag");
   return {
     ...((flags & REVERSE) !== 0 && { reverse: true }),
     ...((flags & HAS_END) !== 0 && { before: readKey(reader) }),
@@ -162,9 +171,10 @@ export function listEntryBytes({ key, value }: PageEntry<KvRecord>): number {
 
 export function encodeListPage(
   writer: ByteWriter,
-  { clock, entries, ended, through }: ListResponse,
+  { clock, entries, ended, through, scanned }: ListResponse,
 ): void {
   writer.u64(clock);
+  if (scanned !== undefined) writer.u32(scanned);
   if (ended) writer.u8(PAGE_ENDS);
   else writer.u8(through === undefined ? PAGE_CONTINUES : PAGE_REACHES);
   if (!ended && through !== undefined) writeKey(writer, through);
@@ -184,6 +194,7 @@ export function encodeListPage(
  */
 export function decodeListPage(reader: ByteReader, request: ListRequest): ListResponse {
   const clock = reader.u64() as HlcTimestamp;
+  const work = request.withWork === true && { scanned: reader.u32() };
   const kind = reader.u8();
   const reaches = kind === PAGE_REACHES && request.aliveAt !== undefined;
   if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES && !reaches)
@@ -210,7 +221,7 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   if (!ended && (through ?? last) === undefined) {
     throw new DecodeError("empty page that is not the last");
   }
-  return { clock, entries, ended, through };
+  return { clock, entries, ended, through, ...work };
 }
 
 /** The range and partitions to which a page's keys must belong. */

@@ -47,6 +47,8 @@ export const FEATURES = {
   "merkle-trees": { since: "0.7.0", sent: "known" },
   /** Listings that include small records in full: `withValues` in `messages/list.ts`. */
   "list-values": { since: "0.6.0", sent: "known" },
+  /** Listings that report how many records they read: `withWork` in `messages/list.ts`. */
+  "list-work": { since: "0.8.0", sent: "known" },
   /** Forwarded writes with a TTL in milliseconds, whose results include their effects: `messages/sequencer.ts`. */
   "write-effects": { since: "0.6.0", sent: "known" },
   /**

@@ -323,7 +323,8 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     const peer = this.#modules.membership.nodeInfoOf(this.#node);
     const withSizes = request.withSizes && isKnownTo(peer, "list-sizes");
     const withValues = request.withValues && isKnownTo(peer, "list-values");
-    const list = { ...request, withSizes, withValues };
+    const withWork = request.withWork && isKnownTo(peer, "list-work");
+    const list = { ...request, withSizes, withValues, withWork };
     const decode = (payload: Uint8Array) => decodeListResponse(payload, list);
     this.#query({ kind: "list", list }, deadline, decode, onResponse, span);
   }

@@ -1,73 +1,326 @@
-import { compareBytes } from "../../core/encoding/bytes.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
+import { assert } from "../../core/assert.ts";
+import { compareBytes, concatBytes } from "../../core/encoding/bytes.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import { justBelow } from "../../core/listing/key-range.ts";
+import { partitionOfRecordKey } from "../../core/record-key.ts";
+import { isLive } from "../../core/version/view.ts";
+import type { ScanRange } from "../../ports/storage.ts";
+import type { WriteObserver, WrittenRecord } from "../store/record-cache.ts";
 
-/** Entries expire after this time, because disk corruption is detected only when records are read again. */
-const RUN_MS_MAX = 60_000;
+/** A write drops the run that contains its key, so it makes the next listing read at most this many records again. */
+const RUN_RECORDS_MAX = 256;
+/** Reading fewer records is cheaper than ending a scan before them and starting another after them. */
+const RUN_RECORDS_MIN = 32;
+/** With short keys, this covers about ten million dead records. */
+const BYTES_MAX = 16 * 1024 * 1024;
+const RUN_OVERHEAD_BYTES = 400;
+/** A scan that overlaps more writes in its range adds no runs. */
+const OVERLAPPING_WRITES_MAX = 1_024;
 
-/** A range that is being read. */
-interface Begun {
-  readonly partition: number;
-  /** Its exclusive lower bound. */
-  readonly after: Uint8Array;
-  readonly aliveAt: HlcTimestamp;
-  readonly ticket: ReadTicket;
-  readonly readAt: Instant;
+const ZERO = Uint8Array.of(0);
+
+/** The storage keys from `low` up to, but not including, `high`. */
+interface Interval {
+  readonly low: Uint8Array;
+  readonly high: Uint8Array;
 }
 
-interface DeadRun extends Begun {
-  /** No key up to and including this one is live. */
-  readonly through: Uint8Array;
-}
-
-interface DeadRunsModules {
-  /** Its tickets show whether a partition may have been written since it was read. */
-  readonly cache: Pick<RecordCache, "partitionTicket">;
-  readonly clock: Clock;
+interface Run extends Interval {
+  /** No record in it is live at this timestamp or a later one. */
+  readonly deadSince: HlcTimestamp;
+  readonly records: number;
+  /** It covers the start of a listing, where a stack gets its new keys, so it is never merged with a longer run. */
+  readonly isEdge: boolean;
+  /** The number of the last scan that added or skipped it. */
+  usedBy: number;
 }
 
 /**
- * Caches, for each partition, one range of keys that were all recently found dead (deleted or expired). Later pages and
- * other listings skip that range without reading it. A record that is dead at one time stays dead until the next write.
+ * Caches runs of dead records (deleted or expired), which listings then skip in either direction. The head of a queue
+ * is therefore read once, and not by each poll.
+ *
+ * Invariant: no record within a run is live from the run's `deadSince` on. Otherwise a listing would omit a live key.
+ * A dead record stays dead until it is written, so two rules suffice:
+ * - A batch drops the runs that contain its values before it reaches the storage.
+ * - A scan adds no run that contains a value of a batch that overlapped the scan, which it may not have seen.
+ *
+ * Skipped records are not checked for corruption; the scrub does that.
  */
-export class DeadRuns {
-  readonly #modules: DeadRunsModules;
-  readonly #runs = new Map<number, DeadRun>();
+export class DeadRuns implements WriteObserver {
+  /** By partition: disjoint, in ascending order. */
+  readonly #runs = new Map<number, Run[]>();
+  readonly #scans = new Set<DeadScan>();
+  #batch: readonly WrittenRecord[] = [];
+  #scanCount = 0;
+  #bytes = 0;
 
-  constructor(modules: DeadRunsModules) {
-    this.#modules = modules;
+  /** Call this before reading any record of the range, and {@link end} afterwards. */
+  begin(partition: number, range: ScanRange, aliveAt: HlcTimestamp): DeadScan {
+    const scan = new DeadScan(this, { partition, range, aliveAt, number: ++this.#scanCount });
+    for (const written of this.#batch) scan.overlap(written);
+    this.#scans.add(scan);
+    return scan;
   }
 
-  /**
-   * Call this before reading records.
-   * @param after the exclusive lower bound of the requested range
-   * @returns where to start reading; all keys skipped are dead
-   */
-  begin(partition: number, after: Uint8Array, aliveAt: HlcTimestamp): Begun {
-    const { cache, clock } = this.#modules;
-    const ticket = cache.partitionTicket(partition);
-    const readAt = clock.now();
-    const known = this.#runs.get(partition);
-    const isPassed =
-      known !== undefined &&
-      known.ticket === ticket &&
-      known.aliveAt <= aliveAt &&
-      readAt - known.readAt <= RUN_MS_MAX &&
-      compareBytes(known.after, after) <= 0 &&
-      compareBytes(after, known.through) < 0;
-    return { partition, aliveAt, ticket, readAt, after: isPassed ? known.through : after };
+  end(scan: DeadScan): void {
+    scan.endRun();
+    this.#scans.delete(scan);
   }
 
-  /** @param through all keys up to and including this one were found dead */
-  enter(begun: Begun, through: Uint8Array): void {
-    const { partition, after, ticket } = begun;
-    const known = this.#runs.get(partition);
-    const goesOn =
-      known !== undefined && known.ticket === ticket && compareBytes(known.through, after) === 0;
-    if (!goesOn) return void this.#runs.set(partition, { ...begun, through });
-    // The merged range keeps the read time of the first, and is known to be dead from the later `aliveAt` of the two.
-    const aliveAt = known.aliveAt > begun.aliveAt ? known.aliveAt : begun.aliveAt;
-    this.#runs.set(partition, { ...known, aliveAt, through });
+  beginWrite(batch: readonly WrittenRecord[]): void {
+    this.#batch = batch;
+    if (this.#bytes === 0 && this.#scans.size === 0) return;
+    for (const written of batch) {
+      for (const scan of this.#scans) scan.overlap(written);
+      const runs = this.#runs.get(partitionOfRecordKey(written.key));
+      if (runs === undefined) continue;
+      const at = firstAbove(runs, written.key);
+      const run = runs[at];
+      if (run !== undefined && contains(run, written.key) && hasValue(written))
+        this.#replace(runs, { at, count: 1 });
+    }
   }
+
+  endWrite(): void {
+    this.#batch = [];
+  }
+
+  clear(): void {
+    for (const scan of this.#scans) scan.invalidate();
+    this.#runs.clear();
+    this.#bytes = 0;
+  }
+
+  runsOf(partition: number): readonly Run[] {
+    return this.#runs.get(partition) ?? [];
+  }
+
+  /** Replaces the short runs that it overlaps, and those that the scan could not use. */
+  add(partition: number, run: Run, aliveAt: HlcTimestamp): void {
+    const runs = this.#runs.get(partition) ?? [];
+    let at = firstAbove(runs, run.low);
+    let end = at;
+    for (let old = runs[end]; old && compareBytes(old.low, run.high) < 0; old = runs[++end]) {
+      // A concurrent scan has added it.
+      if (isWorthSkipping(old, aliveAt)) return;
+    }
+    const [before, after] = [runs[at - 1], runs[end]];
+    const follows = before !== undefined && compareBytes(before.high, run.low) === 0;
+    const precedes = after !== undefined && compareBytes(run.high, after.low) === 0;
+    if (run.records < RUN_RECORDS_MIN && !run.isEdge && !follows && !precedes) return;
+    let merged = run;
+    if (follows && canMerge(before, merged)) [merged, at] = [joined(before, merged), at - 1];
+    if (precedes && canMerge(merged, after)) [merged, end] = [joined(merged, after), end + 1];
+    this.#replace(runs, { at, count: end - at }, merged);
+    this.#runs.set(partition, runs);
+    if (this.#bytes > BYTES_MAX) this.#evict();
+  }
+
+  #replace(runs: Run[], { at, count }: { at: number; count: number }, ...added: Run[]): void {
+    for (const run of runs.splice(at, count, ...added)) this.#bytes -= sizeOf(run);
+    for (const run of added) this.#bytes += sizeOf(run);
+  }
+
+  /** Drops the half of the runs that was used least recently. */
+  #evict(): void {
+    const all = [...this.#runs.values()].flat().toSorted((a, b) => b.usedBy - a.usedBy);
+    const kept = new Set(all.slice(0, all.length >> 1));
+    for (const [partition, runs] of this.#runs) {
+      this.#runs.set(
+        partition,
+        runs.filter((run) => kept.has(run)),
+      );
+    }
+    this.#bytes = [...kept].reduce((sum, run) => sum + sizeOf(run), 0);
+  }
+}
+
+interface ScanFacts {
+  readonly partition: number;
+  readonly range: ScanRange;
+  readonly aliveAt: HlcTimestamp;
+  readonly number: number;
+}
+
+/** The dead records that a scan has passed since its last live one. */
+interface OpenRun {
+  readonly from: Uint8Array;
+  readonly isEdge: boolean;
+  deadSince: HlcTimestamp;
+  records: number;
+}
+
+/**
+ * One listing's pass over a partition. The caller reads each gap between the runs, and reports every record in order.
+ * A position lies between keys: position `p` separates the keys below `p` from all others.
+ */
+export class DeadScan {
+  readonly #cache: DeadRuns;
+  readonly #facts: ScanFacts;
+  readonly #isReverse: boolean;
+  readonly #range: Interval;
+  /** Where the scan is, unless it has passed `#last` since. */
+  #position: Uint8Array;
+  #last: Uint8Array | undefined;
+  #gapEnd: Uint8Array | undefined;
+  #isAtStart = true;
+  #open: OpenRun | undefined;
+  /** The keys in the range that got a value during the scan; undefined if any key may have. */
+  #written: Uint8Array[] | undefined = [];
+
+  constructor(cache: DeadRuns, facts: ScanFacts) {
+    const { after, before, reverse = false } = facts.range;
+    this.#cache = cache;
+    this.#facts = facts;
+    this.#isReverse = reverse;
+    this.#range = { low: successor(after), high: before };
+    this.#position = reverse ? before : this.#range.low;
+  }
+
+  /** Skips the runs at the current position. @returns what to read next; undefined at the end of the range */
+  nextGap(): ScanRange | undefined {
+    const { partition, aliveAt, number } = this.#facts;
+    const reverse = this.#isReverse;
+    const [step, near, far] = reverse
+      ? ([-1, "high", "low"] as const)
+      : ([1, "low", "high"] as const);
+    const isBefore = (a: Uint8Array, b: Uint8Array): boolean => step * compareBytes(a, b) < 0;
+    const end = this.#range[far];
+    // This may merge runs, so it comes before they are looked up.
+    this.endRun();
+    const runs = this.#cache.runsOf(partition);
+    this.#gapEnd = undefined;
+    for (let at = firstAbove(runs, this.#here()); at >= 0 && at <= runs.length; at += step) {
+      const run = runs[at];
+      if (run === undefined || !isBefore(this.#position, run[far])) continue;
+      if (!isBefore(run[near], end)) break;
+      if (!isBefore(this.#position, run[near]) && run.deadSince <= aliveAt) {
+        this.#position = run[far];
+        this.#isAtStart = false;
+        run.usedBy = number;
+      } else if (isWorthSkipping(run, aliveAt)) {
+        this.#gapEnd = run[near];
+        break;
+      }
+    }
+    if (!isBefore(this.#position, end)) return undefined;
+    const { low, high } = this.#between(this.#position, this.#gapEnd ?? end);
+    return { after: justBelow(low), before: high, reverse };
+  }
+
+  /** Call this when all records of the gap have been reported. */
+  endGap(): void {
+    const gapEnd = this.#gapEnd;
+    // The space up to the next run joins it, but that at the end of the range is where a queue gets its new keys.
+    if (gapEnd === undefined) this.endRun();
+    else this.#openRun();
+    this.#last = undefined;
+    this.#position = gapEnd ?? (this.#isReverse ? this.#range.low : this.#range.high);
+  }
+
+  passLive(key: Uint8Array): void {
+    this.endRun();
+    this.#isAtStart = false;
+    this.#last = key;
+  }
+
+  /** @param deadSince `NO_TIMESTAMP` for a tombstone */
+  passDead(key: Uint8Array, deadSince: HlcTimestamp): void {
+    const open = this.#openRun();
+    if (deadSince > open.deadSince) open.deadSince = deadSince;
+    open.records += 1;
+    this.#last = key;
+    if (open.isEdge || open.records === RUN_RECORDS_MAX) this.endRun();
+  }
+
+  endRun(): void {
+    if (this.#open === undefined) return;
+    const { from, deadSince, records, isEdge } = this.#open;
+    const { partition, aliveAt, number: usedBy } = this.#facts;
+    this.#open = undefined;
+    const { low, high } = this.#between(from, this.#here());
+    const order = compareBytes(low, high);
+    assert(order <= 0, "a scan passes its records in order");
+    const isOutdated = this.#written?.some((key) => contains({ low, high }, key)) ?? true;
+    if (isOutdated || order === 0) return;
+    // The copies keep no pooled buffer alive.
+    const bounds = { low: Uint8Array.from(low), high: Uint8Array.from(high) };
+    this.#cache.add(partition, { ...bounds, deadSince, records, isEdge, usedBy }, aliveAt);
+  }
+
+  overlap(written: WrittenRecord): void {
+    if (partitionOfRecordKey(written.key) !== this.#facts.partition) return;
+    if (!contains(this.#range, written.key) || !hasValue(written)) return;
+    if (this.#written?.length === OVERLAPPING_WRITES_MAX) this.invalidate();
+    this.#written?.push(written.key);
+  }
+
+  invalidate(): void {
+    this.#written = undefined;
+  }
+
+  #openRun(): OpenRun {
+    const isEdge = this.#isAtStart;
+    this.#isAtStart = false;
+    return (this.#open ??= { from: this.#here(), isEdge, deadSince: NO_TIMESTAMP, records: 0 });
+  }
+
+  #here(): Uint8Array {
+    if (this.#last !== undefined)
+      this.#position = this.#isReverse ? this.#last : successor(this.#last);
+    this.#last = undefined;
+    return this.#position;
+  }
+
+  #between(from: Uint8Array, to: Uint8Array): Interval {
+    return this.#isReverse ? { low: to, high: from } : { low: from, high: to };
+  }
+}
+
+/** Expired values count too, because a listing may be evaluated at an earlier time. */
+function hasValue({ merged }: WrittenRecord): boolean {
+  return merged !== undefined && isLive(merged, NO_TIMESTAMP);
+}
+
+function isWorthSkipping({ records, deadSince }: Run, aliveAt: HlcTimestamp): boolean {
+  return records >= RUN_RECORDS_MIN && deadSince <= aliveAt;
+}
+
+function canMerge(a: Run, b: Run): boolean {
+  return !a.isEdge && !b.isEdge && a.records + b.records <= RUN_RECORDS_MAX;
+}
+
+function joined(a: Run, b: Run): Run {
+  return {
+    low: a.low,
+    high: b.high,
+    deadSince: a.deadSince > b.deadSince ? a.deadSince : b.deadSince,
+    records: a.records + b.records,
+    isEdge: false,
+    usedBy: Math.max(a.usedBy, b.usedBy),
+  };
+}
+
+function contains({ low, high }: Interval, key: Uint8Array): boolean {
+  return compareBytes(low, key) <= 0 && compareBytes(key, high) < 0;
+}
+
+/** Binary search for the first run that contains the key or lies above it. */
+function firstAbove(runs: readonly Run[], key: Uint8Array): number {
+  let [low, high] = [0, runs.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    const run = runs[middle];
+    if (run !== undefined && compareBytes(run.high, key) <= 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+function successor(key: Uint8Array): Uint8Array {
+  return concatBytes([key, ZERO]);
+}
+
+function sizeOf({ low, high }: Run): number {
+  return RUN_OVERHEAD_BYTES + low.length + high.length;
 }

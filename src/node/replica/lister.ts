@@ -2,8 +2,8 @@ import type { ReplicaResponse, Failure, OnResponse } from "../../core/response.t
 import type { BucketName, Key } from "../../core/ids.ts";
 import { isWithin, orderOf } from "../../core/listing/key-range.ts";
 import { LISTED_RECORD_BYTES_MAX } from "../../core/listing/listed-values.ts";
-import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
-import { listEntryBytes, type ListRequest } from "../../core/messages/list.ts";
+import type { PageEntry } from "../../core/listing/merge-pages.ts";
+import { listEntryBytes, type ListPage, type ListRequest } from "../../core/messages/list.ts";
 import {
   bucketOfRecordKey,
   keyOfRecordKey,
@@ -40,15 +40,13 @@ const RESPONSE_BYTES_MAX = 256 * 1024;
 const READ_MS = 200;
 const READ_PER_SEARCH = 4;
 
-type Page = OrderedPage<KvRecord>;
-
-interface ReadPage extends Page {
+interface ReadPage extends ListPage {
   /** The total size of the records that were read for its entries. */
   readonly recordBytes: number;
 }
 
 interface ListerModules {
-  readonly cache: Pick<RecordCache, "ticket" | "partitionTicket" | "isBeingWritten">;
+  readonly cache: Pick<RecordCache, "ticket" | "partitionTicket" | "isBeingWritten" | "observe">;
   readonly clock: Clock;
   readonly quarantine: Pick<Quarantine, "filter">;
   readonly storage: Pick<MetadataStorage, "scanKeys" | "scanMetadata">;
@@ -106,7 +104,7 @@ export class Lister {
     this.#metadata = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
   }
 
-  page(request: ListRequest, deadline: Instant, onResponse: OnResponse<Page>): void {
+  page(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListPage>): void {
     const queue = this.#queueOf(request);
     const start = (): void => void this.#run(request, deadline, onResponse);
     if (queue.running < queue.runningMax) return start();
@@ -136,7 +134,11 @@ export class Lister {
       : this.#scans;
   }
 
-  async #run(request: ListRequest, deadline: Instant, onResponse: OnResponse<Page>): Promise<void> {
+  async #run(
+    request: ListRequest,
+    deadline: Instant,
+    onResponse: OnResponse<ListPage>,
+  ): Promise<void> {
     const queue = this.#queueOf(request);
     queue.running += 1;
     const response = await this.#respond(request, deadline);
@@ -146,7 +148,7 @@ export class Lister {
     onResponse(response);
   }
 
-  async #respond(request: ListRequest, deadline: Instant): Promise<ReplicaResponse<Page>> {
+  async #respond(request: ListRequest, deadline: Instant): Promise<ReplicaResponse<ListPage>> {
     try {
       const before = this.#quarantined(request);
       const page = await this.#pageFor(request, deadline);
@@ -169,7 +171,7 @@ export class Lister {
     return undefined;
   }
 
-  async #pageFor(request: ListRequest, deadline: Instant): Promise<Page | Failure> {
+  async #pageFor(request: ListRequest, deadline: Instant): Promise<ListPage | Failure> {
     const {
       range,
       partitions,
@@ -215,7 +217,7 @@ export class Lister {
     const isLight = entries.length > 0 && !isHeavy(recordBytes, entries.length);
     if (isLight) this.#heavy.delete(range.bucket);
     const live = entries.filter(({ value }) => isLive(value, aliveAt));
-    return { entries: live, ended, through: entries.at(-1)?.key };
+    return { entries: live, ended, through: entries.at(-1)?.key, scanned: entries.length };
   }
 
   async #read(

@@ -1,31 +1,20 @@
 import type { Failure } from "../../core/response.ts";
-import { compareBytes } from "../../core/encoding/bytes.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Key } from "../../core/ids.ts";
 import { boundsIn, orderOf } from "../../core/listing/key-range.ts";
 import { isListedInFull } from "../../core/listing/listed-values.ts";
 import { LiveKeys, type LiveRun } from "../../core/listing/live-keys.ts";
-import type { OrderedPage, PageEntry } from "../../core/listing/merge-pages.ts";
-import { listEntryBytes } from "../../core/messages/list.ts";
-import {
-  keyOfRecordKey,
-  parseRecordKey,
-  recordKeyIn,
-  type RecordKey,
-} from "../../core/record-key.ts";
+import type { PageEntry } from "../../core/listing/merge-pages.ts";
+import { listEntryBytes, type ListPage } from "../../core/messages/list.ts";
+import { keyOfRecordKey, parseRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { metadataOf } from "../../core/version/record-metadata.ts";
 import { isSoundTombstone, type KvRecord } from "../../core/version/record.ts";
 import { decodeMetadataRecord, MetadataRecord } from "../../core/version/metadata-record.ts";
 import { valueBytesOf } from "../../core/version/value-bytes.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import {
-  restOfRange,
-  type MetadataStorage,
-  type ScanRange,
-  type StoragePage,
-} from "../../ports/storage.ts";
-import { DeadRuns } from "./dead-runs.ts";
+import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storage.ts";
+import { DeadRuns, type DeadScan } from "./dead-runs.ts";
 import { DAMAGED, type KeyQuery } from "./key-finder.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { RecordCache } from "../store/record-cache.ts";
@@ -75,7 +64,7 @@ interface ReadRun extends LiveRun<KvRecord> {
 }
 
 interface LiveFinderModules {
-  readonly cache: Pick<RecordCache, "partitionTicket" | "isBeingWritten">;
+  readonly cache: Pick<RecordCache, "partitionTicket" | "isBeingWritten" | "observe">;
   readonly clock: Clock;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
   readonly stored: Pick<StoredRecords, "getMany">;
@@ -87,12 +76,12 @@ interface LiveFinderModules {
  */
 export class LiveFinder {
   readonly #modules: LiveFinderModules;
-  readonly #dead: DeadRuns;
+  readonly #dead = new DeadRuns();
   readonly #readAhead: ReadAhead;
 
   constructor(modules: LiveFinderModules) {
     this.#modules = modules;
-    this.#dead = new DeadRuns(modules);
+    modules.cache.observe(this.#dead);
     this.#readAhead = new ReadAhead(modules);
   }
 
@@ -100,7 +89,7 @@ export class LiveFinder {
    * @returns `heavy` if the records are so large that only those of the page should be read
    * @throws StorageError
    */
-  async find(requested: LiveKeyQuery): Promise<OrderedPage<KvRecord> | Failure | "heavy"> {
+  async find(requested: LiveKeyQuery): Promise<ListPage | Failure | "heavy"> {
     const { range, partitions, responseBytesMax, refusal } = requested;
     // With partition keys, one partition says nothing about the keys of the others.
     const isUniform = range.partitionSegments === undefined;
@@ -133,101 +122,79 @@ export class LiveFinder {
       const end = cost.isAhead(share) ? cost.halfway() : undefined;
       if (end !== undefined) keys.shorten(end);
     }
-    return keys.page(listEntryBytes, responseBytesMax);
+    return { ...keys.page(listEntryBytes, responseBytesMax), scanned: cost.records };
   }
 
+  /** Reads the partition's records between the known dead runs, until it has enough live keys or has read too many. */
   async #read(scan: PartitionScan, requested: LiveKeyQuery): Promise<ReadRun | Failure> {
+    const { range, aliveAt, keysMax, partitions } = requested;
     const { partition, through } = scan;
-    const { range, aliveAt } = requested;
-    const bounds = boundsIn(range, partition, through);
-    // Dead runs and read-ahead only help ascending scans.
-    if (bounds.reverse) return this.#readUntilFull(bounds, requested);
-    const begun = this.#dead.begin(partition, bounds.after, aliveAt);
-    const rest = { after: begun.after, before: bounds.before };
-    if (compareBytes(rest.after, rest.before) >= 0)
-      return { live: [], reach: undefined, entries: [] };
-    const run =
-      range.partitionSegments === undefined
-        ? await this.#runOf(await this.#scan(scan, rest, requested), requested)
-        : await this.#readUntilFull(rest, requested);
-    if ("kind" in run || run.live.length > 0) return run;
-    const end =
-      run.reach === undefined && through !== undefined
-        ? recordKeyIn(partition, range, through)
-        : run.entries.at(-1)?.key;
-    if (end !== undefined) this.#dead.enter(begun, end);
-    return run;
-  }
-
-  /** Reads as many records as the page has keys, and more only if some were dead: the partition's size does not matter. */
-  async #readUntilFull(bounds: ScanRange, requested: LiveKeyQuery): Promise<ReadRun | Failure> {
-    const { keysMax } = requested;
+    const isSpread = range.partitionSegments === undefined && range.reverse !== true;
+    // The first partitions determine where the page ends. The others have about as many records up to that key.
+    const share = isSpread && through === undefined ? PASSED_MAX / partitions.length : Infinity;
+    const recordsMax = Math.min(Math.ceil(share), RUN_RECORDS_MAX);
     const live: PageEntry<KvRecord>[] = [];
     const entries: StoragePage["entries"][number][] = [];
-    // Terminates because each scan adds entries.
-    for (;;) {
-      const last = entries.at(-1)?.key;
-      const entriesMax = Math.min(
-        Math.max(keysMax, GROWTH * entries.length),
-        RUN_RECORDS_MAX - entries.length,
-      );
-      const page = await this.#modules.storage.scanMetadata(
-        last ? restOfRange(bounds, last) : bounds,
-        { entriesMax, bytesMax: RUN_BYTES_MAX },
-      );
-      const run = await this.#runOf(page, requested);
-      if ("kind" in run) return run;
-      live.push(...run.live);
-      entries.push(...run.entries);
-      const isSpent = page.entries.length < entriesMax || entries.length >= RUN_RECORDS_MAX;
-      if (page.ended || isSpent || live.length >= keysMax)
-        return { live, entries, reach: run.reach };
+    const dead = this.#dead.begin(partition, boundsIn(range, partition, through), aliveAt);
+    try {
+      // Terminates because each scan adds entries or ends a gap.
+      for (let gap = dead.nextGap(); gap !== undefined; gap = dead.nextGap()) {
+        if (live.length >= keysMax || entries.length >= recordsMax)
+          return { live, entries, reach: keyOf(entries.at(-1)) };
+        // More records than the page has keys are read only if some were dead, so the partition's size does not matter.
+        const wanted = isSpread ? recordsMax : Math.max(keysMax, GROWTH * entries.length);
+        const entriesMax = Math.min(wanted, recordsMax - entries.length);
+        const ahead = isSpread ? await this.#fromReadAhead(scan, gap, requested) : undefined;
+        const page =
+          ahead ??
+          (await this.#modules.storage.scanMetadata(gap, { entriesMax, bytesMax: RUN_BYTES_MAX }));
+        const found = page.damaged ? DAMAGED : await this.#liveEntries(page, dead, requested);
+        if ("kind" in found) return found;
+        live.push(...found);
+        entries.push(...page.entries);
+        if (page.ended) dead.endGap();
+        else if (page.entries.length < entriesMax)
+          return { live, entries, reach: keyOf(entries.at(-1)) };
+      }
+      return { live, entries, reach: undefined };
+    } finally {
+      this.#dead.end(dead);
     }
   }
 
-  async #runOf(
-    { entries, ended, damaged }: StoragePage,
-    requested: LiveKeyQuery,
-  ): Promise<ReadRun | Failure> {
-    const live = damaged ? DAMAGED : await this.#liveEntries(entries, requested);
-    return "kind" in live
-      ? live
-      : { live, reach: ended ? undefined : keyOf(entries.at(-1)), entries };
-  }
-
-  async #scan(
+  async #fromReadAhead(
     { partition, through, readsAhead }: PartitionScan,
-    bounds: ScanRange,
-    { range, partitions }: LiveKeyQuery,
-  ): Promise<StoragePage> {
-    let page = this.#readAhead.lookUp(partition, bounds);
-    if (page === undefined && readsAhead && through !== undefined) {
-      page = await this.#readAhead.fill(partition, bounds, boundsIn(range, partition).before);
-    }
-    if (page !== undefined) return page;
-    const share = Math.ceil(PASSED_MAX / partitions.length);
-    return this.#modules.storage.scanMetadata(bounds, {
-      // The first partitions determine where the page ends. The others have about as many records up to that key.
-      entriesMax: through === undefined ? Math.min(share, RUN_RECORDS_MAX) : RUN_RECORDS_MAX,
-      bytesMax: RUN_BYTES_MAX,
-    });
+    gap: ScanRange,
+    { range }: LiveKeyQuery,
+  ): Promise<StoragePage | undefined> {
+    const page = this.#readAhead.lookUp(partition, gap);
+    if (page !== undefined || !readsAhead || through === undefined) return page;
+    return this.#readAhead.fill(partition, gap, boundsIn(range, partition).before);
   }
 
   /** The metadata of the live records, or a failure if one of the records cannot be decoded. */
   async #liveEntries(
-    entries: StoragePage["entries"],
+    { entries }: StoragePage,
+    dead: DeadScan,
     { aliveAt, withSizes, withValues }: LiveKeyQuery,
   ): Promise<readonly PageEntry<KvRecord>[] | Failure> {
     const live: PageEntry<KvRecord>[] = [];
     for (const { key, value } of entries) {
-      if (isSoundTombstone(key, value)) continue;
+      if (isSoundTombstone(key, value)) {
+        dead.passDead(key, NO_TIMESTAMP);
+        continue;
+      }
       const address = parseRecordKey(key);
       if (address === undefined) return DAMAGED;
       const stored = decodeMetadataRecord(address, value);
       const record = stored.kind === "metadata" ? stored.record : await this.#readAgain(address);
-      if (record === undefined) continue;
-      if (record.kind !== "record") return record;
-      if (!isLive(record, aliveAt)) continue;
+      if (record !== undefined && record.kind !== "record") return record;
+      if (record === undefined || !isLive(record, aliveAt)) {
+        const isExpired = record !== undefined && isLive(record, NO_TIMESTAMP);
+        dead.passDead(key, isExpired ? aliveAt : NO_TIMESTAMP);
+        continue;
+      }
+      dead.passLive(key);
       const isFull = withValues === true && isListedInFull(record);
       const listed = isFull ? record : metadataOf(address, record);
       const entry = { key: keyOfRecordKey(address), value: listed };
@@ -269,6 +236,10 @@ class PageCost {
     for (const { value } of entries) this.#bytes += value.length;
     this.#records += entries.length;
     if (entries.length > 1) this.#sample = entries;
+  }
+
+  get records(): number {
+    return this.#records;
   }
 
   /** Whether the page takes only a few small records from each partition. */

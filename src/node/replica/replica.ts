@@ -321,7 +321,11 @@ export class Replica implements PeerHandler {
         );
       }
       const { entries, ended, through } = response.value;
-      onResponse({ kind: "ok", value: { entries, ended, through, clock: clockReading() } });
+      const scanned = request.withWork ? (response.value.scanned ?? entries.length) : undefined;
+      onResponse({
+        kind: "ok",
+        value: { entries, ended, through, scanned, clock: clockReading() },
+      });
     });
   }
 

@@ -31,6 +31,19 @@ interface Kept {
   isUnpooled: boolean;
 }
 
+/** A record of a batch; `merged` is undefined if the batch removes it. */
+export interface WrittenRecord {
+  readonly key: RecordKey;
+  readonly merged: KvRecord | undefined;
+}
+
+/** Another cache of what is stored. It gets the calls of the same names that {@link RecordCache} gets. */
+export interface WriteObserver {
+  beginWrite(records: readonly WrittenRecord[]): void;
+  endWrite(): void;
+  clear(): void;
+}
+
 /** Detects a commit between the start of a storage read and its result. */
 export type ReadTicket = number;
 
@@ -52,6 +65,7 @@ export class RecordCache {
   readonly #commits = new Uint32Array(SLOT_COUNT);
   readonly #partitionCommits = new Uint32Array(PARTITION_COUNT);
   readonly #beingWritten = new Uint8Array(PARTITION_COUNT);
+  readonly #observers: WriteObserver[] = [];
   #bytes = 0;
 
   readonly #hits: { add(): void };
@@ -111,14 +125,20 @@ export class RecordCache {
     return this.#beingWritten[partition] === 1;
   }
 
+  observe(observer: WriteObserver): void {
+    this.#observers.push(observer);
+  }
+
   /** Call this before the records are passed to the storage. */
-  beginWrite(records: readonly { readonly key: RecordKey }[]): void {
+  beginWrite(records: readonly WrittenRecord[]): void {
     for (const { key } of records) this.#beingWritten[partitionOfRecordKey(key)] = 1;
+    for (const observer of this.#observers) observer.beginWrite(records);
   }
 
   /** Call this when the batch has succeeded and each of its changes has been entered or dropped. */
   endWrite(): void {
     this.#beingWritten.fill(0);
+    for (const observer of this.#observers) observer.endWrite();
   }
 
   enterRead(key: RecordKey, known: KnownRecord, ticket: ReadTicket): void {
@@ -148,6 +168,7 @@ export class RecordCache {
     for (const counts of [this.#commits, this.#partitionCommits]) {
       for (const [at, count] of counts.entries()) counts[at] = count + 1;
     }
+    for (const observer of this.#observers) observer.clear();
     this.#entries.clear();
     this.#hand = undefined;
     this.#bytes = 0;

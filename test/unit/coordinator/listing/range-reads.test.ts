@@ -5,10 +5,11 @@
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
-import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
+import { EMPTY_BYTES, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { changedBuckets } from "../../../../src/core/layout/bucket-change.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
+import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import {
   valueOf,
@@ -16,6 +17,7 @@ import {
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
 import type { ListOptions } from "../../../support/virtual/virtual-node.ts";
+import { writeOf } from "../../node/support.ts";
 
 const bucket = parseBucketName("items");
 const prefix = "user/4/";
@@ -123,6 +125,22 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
     await cluster.run(node.delete("user/4/101", { bucket }));
     await subscriber.follow(cluster.nodes, { bucket });
     expect([subscriber.values.size, subscriber.values.get("user/4/100")]).toEqual([149, "new"]);
+  });
+
+  test("finds a queue's head behind 35,000 tombstones on the first page, and reports their cost once", async () => {
+    const cluster = await open({});
+    const { version } = writeOf("k", undefined).record;
+    for (let at = 0; at < 35_000; at++) {
+      const address = recordKey(bucket, keyOf(`${prefix}0${10_000 + at}`), 2);
+      const { bytes } = encodeRecord(address, version, EMPTY_BYTES);
+      for (const node of [1, 2, 3]) cluster.node(node).disk.overwrite(address, bytes);
+    }
+    await putAll(cluster, itemsOf(3));
+    const poll = () => cluster.run(cluster.node(1).list({ bucket, prefix, limit: 10 }));
+    const first = await poll();
+    expect(first.keys.map(utf8Text)).toEqual(itemsOf(3));
+    expect(first.work).toBeGreaterThan(30_000);
+    expect((await poll()).work).toBeLessThan(100);
   });
 
   test("repairs a replica by anti-entropy", async () => {

@@ -21,6 +21,22 @@ test("a limit of 10 requests/s admits a batch of 59, then rejects requests for 5
   ]);
 });
 
+test("a flood of priority 2 leaves priority 0 two seconds of tokens, and together they get only the rate", () => {
+  const limit = new RateLimit(10, { priorities: 3 });
+  const admitted = (now: number, priority: number): number =>
+    Array.from({ length: 100 }, () => limit.take(1, now, priority)).filter((ms) => ms === undefined)
+      .length;
+  expect([admitted(0, 2), admitted(0, 0)]).toEqual([10, 20]);
+  expect([admitted(1_000, 2), admitted(1_000, 1), admitted(1_000, 0)]).toEqual([0, 0, 10]);
+});
+
+test("a surcharge delays the next request by at most one second of the rate", () => {
+  const limit = new RateLimit(10);
+  limit.take(1, 0);
+  limit.surcharge(500, 0);
+  expect([limit.take(1, 0), limit.take(1, 1_000)]).toEqual([1_000, undefined]);
+});
+
 test.each([0, -1, 1.5, "10", null])(
   "a users file with requestsPerSecond set to %j is rejected",
   (requestsPerSecond) => {

@@ -14,6 +14,7 @@ import { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
+import type { ListResult } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
@@ -348,6 +349,42 @@ test.for([
     expect(status === 429).toBe(isLimited);
   },
 );
+
+test.for([
+  ["a client's renewal", "PUT", "?ttl=10", "text/plain; lease=10; token=7", "PUT"],
+  ["a renewal with ?lease", "PUT", "?ttl=10&lease", "text/plain", "PUT"],
+  ["a client's release", "DELETE", "", "text/plain; lease=10", "DELETE"],
+  ["a conditional touch", "PATCH", "?ttl=10", "text/plain", "DELETE"],
+] as const)(
+  "a flood of other conditional writes leaves room for %s",
+  async ([, method, query, type, floodMethod]) => {
+    const token = await addUser("holder", "--role", "writer", "--requests-per-second", "1");
+    const headers = { authorization: `Bearer ${token}`, "if-match": '"a"' };
+    const flooded = `/v1/kv/default/old${floodMethod === "PUT" ? "?ttl=10" : ""}`;
+    while ((await fetchFrom(api, flooded, { method: floodMethod, headers })).status !== 429);
+    const lease = { method, headers: { ...headers, "content-type": type } };
+    expect((await fetchFrom(api, `/v1/kv/default/lock${query}`, lease)).status).not.toBe(429);
+  },
+);
+
+test("a listing counts towards the rate limit by the records that it scans", async () => {
+  await api.drain();
+  const page = { keys: [], cursor: undefined, quorum: { needed: 2, acked: 2, epoch: 1 } };
+  // All 10 listings run before one pays, and each then pays one second of the rate.
+  const listings: (() => void)[] = [];
+  const list = (): Promise<ListResult> =>
+    new Promise((resolve) => listings.push(() => resolve({ ...page, work: 50_000 })));
+  api = await startApi({ users, operations: { list } });
+  const token = await addUser("consumer", "--role", "reader", "--requests-per-second", "20");
+  const poll = () =>
+    fetchFrom(api, "/v1/kv/default/", { headers: { authorization: `Bearer ${token}` } });
+  const responses = Array.from({ length: 10 }, poll);
+  await expect.poll(() => listings.length, { timeout: 60_000 }).toBe(10);
+  for (const finish of listings) finish();
+  await Promise.all(responses);
+  const { status, headers } = await poll();
+  expect([status, Number(headers.get("retry-after")) <= 11]).toEqual([429, true]);
+});
 
 test("each operation of a batch counts towards the user's rate limit, which blocks only that user's data requests", async () => {
   const other = await addUser("other", "--role", "writer");

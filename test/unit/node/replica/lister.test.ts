@@ -401,7 +401,7 @@ describe("listing a replica's live keys", () => {
     expect(pages.map(keysOf)).toEqual([...pages.slice(1).map(() => []), ["z"]]);
   });
 
-  test("does not reread tombstones within a minute unless their partition was written to", async () => {
+  test("does not reread tombstones unless a key among them was written", async () => {
     const harness = await harnessWithTombstones();
     const oneKeyPage = { aliveAt, entriesMax: 1 };
     const recordsReadBy = async (request: ListOptions): Promise<number> => {
@@ -416,12 +416,6 @@ describe("listing a replica's live keys", () => {
     harness.write(writeOf("dead-0777", "value", 2));
     await harness.settle();
     expect(keysOf(await listPage(harness, { aliveAt }))).toEqual(["a", "dead-0777", "z"]);
-    // Finding this corruption proves that the tombstones are read again after a minute.
-    harness.corruptRecord("dead-0007");
-    await harness.time.advance(60_001);
-    const responses = requestPage(harness, { aliveAt });
-    await harness.settle();
-    expect(responses).toEqual(refused("damaged-record"));
   });
 
   test("includes a key that was recreated while the previous listing read its tombstone", async () => {

@@ -24,6 +24,8 @@ export interface RequestAccess {
   recheck(permission?: Permission): void;
   /** Counts operations against the user's rate limit. @throws KvError `rate-limited` */
   charge(operations: number, allowance?: Allowance): void;
+  /** Counts the work of a request that has run, which delays the user's next requests. */
+  surcharge(operations: number): void;
 }
 
 /** For a node without users, and for the routes that need none. */
@@ -32,6 +34,7 @@ export const OPEN_ACCESS: RequestAccess = {
   authorize: () => {},
   recheck: () => {},
   charge: () => {},
+  surcharge: () => {},
 };
 
 interface UserAccessModules {
@@ -71,6 +74,10 @@ export class UserAccess implements RequestAccess {
 
   charge(operations: number, allowance: Allowance = "general"): void {
     this.#modules.rates.charge(this.#user, operations, allowance);
+  }
+
+  surcharge(operations: number): void {
+    this.#modules.rates.surcharge(this.#user, operations);
   }
 
   #check(known: User | undefined, permission: Permission | undefined): User {

@@ -4,14 +4,25 @@ import { KvError } from "../../../../core/errors.ts";
 import { LogRateLimiter } from "../../../../core/limits/log-rate-limiter.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
 
-/** Leases have a token bucket of their own, so that a burst of other requests does not cost a user its locks. */
-export type Allowance = "general" | "leases";
+/**
+ * Leases have a token bucket of their own, so that a burst of other requests does not cost a user its locks. Other
+ * conditional writes look like the renewals and releases of some clients, and share it at a lower priority.
+ */
+const LEASE_PRIORITIES = ["renewal", "release-or-ttl", "conditional-delete"] as const;
+
+export type Allowance = "general" | (typeof LEASE_PRIORITIES)[number];
+
+interface UserState {
+  readonly general: RateLimit;
+  readonly leases: RateLimit;
+  readonly lines: LogRateLimiter;
+}
 
 /** Enforces the users' rate limits on this node. */
 export class UserRates {
   readonly #telemetry: Telemetry;
   /** A changed users file has new objects, so its limits apply at once and removed users leave nothing behind. */
-  readonly #states = new WeakMap<User, Record<Allowance, RateLimit> & { lines: LogRateLimiter }>();
+  readonly #states = new WeakMap<User, UserState>();
 
   constructor(telemetry: Telemetry) {
     this.#telemetry = telemetry;
@@ -25,11 +36,14 @@ export class UserRates {
     if (state === undefined) {
       const lines = new LogRateLimiter({ perSecond: 1 / 60, burst: 1 });
       const general = new RateLimit(requestsPerSecond);
-      const leases = new RateLimit(requestsPerSecond);
+      const leases = new RateLimit(requestsPerSecond, { priorities: LEASE_PRIORITIES.length });
       this.#states.set(user, (state = { general, leases, lines }));
     }
     const now = performance.now();
-    const retryAfterMs = state[allowance].take(operations, now);
+    const retryAfterMs =
+      allowance === "general"
+        ? state.general.take(operations, now)
+        : state.leases.take(operations, now, LEASE_PRIORITIES.indexOf(allowance));
     if (retryAfterMs === undefined) return;
     const { log, metrics } = this.#telemetry;
     metrics.rateLimited.with().add(operations);
@@ -37,5 +51,9 @@ export class UserRates {
     if (suppressed !== undefined) log.info({ user: name, suppressed }, "a user is rate-limited");
     const detail = `user '${name}' is limited to ${requestsPerSecond} operations per second on each node; retry later`;
     throw new KvError("rate-limited", detail, { retryAfterMs });
+  }
+
+  surcharge(user: User, operations: number): void {
+    this.#states.get(user)?.general.surcharge(operations, performance.now());
   }
 }

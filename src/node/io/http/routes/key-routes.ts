@@ -18,6 +18,8 @@ import {
   namesVersion,
 } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
+import { isLabelled } from "../../../../core/version/strong/lease-label.ts";
+import type { Allowance } from "../access/user-rates.ts";
 import type { Exchange } from "../exchange.ts";
 import { isExplainRequest, explainKey } from "./explain-route.ts";
 import type { HttpDates } from "../response/http-dates.ts";
@@ -79,17 +81,21 @@ export function handleKey(exchange: Exchange, modules: KeyRouteModules): Promise
   const isWrite = method !== "GET" && method !== "HEAD";
   const { bucket, key } = target;
   exchange.access.authorize({ role: isWrite ? "writer" : "reader", bucket, key });
-  exchange.access.charge(1, renewsOrReleases(exchange.request, target) ? "leases" : "general");
+  exchange.access.charge(1, allowanceOf(exchange.request, target));
   modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
   const op = KEY_OPERATION_NAMES.find((name) => KEY_OPERATIONS[name].method === method);
   return HANDLERS[op ?? "get"](exchange, target, modules);
 }
 
-/** Whether the request has the form of a lease's renewal or release. */
-function renewsOrReleases({ method, headers }: RequestHead, { query }: KeyTarget): boolean {
-  if (headers["if-match"] === undefined) return false;
-  if (method === "DELETE") return true;
-  return (method === "PUT" || method === "PATCH") && new URLSearchParams(query).has("ttl");
+/** How closely the request resembles the renewal of a lease. */
+function allowanceOf({ method, headers }: RequestHead, { query }: KeyTarget): Allowance {
+  if (headers["if-match"] === undefined) return "general";
+  const hasLabel = isLabelled(headers["content-type"]);
+  if (method === "DELETE") return hasLabel ? "release-or-ttl" : "conditional-delete";
+  const parameters = new URLSearchParams(query);
+  if ((method !== "PUT" && method !== "PATCH") || !parameters.has("ttl")) return "general";
+  const isLease = hasLabel || (parameters.get("lease") ?? "false").toLowerCase() !== "false";
+  return isLease ? "renewal" : "release-or-ttl";
 }
 
 async function getKey(

@@ -14,6 +14,9 @@ import { quorumText } from "../response/quorum-text.ts";
 import { addValue, metadataJson, type EntryJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
 
+/** Scanning this many records costs about as much as a request for one key. */
+const RECORDS_PER_OPERATION = 100;
+
 interface ListRouteModules {
   readonly diagnostics: Pick<Diagnostics, "hotKeys">;
   readonly operations: Pick<Operations, "list">;
@@ -65,6 +68,7 @@ export async function handleList(
     withValues,
     withMetadata,
   });
+  exchange.access.surcharge(Math.floor((page.work ?? 0) / RECORDS_PER_OPERATION));
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   headers.push("KV-Quorum", quorumText(page.quorum));
   if (page.session !== undefined) headers.push("KV-Session", page.session);
