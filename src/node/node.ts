@@ -314,7 +314,11 @@ function createRequestParts(
     hedging,
     timestamps,
     telemetry,
-    windowLimits: () => ({ entriesMax: incrementWindowMax, agedUpTo: tombstoneGc.agedUpTo }),
+    windowLimits: () => ({
+      entriesMax: incrementWindowMax,
+      agedUpTo: tombstoneGc.agedUpTo,
+      hasHistory: isFinal(clusterConfig(), FEATURES.attempts.since),
+    }),
   });
   const quotaCounter = new QuotaCounter({ self, clock, clusterConfig, isInSync, store, telemetry });
   const coordination = createCoordination(options, environment, cluster, {

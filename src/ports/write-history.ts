@@ -16,4 +16,8 @@ export interface EvictedWrites {
    * @param fence the highest write fence
    */
   knownMs(key: RecordKey, record: KvRecord | undefined, fence: HlcTimestamp): number;
+  /** The same three for the write-id window of a counter. */
+  noteEvictedIncrements(key: RecordKey, before: Uint8Array, after: Uint8Array): void;
+  findIncrement(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined;
+  incrementsKnownMs(key: RecordKey, fence: HlcTimestamp): number;
 }

@@ -54,22 +54,12 @@ describe("counters and TTLs on three nodes", () => {
     expect((await client.get("calls", { bucket })).text()).toBe("4");
   });
 
-  test("an increment retried after more than 1,024 later ones fails with increment-unknown, and is not counted twice", async () => {
-    await using owner = new KvClient({
-      endpoints: cluster.urls,
-      timeoutMs: TIMEOUT_MS,
-      exclusiveWriteIds: true,
-    });
-    const countOrder = (i: number, sender = owner) =>
-      sender.increment("orders", { bucket, writeId: `order-${i}` });
+  test("a counter takes more than 1,024 of the caller's own write ids, and counts none of them twice", async () => {
+    const countOrder = (i: number) => client.increment("orders", { bucket, writeId: `order-${i}` });
     await countOrder(0);
     await Promise.all(Array.from({ length: 1_099 }, (_, i) => countOrder(i + 1)));
-    for (const sender of [owner, client])
-      await expect(countOrder(0, sender)).rejects.toMatchObject({ code: "increment-unknown" });
-    expect(await run("incr", "orders", "--write-id", "order-0")).toEqual([
-      6,
-      expect.stringContaining("--new-write-id"),
-    ]);
+    expect(await countOrder(0)).toMatchObject({ kind: "counted", value: 1 });
+    expect(await run("incr", "orders", "--write-id", "order-0")).toEqual([0, "1\n"]);
     // --new-write-id declares that the id was never sent before. 1,100 increments have been counted so far.
     const incrementWithNewId = ["incr", "orders", "--new-write-id", "mine"];
     expect(await run(...incrementWithNewId)).toEqual([0, "1101\n"]);

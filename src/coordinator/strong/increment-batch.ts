@@ -8,7 +8,7 @@ import { findRecent, type RecentWrites } from "../../core/version/recent-writes.
 import { isMet } from "../../core/version/strong/condition.ts";
 import { contentOfCounter, counterOf, lookUp, sumOf } from "../../core/version/strong/counter.ts";
 import { IncrementWindow, type WindowLimits } from "../../core/version/strong/increment-window.ts";
-import type { RegisterState, StrongRecord } from "../../core/version/strong/strong-record.ts";
+import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Increment } from "../../core/version/strong/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
@@ -26,6 +26,7 @@ import {
   type BatchMember,
   type OperationBatch,
 } from "./operation-batch.ts";
+import type { Prepared } from "./prepared.ts";
 
 export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;
@@ -35,7 +36,7 @@ export interface IncrementModules extends Pick<WriteModules, "telemetry" | "time
   readonly windowLimits: () => WindowLimits;
 }
 
-type Register = Pick<RegisterState, "held" | "window">;
+type Register = Pick<Prepared, "held" | "history" | "window">;
 
 type Outcome =
   | { readonly kind: "counted" | "known"; readonly timestamp: HlcTimestamp; readonly value: number }
@@ -55,6 +56,7 @@ interface Member extends BatchMember {
 /** The counter as one member of a batch finds it. */
 interface Counter {
   readonly window: IncrementWindow;
+  readonly history: Register["history"] | undefined;
   readonly recent: RecentWrites;
   readonly present: Version | undefined;
   value: number | undefined;
@@ -63,11 +65,13 @@ interface Counter {
 /** The increments of one proposal. One with a condition must be the only member, because its response reports the register. */
 export class IncrementBatch implements OperationBatch {
   readonly purpose = "client";
+  readonly increments: readonly IncrementPlan[] | undefined;
   readonly #members: readonly Member[];
   readonly #modules: IncrementModules;
 
   constructor(plans: readonly IncrementPlan[], modules: IncrementModules) {
     this.#modules = modules;
+    this.increments = modules.windowLimits().hasHistory === true ? plans : undefined;
     this.#members = plans.map((plan) => ({
       plan,
       identity: plan.identity,
@@ -153,9 +157,15 @@ export class IncrementBatch implements OperationBatch {
     return this.#members.map((member) => failureOf(member, error, outcome));
   }
 
-  #counterIn({ held, window }: Register, present: Version | undefined): Counter {
+  #counterIn({ held, window, history }: Register, present: Version | undefined): Counter {
+    // The upgrade may be finalised during the proposal, whose prepare phase has then asked no history.
+    const hasHistory = this.increments !== undefined;
     return {
-      window: new IncrementWindow(window ?? EMPTY_BYTES, this.#modules.windowLimits()),
+      window: new IncrementWindow(window ?? EMPTY_BYTES, {
+        ...this.#modules.windowLimits(),
+        hasHistory,
+      }),
+      history: hasHistory ? history : undefined,
       recent: held?.recent ?? EMPTY_BYTES,
       present,
       value: counterOf(present?.content),
@@ -167,10 +177,10 @@ const UNMET: Outcome = { kind: "unmet" };
 
 function evaluate(
   member: Member,
-  { window, recent, present, value }: Counter,
+  { window, history, recent, present, value }: Counter,
 ): Outcome | { readonly kind: "new"; readonly value: number } {
   if (findRecent(recent, member.identity.idHash) !== undefined) return { kind: "reused" };
-  const verdict = lookUp(window, member);
+  const verdict = lookUp(window, member, history && (() => history(member.plan)));
   if (verdict.kind !== "new") return verdict;
   if (!isMet(member.plan.condition, present)) return UNMET;
   const sum = sumOf(value, member.increment);

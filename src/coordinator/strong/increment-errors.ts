@@ -35,15 +35,20 @@ export function incrementError(
     const detail = `the write id '${writeId}' was already used for a different write of this key`;
     return new KvError("write-id-reused", detail, { writeId });
   }
+  if (rejection.kind === "unverified") {
+    const detail =
+      "the key's replicas cannot tell whether a retry of this increment was applied, so this attempt was not; send it again";
+    return new KvError("write-unavailable", detail, { writeId });
+  }
   if (rejection.kind === "retries-full") {
     const detail = `this key has reached its limit on increments that were applied by retries; ${NEW_ID_ADVICE}`;
     return new KvError("increment-unknown", detail, { writeId });
   }
   if (update.attempt === "unmarked") {
     const detail =
-      "this counter is too busy to recognise every retry, so KV-Write-Id needs KV-Attempt: send 'KV-Attempt: 1' with a first attempt, and 2 with a retry";
+      "this counter's replicas cannot recognise every retry at the moment, so KV-Write-Id needs KV-Attempt: send 'KV-Attempt: 1' with a first attempt, and 2 with a retry";
     return new KvError("header-invalid", detail, { writeId, outcome: "unknown" });
   }
-  const detail = `later increments may have evicted '${writeId}' from the key's write-id window; ${NEW_ID_ADVICE}`;
+  const detail = `the key's replicas cannot tell whether '${writeId}' has been counted; ${NEW_ID_ADVICE}`;
   return new KvError("increment-unknown", detail, { writeId });
 }

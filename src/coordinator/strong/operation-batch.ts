@@ -27,6 +27,8 @@ export interface OperationBatch {
   readonly purpose: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];
+  /** The members that are added to its write-id window, once the cluster keeps increments in the write history. */
+  readonly increments?: readonly ForwardPlan[] | undefined;
   /** Whether no member needs a proposal, provided that the register is still decided. */
   changesNothing(prepared: Prepared, present: Version | undefined): boolean;
   /**

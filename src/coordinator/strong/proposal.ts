@@ -1,5 +1,5 @@
 import type { KvError } from "../../core/errors.ts";
-import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { VoteRequest } from "../../core/messages/request.ts";
 import { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
@@ -10,7 +10,7 @@ import {
   timestampOfBallot,
   type Ballot,
 } from "../../core/version/strong/ballot.ts";
-import { withoutAged } from "../../core/version/strong/increment-window.ts";
+import { evictedUpToOf, withoutAged } from "../../core/version/strong/increment-window.ts";
 import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
 import { expiresInMs } from "../../core/version/strong/lease.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
@@ -33,7 +33,7 @@ import { bucketWatermark, isWritable } from "../../core/mirror/mirror.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasRoomFor, isFull } from "../../core/version/recent-writes.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
-import { reportedHistory } from "./register-history.ts";
+import { reportedHistory, reportedIncrements } from "./register-history.ts";
 
 /** How long a proposer waits for promises beyond the majority, if it needs their histories. */
 const LATE_PROMISE_POLLS = 10;
@@ -105,25 +105,37 @@ export class Proposal {
     const timestamp = timestampAfter({ own, newest });
     const ballot = ballotOf({ timestamp, actor: timestamps.actor });
     const { key, mirror } = this.#plan;
-    const { purpose, writes = [] } = this.#batch;
-    const asked = writes.every(isDated) ? writes : writes.filter(isDated);
+    const { purpose, writes = [], increments } = this.#batch;
+    const asked = increments ?? (writes.every(isDated) ? writes : writes.filter(isDated));
+    const areIncrements = increments !== undefined;
     const idHashes = asked.length === 0 ? undefined : asked.map(({ identity }) => identity.idHash);
-    const quorum = await this.#vote({ kind: "promise", key, ballot, purpose, idHashes });
+    const quorum = await this.#vote({
+      kind: "promise",
+      key,
+      ballot,
+      purpose,
+      idHashes,
+      areIncrements,
+    });
     if (quorum === undefined) return undefined;
     const { newest: found, leaseLeftMs } = quorum;
     const recent = found?.recent ?? EMPTY_BYTES;
+    const window = found?.window;
+    const hasEvicted = isFull(recent) || evictedUpToOf(window) > NO_TIMESTAMP;
     const now = clock.now();
     const isOwn = last !== undefined && found?.accepted === last.record.accepted;
     const prepared = {
       ballot,
       held: withoutCollectable(key, found?.held, bucketWatermark(mirror, highestWatermark())),
-      window: found?.window,
+      window,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
       isDecided: isOwn || quorum.isUnanimous,
-      history: reportedHistory(asked, quorum.histories, { recent, clock }),
-      proposerSince: isOwn ? last.proposerSince : isFull(recent) ? now : Number.NEGATIVE_INFINITY,
+      history: areIncrements
+        ? reportedIncrements(asked, quorum.histories, { window, clock })
+        : reportedHistory(asked, quorum.histories, { recent, clock }),
+      proposerSince: isOwn ? last.proposerSince : hasEvicted ? now : Number.NEGATIVE_INFINITY,
     };
-    if (!isFull(recent)) return prepared;
+    if (!hasEvicted) return prepared;
     // A replica that has just resynced cannot vouch for a write, but one that has yet to respond may.
     const isOpen = (): boolean =>
       quorum.histories.length < this.#order.length &&
@@ -144,9 +156,13 @@ export class Proposal {
     const { buggify, clock, evictedWrites } = this.#modules;
     const { key, deadline } = this.#plan;
     const recent = prepared.held?.recent ?? EMPTY_BYTES;
-    const { writes = [] } = this.#batch;
+    const { writes = [], increments } = this.#batch;
     // Only decided writes may be evicted: see `RegisterHistory`.
-    if (!prepared.isDecided && writes.length > 0 && !hasRoomFor(recent, writes.length)) {
+    const mayEvict =
+      increments === undefined
+        ? writes.length > 0 && !hasRoomFor(recent, writes.length)
+        : prepared.window !== undefined;
+    if (!prepared.isDecided && mayEvict) {
       const confirmed = await this.#accept(prepared, prepared);
       const ballot = confirmed?.record.promised;
       return ballot === undefined
@@ -173,6 +189,8 @@ export class Proposal {
     const decided = await this.#accept(prepared, { held: next, window, leaseEndsAt });
     // The local replica may lag behind, and the next proposal relies on the local history.
     if (decided !== undefined) evictedWrites.noteEvicted(key, recent, decided.record.recent);
+    if (decided !== undefined && prepared.window !== undefined && window !== undefined)
+      evictedWrites.noteEvictedIncrements(key, prepared.window, window);
     return decided;
   }
 

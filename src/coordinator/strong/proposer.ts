@@ -19,7 +19,7 @@ import { Proposal, type Decided, type ProposalModules } from "./proposal.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import { VoteRounds } from "./vote-rounds.ts";
 import { isFull } from "../../core/version/recent-writes.ts";
-import { NOTHING_EVICTED, ownHistory } from "./register-history.ts";
+import { NOTHING_EVICTED, ownHistory, ownIncrements } from "./register-history.ts";
 
 /** Limit on proposals per operation. A preempted operation retries on top of what the other proposer wrote. */
 const ROUNDS_MAX = 16;
@@ -121,16 +121,17 @@ export class Proposer {
   }
 
   /** @returns undefined if only the acceptors can tell whether the batch's writes were applied before */
-  #preparedOf(last: PrePromised, { writes = [] }: OperationBatch): Prepared | undefined {
+  #preparedOf(
+    last: PrePromised,
+    { writes = [], increments }: OperationBatch,
+  ): Prepared | undefined {
     const { clock, evictedWrites, windowLimits } = this.#modules;
     const { record, leaseEndsAt, proposerSince } = last;
-    const history = isFull(record.recent)
-      ? ownHistory(writes, last, {
-          evictedWrites,
-          clock,
-          fence: windowLimits().agedUpTo,
-        })
-      : NOTHING_EVICTED;
+    const [members, historyOf] = increments ? [increments, ownIncrements] : [writes, ownHistory];
+    const history =
+      increments !== undefined || isFull(record.recent)
+        ? historyOf(members, last, { evictedWrites, clock, fence: windowLimits().agedUpTo })
+        : NOTHING_EVICTED;
     const { promised: ballot, held, window } = record;
     return (
       history && { ballot, held, window, leaseEndsAt, isDecided: true, history, proposerSince }

@@ -1,25 +1,21 @@
-import { earliestAttemptOf, type HistoryReport } from "../../core/attempts/attempt.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
+import {
+  earliestAttemptOf,
+  type EarlierVerdict,
+  type HistoryReport,
+} from "../../core/attempts/attempt.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import {
   isFull,
   listedAfter,
-  type KnownWrite,
+  RECENT_MS,
   type RecentWrites,
 } from "../../core/version/recent-writes.ts";
 import { namesVersion } from "../../core/version/strong/condition.ts";
+import { evictedUpToOf } from "../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
-
-/** Whether a write that the register's recent writes do not list was applied before them. */
-export type EarlierVerdict =
-  | { readonly kind: "absent" }
-  | { readonly kind: "applied"; readonly write: KnownWrite }
-  /** A replica stored it, but perhaps in a proposal that was abandoned; or a mirror's old source may have. */
-  | { readonly kind: "in-doubt" }
-  /** The replicas' histories do not reach back far enough. */
-  | { readonly kind: "forgotten" };
 
 /**
  * Answers for the writes of one proposal (docs/design/017-write-ids.md).
@@ -51,17 +47,36 @@ export function reportedHistory(
   { recent, clock }: { readonly recent: RecentWrites; readonly clock: WallAndNow },
 ): RegisterHistory {
   if (!isFull(recent)) return NOTHING_EVICTED;
+  return fromReports(asked, reports, { evictedBelow: listedAfter(recent), clock });
+}
+
+/** Like {@link reportedHistory}, for the increments that a counter's write-id window does not list. */
+export function reportedIncrements(
+  asked: readonly ForwardPlan[],
+  reports: readonly HistoryReport[],
+  { window, clock }: { readonly window: Uint8Array | undefined; readonly clock: WallAndNow },
+): RegisterHistory {
+  const evictedUpTo = evictedUpToOf(window);
+  if (evictedUpTo === NO_TIMESTAMP) return NOTHING_EVICTED;
+  return fromReports(asked, reports, { evictedBelow: evictedUpTo + 1, clock });
+}
+
+function fromReports(
+  asked: readonly ForwardPlan[],
+  reports: readonly HistoryReport[],
+  { evictedBelow, clock }: { readonly evictedBelow: number; readonly clock: WallAndNow },
+): RegisterHistory {
   return (plan) => {
     const at = asked.indexOf(plan);
     if (at < 0) return ABSENT;
     // A write within the span of the list that is not on it belongs to an abandoned proposal.
     const evicted = reports
       .flatMap(({ writes }) => writes[at] ?? [])
-      .filter(({ timestamp }) => timestamp < listedAfter(recent));
+      .filter(({ timestamp }) => timestamp < evictedBelow);
     const write = evicted.find(({ isDecided }) => isDecided);
     if (write !== undefined) return { kind: "applied", write };
     if (evicted.length > 0 || mayPredatePromotion(plan, clock)) return { kind: "in-doubt" };
-    const neededMs = clock.now() - earliestAttemptOf(plan);
+    const neededMs = lookBackMs(plan, clock);
     const vouching = reports.filter(({ knownMs }) => knownMs >= neededMs);
     return vouching.length >= plan.w + plan.extra ? ABSENT : { kind: "forgotten" };
   };
@@ -95,15 +110,50 @@ export function ownHistory(
   return (plan) => applied.get(plan) ?? ABSENT;
 }
 
+/** Like {@link ownHistory}, for the increments that a counter's write-id window does not list. */
+export function ownIncrements(
+  increments: readonly ForwardPlan[],
+  { record, proposerSince }: Parameters<typeof ownHistory>[1],
+  { evictedWrites, clock, fence }: Parameters<typeof ownHistory>[2],
+): RegisterHistory | undefined {
+  const key = increments[0]?.key;
+  if (key === undefined || evictedUpToOf(record.window) <= fence) return NOTHING_EVICTED;
+  const knownMs = Math.min(
+    clock.now() - proposerSince,
+    evictedWrites.incrementsKnownMs(key, fence),
+  );
+  const applied = new Map<ForwardPlan, EarlierVerdict>();
+  for (const plan of increments) {
+    const write = evictedWrites.findIncrement(key, plan.identity.idHash);
+    if (write?.isDecided === true) applied.set(plan, { kind: "applied", write });
+    else if (write !== undefined || mayPredatePromotion(plan, clock)) return undefined;
+    else if (lookBackMs(plan, clock) > knownMs) return undefined;
+  }
+  return (plan) => applied.get(plan) ?? ABSENT;
+}
+
+/** How long ago another attempt of the write may have been applied. */
+function lookBackMs(plan: ForwardPlan, clock: WallAndNow): number {
+  const ms = clock.now() - earliestAttemptOf(plan);
+  // A retried increment is checked against the entire history, because a queue may redeliver it minutes later.
+  const needsAll =
+    isRetriedIncrement(plan) || (plan.update?.kind === "increment" && plan.sentAfter === undefined);
+  return needsAll ? Math.max(ms, RECENT_MS) : ms;
+}
+
+function isRetriedIncrement({ update }: ForwardPlan): boolean {
+  return update?.kind === "increment" && update.attempt !== "first";
+}
+
 /**
  * Whether a mirror's old source may have applied an earlier attempt. A mirror sends only the latest state of a key, so
  * the replicas here have never seen the ids that the source evicted between two pulls.
  */
 function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
   const promotedAtMs = plan.mirror?.promotedAtMs;
-  if (promotedAtMs === undefined || plan.isRetry !== true) return false;
-  const ageMs = clock.now() - earliestAttemptOf(plan);
-  return clock.wallMs() - ageMs < promotedAtMs + CLOCK_MARGIN_MS;
+  if (promotedAtMs === undefined) return false;
+  if (plan.isRetry !== true && !isRetriedIncrement(plan)) return false;
+  return clock.wallMs() - lookBackMs(plan, clock) < promotedAtMs + CLOCK_MARGIN_MS;
 }
 
 /** A first attempt with `If-Match` and an ETag: if the condition holds, no other attempt has been applied. */

@@ -39,7 +39,18 @@ export interface AttemptReport {
 export interface PastWrite extends KnownWrite {
   /** Of a register: false if the write may belong to a proposal that was abandoned. */
   readonly isDecided: boolean;
+  /** The result of an increment. */
+  readonly counter?: number | undefined;
 }
+
+/** Whether a write that its register no longer lists was applied. */
+export type EarlierVerdict =
+  | { readonly kind: "absent" }
+  | { readonly kind: "applied"; readonly write: PastWrite }
+  /** A replica stored it, but perhaps in a proposal that was abandoned; or a mirror's old source may have. */
+  | { readonly kind: "in-doubt" }
+  /** The replicas' histories do not reach back far enough. */
+  | { readonly kind: "forgotten" };
 
 /** An acceptor's response to the write ids in a prepare request. */
 export interface HistoryReport {

@@ -14,13 +14,17 @@ export interface TableEntry {
   /** 32 bits and one bit, whose meaning is the owner's. */
   readonly tag: number;
   readonly flag: boolean;
+  /** The result of an increment. */
+  readonly counter?: number | undefined;
 }
 
 const CAPACITY_MIN = 256;
 /** The fields of an entry in `#words`. `LINK` is the distance to the previous entry of its hash bucket, or 0. */
 const [HIGH, LOW, TAG, FLAG, LINK, WORDS] = [0, 1, 2, 3, 4, 5];
 /** The fields of an entry in `#times`. */
-const [TIMESTAMP, ADDED_AT, TIMES] = [0, 1, 2];
+const [TIMESTAMP, ADDED_AT, COUNTER, TIMES] = [0, 1, 2, 3];
+/** The bits of `FLAG`. */
+const [IS_SET, HAS_COUNTER, IS_NEGATIVE] = [1, 2, 4];
 const NO_ENTRIES: readonly TableEntry[] = [];
 
 export function keyedIdOf(key: RecordKey, idHash: WriteIdHash): KeyedId {
@@ -30,6 +34,14 @@ export function keyedIdOf(key: RecordKey, idHash: WriteIdHash): KeyedId {
 /** @param at the offset of the write id's hash in `bytes` */
 export function keyedIdAt(key: RecordKey, bytes: Uint8Array, at: number): KeyedId {
   return keyed(key, u32At(bytes, at), u32At(bytes, at + 4));
+}
+
+/** Increments have ids of their own, because a lookup for another kind of write must not find them. */
+export function keyedIncrementId(
+  key: RecordKey,
+  { idHigh, idLow }: { readonly idHigh: number; readonly idLow: number },
+): KeyedId {
+  return keyed(key, ~idHigh, idLow);
 }
 
 /** Two independent hashes of the key, because a client may use one write id for a million keys. */
@@ -47,7 +59,7 @@ function keyed(key: RecordKey, idHigh: number, idLow: number): KeyedId {
 }
 
 /**
- * A queue of entries with a hash index by write id, limited in age and in number. It takes about 40 bytes per entry
+ * A queue of entries with a hash index by write id, limited in age and in number. It takes about 50 bytes per entry
  * and gives the garbage collector no work, whereas a Map of a million objects would lengthen its pauses.
  *
  * Entries are numbered in the order of their addition, and live in a ring. Each links to the previous one of its hash
@@ -87,7 +99,7 @@ export class WriteIdTable {
   }
 
   /** @param now never lower than in an earlier call */
-  add({ high, low }: KeyedId, { timestamp, tag, flag }: TableEntry, now: number): void {
+  add({ high, low }: KeyedId, { timestamp, tag, flag, counter }: TableEntry, now: number): void {
     this.#makeRoom(now);
     const slot = this.#slotOf(this.#end);
     const at = slot * WORDS;
@@ -95,6 +107,10 @@ export class WriteIdTable {
     this.#words[at + LOW] = low;
     this.#words[at + TAG] = tag;
     this.#words[at + FLAG] = Number(flag);
+    if (counter !== undefined) {
+      this.#words[at + FLAG] = Number(flag) | HAS_COUNTER | (counter < 0 ? IS_NEGATIVE : 0);
+      this.#times[slot * TIMES + COUNTER] = counter;
+    }
     this.#times[slot * TIMES + TIMESTAMP] = timestamp;
     this.#times[slot * TIMES + ADDED_AT] = now;
     this.#link(this.#end);
@@ -116,14 +132,16 @@ export class WriteIdTable {
     return found;
   }
 
-  /** Writes the entries from this number to `end`, 21 bytes each: id, 8 | timestamp, 8 | tag, 4 | flag. */
+  /** Writes the entries from this number to `end`, each as: id, 8 | timestamp, 8 | tag, 4 | flags | counter, varint? */
   encode(writer: ByteWriter, from: number, end: number): void {
     for (let number = from; number < end; number++) {
       writer.u32(this.#word(number, HIGH));
       writer.u32(this.#word(number, LOW));
       writer.u64(this.#time(number, TIMESTAMP));
       writer.u32(this.#word(number, TAG));
-      writer.u8(this.#word(number, FLAG));
+      const flags = this.#word(number, FLAG);
+      writer.u8(flags);
+      if (flags & HAS_COUNTER) writer.varint(Math.abs(this.#time(number, COUNTER)));
     }
   }
 
@@ -132,7 +150,10 @@ export class WriteIdTable {
     while (!reader.ended) {
       const id = { high: reader.u32(), low: reader.u32() };
       const timestamp = reader.u64() as HlcTimestamp;
-      this.add(id, { timestamp, tag: reader.u32(), flag: reader.u8() !== 0 }, now);
+      const [tag, flags] = [reader.u32(), reader.u8()];
+      const sign = flags & IS_NEGATIVE ? -1 : 1;
+      const counter = flags & HAS_COUNTER ? sign * reader.varint() : undefined;
+      this.add(id, { timestamp, tag, flag: (flags & IS_SET) !== 0, counter }, now);
     }
   }
 
@@ -175,7 +196,9 @@ export class WriteIdTable {
 
   #entry(number: number): TableEntry {
     const timestamp = this.#time(number, TIMESTAMP) as HlcTimestamp;
-    return { timestamp, tag: this.#word(number, TAG), flag: this.#word(number, FLAG) !== 0 };
+    const flags = this.#word(number, FLAG);
+    const entry = { timestamp, tag: this.#word(number, TAG), flag: (flags & IS_SET) !== 0 };
+    return flags & HAS_COUNTER ? { ...entry, counter: this.#time(number, COUNTER) } : entry;
   }
 
   /** The mask keeps the low bits of any safe integer. */

@@ -96,6 +96,8 @@ export interface PromiseRequest {
   readonly ballot: Ballot;
   /** The write ids that the acceptor is to look up; at least one. Needs the feature `attempts`. */
   readonly idHashes?: readonly WriteIdHash[] | undefined;
+  /** Only with `idHashes`: they are those of increments. On the wire, one byte follows them. */
+  readonly areIncrements?: boolean | undefined;
   readonly purpose: WritePurpose;
 }
 
@@ -306,7 +308,8 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
     case "promise":
       encodeKey(writer, request.key);
       writeBallot(writer, request.ballot);
-      return request.idHashes?.forEach((idHash) => writer.hex(idHash));
+      request.idHashes?.forEach((idHash) => writer.hex(idHash));
+      return request.areIncrements === true ? writer.u8(1) : undefined;
     case "write":
     case "accept":
     case "repair":
@@ -557,9 +560,19 @@ function decodePromise(reader: ByteReader, purpose: WritePurpose): VoteRequest {
   const key = decodeKey(reader);
   const ballot = readBallot(reader);
   if (reader.ended) return { kind: "promise", key, ballot, purpose };
+  const rest = reader.rest();
+  const areIncrements = rest.length > ID_HASH_BYTES && rest.length % ID_HASH_BYTES === 1;
+  const ids = new ByteReader(rest, 0, rest.length - Number(areIncrements));
   const idHashes: WriteIdHash[] = [];
-  while (!reader.ended) idHashes.push(reader.hex(ID_HASH_BYTES) as WriteIdHash);
-  return { kind: "promise", key, ballot, purpose, idHashes };
+  while (!ids.ended) idHashes.push(ids.hex(ID_HASH_BYTES) as WriteIdHash);
+  return {
+    kind: "promise",
+    key,
+    ballot,
+    purpose,
+    idHashes,
+    ...(areIncrements && { areIncrements }),
+  };
 }
 
 function decodeAccept(reader: ByteReader, purpose: WritePurpose): VoteRequest {

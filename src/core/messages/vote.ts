@@ -32,6 +32,9 @@ const VOTE_WITH_HISTORY = 9;
 const WRITE_ABSENT = 0;
 const WRITE_STORED = 1;
 const WRITE_DECIDED = 2;
+/** Added to the last two: the magnitude of an increment's result follows. */
+const HAS_COUNTER = 4;
+const IS_NEGATIVE = 8;
 
 export function encodeVote(writer: ByteWriter, vote: Vote): void {
   if (vote.kind === "outbid") {
@@ -49,10 +52,16 @@ function encodeHistory(writer: ByteWriter, { knownMs, writes }: HistoryReport): 
   writer.varint(Math.floor(knownMs));
   writer.varint(writes.length);
   for (const write of writes) {
-    writer.u8(write === undefined ? WRITE_ABSENT : write.isDecided ? WRITE_DECIDED : WRITE_STORED);
+    const state =
+      write === undefined ? WRITE_ABSENT : write.isDecided ? WRITE_DECIDED : WRITE_STORED;
+    const counter = write?.counter;
+    writer.u8(
+      counter === undefined ? state : state | HAS_COUNTER | (counter < 0 ? IS_NEGATIVE : 0),
+    );
     if (write === undefined) continue;
     writer.u64(write.timestamp);
     writer.u32(write.contentHash);
+    if (counter !== undefined) writer.varint(Math.abs(counter));
   }
 }
 
@@ -85,7 +94,13 @@ function decodeHistory(reader: ByteReader): HistoryReport {
     if (state === WRITE_ABSENT) writes.push(undefined);
     else {
       const timestamp = reader.u64() as HlcTimestamp;
-      writes.push({ timestamp, contentHash: reader.u32(), isDecided: state === WRITE_DECIDED });
+      const write = {
+        timestamp,
+        contentHash: reader.u32(),
+        isDecided: (state & WRITE_DECIDED) !== 0,
+      };
+      const sign = state & IS_NEGATIVE ? -1 : 1;
+      writes.push(state & HAS_COUNTER ? { ...write, counter: sign * reader.varint() } : write);
     }
   }
   return { knownMs, writes };

@@ -75,8 +75,8 @@ export const FEATURES = {
   /** Heartbeat responses include a reading of the monotonic clock: `now` in `messages/heartbeat.ts`. */
   "heartbeat-clock": { since: "0.8.0", sent: "known" },
   /**
-   * Queries, prepares and forwarded writes identify their attempt, replicas store their write history, and `siblings`
-   * records mark retried writes: `attempts/attempt.ts`.
+   * Queries, prepares and forwarded writes identify their attempt, replicas store their write history, which includes
+   * increments, and `siblings` records mark retried writes: `attempts/attempt.ts`.
    */
   attempts: { since: "0.8.0", sent: "final" },
   /** Pruning of version vectors (`MODE_SIBLINGS_PRUNABLE`), and garbage collection of `siblings` records. */

@@ -33,6 +33,7 @@ import {
 import { findRecent, newestListed } from "../../core/version/recent-writes.ts";
 import { digestOf, type KvRecord } from "../../core/version/record.ts";
 import { accept, asRegister, promise } from "../../core/version/strong/strong.ts";
+import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
 import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
@@ -272,15 +273,16 @@ export class Replica implements PeerHandler {
   }
 
   promise(
-    { key, ballot, purpose, idHashes }: PromiseRequest,
+    request: PromiseRequest,
     deadline: Instant,
     onResponse: OnResponse<Vote>,
     span?: Span,
   ): void {
+    const { key, ballot, purpose } = request;
     const decide = (stored: StrongRecord | undefined): StrongRecord | undefined =>
       promise(key, stored, ballot);
     this.#vote(
-      { key, ballot, record: undefined, purpose, decide, idHashes },
+      { key, ballot, record: undefined, purpose, decide, asked: request },
       deadline,
       onResponse,
       span,
@@ -339,7 +341,7 @@ export class Replica implements PeerHandler {
    * for every key, and so replaces the promises of the registers that were garbage-collected.
    */
   #vote(
-    { key, ballot, record, purpose, decide, idHashes }: VoteStep,
+    { key, ballot, record, purpose, decide, asked }: VoteStep,
     deadline: Instant,
     onResponse: OnResponse<Vote>,
     span?: Span,
@@ -356,7 +358,7 @@ export class Replica implements PeerHandler {
       vote =
         granted === undefined
           ? preemption(register, fence())
-          : this.#granted(key, record === undefined ? granted : undefined, idHashes);
+          : this.#granted(key, record === undefined ? granted : undefined, asked);
       return granted ?? stored;
     };
     commits.write(
@@ -372,9 +374,14 @@ export class Replica implements PeerHandler {
     );
   }
 
-  #granted(key: RecordKey, record: StrongRecord | undefined, idHashes: VoteStep["idHashes"]): Vote {
+  #granted(key: RecordKey, record: StrongRecord | undefined, asked: VoteStep["asked"]): Vote {
     const leaseLeftMs = this.#modules.leases.leftMs(key, record?.version);
-    const history = record && idHashes && this.#historyOf(key, record, idHashes);
+    const history =
+      record &&
+      asked?.idHashes &&
+      (asked.areIncrements === true
+        ? this.#incrementsOf(key, record, asked.idHashes)
+        : this.#historyOf(key, record, asked.idHashes));
     return { kind: "granted", record, leaseLeftMs, history };
   }
 
@@ -385,6 +392,20 @@ export class Replica implements PeerHandler {
       return history.find(key, idHash) ?? (listed && { ...listed, isDecided: false });
     });
     return { knownMs: history.knownMs(key, record, fence()), writes };
+  }
+
+  /** This replica may lag behind, and still list an increment that the register has evicted. */
+  #incrementsOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
+    const { fence, history } = this.#modules;
+    const limits = { entriesMax: Infinity, agedUpTo: NO_TIMESTAMP };
+    const window = new IncrementWindow(record.window ?? EMPTY_BYTES, limits);
+    const writes = ids.map((idHash) => {
+      const listed = window.entryOf(idHash);
+      if (listed === undefined) return history.findIncrement(key, idHash);
+      const { timestamp, operands: contentHash, isDecided, value: counter } = listed;
+      return { timestamp, contentHash, isDecided, counter };
+    });
+    return { knownMs: history.incrementsKnownMs(key, fence()), writes };
   }
 
   #digestOf(key: RecordKey, known: KnownRecord): DigestResponse {
@@ -431,7 +452,7 @@ interface VoteStep {
   /** The proposal of Paxos phase 2; undefined in phase 1. */
   readonly record: StrongRecord | undefined;
   readonly purpose: WritePurpose;
-  readonly idHashes?: PromiseRequest["idHashes"];
+  readonly asked?: Pick<PromiseRequest, "idHashes" | "areIncrements">;
   /** Returns the register's new state; undefined if it has promised a higher ballot. */
   readonly decide: (stored: StrongRecord | undefined) => StrongRecord | undefined;
 }

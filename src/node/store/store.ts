@@ -141,11 +141,13 @@ export class Store implements StoreParts {
     });
     const watermark = await GcWatermark.open(storage);
     const changeLog = await ChangeLog.open({ clock, clusterConfig: current.get, storage });
+    const isStored = (): boolean => isFinal(current.get(), FEATURES.attempts.since);
     const history = await WriteHistory.open(storage, {
       clock,
       fence: () => watermark.fence,
       generationOf: (key) => current.get().removals?.generations.get(bucketOfRecordKey(key)) ?? 0,
-      isStored: () => isFinal(current.get(), FEATURES.attempts.since),
+      isStored,
+      wasUnstored: !directory.isNew && !isStored(),
     });
     const commits = new CommitQueue(options, {
       cache,

@@ -19,9 +19,9 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     breaks: "a retried increment is applied again once it has left the write-id window",
     seeds: 20,
     checkers: ["counter-order", "counter-retries"],
-    file: "src/core/version/strong/counter",
-    find: "if (!isCovered)",
-    replace: "if (false)",
+    file: "src/node/store/history/write-history",
+    find: "for (const evicted of evictedEntries(before, after))",
+    replace: "for (const evicted of [])",
   },
   "token-reused-after-delete": {
     ...LOCK_WORKLOAD,

@@ -1,8 +1,10 @@
+import { assert } from "../../assert.ts";
+import type { EarlierVerdict } from "../../attempts/attempt.ts";
 import { latin1, latin1Text } from "../../encoding/bytes.ts";
-import type { HlcTimestamp } from "../../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { Content } from "../version.ts";
 import type { WriteIdentity } from "../write-identity.ts";
-import type { Counted, IncrementWindow } from "./increment-window.ts";
+import { operandsOf, type Counted, type IncrementWindow } from "./increment-window.ts";
 import type { Increment } from "./update.ts";
 
 /** A longer value is not parsed: the longest counter has 17 characters. */
@@ -34,17 +36,22 @@ export interface PendingIncrement {
   readonly unknownSince: HlcTimestamp | undefined;
 }
 
-/** What the window says about an increment. */
+/** What the window and the write histories say about an increment. */
 export type WindowVerdict =
   /** It was never applied, and the window has room for it. */
   | { readonly kind: "new" }
   | ({ readonly kind: "known" } & Counted)
-  /** `evicted`: it may have been applied. `retries-full`: it was not, but its first attempt could not be recognised. */
-  | { readonly kind: "reused" | "evicted" | "retries-full" };
+  /**
+   * `evicted`: it may have been applied. `retries-full`: it was not, but its first attempt could not be recognised.
+   * `unverified`: a first attempt, of which the replicas cannot tell whether a retry has overtaken it.
+   */
+  | { readonly kind: "reused" | "evicted" | "retries-full" | "unverified" };
 
+/** @param history what the replicas' write histories say; undefined until the cluster keeps increments in them */
 export function lookUp(
   window: IncrementWindow,
   { identity, increment, unknownSince }: PendingIncrement,
+  history?: () => EarlierVerdict,
 ): WindowVerdict {
   const found = window.find(identity);
   if (found === "reused") return { kind: "reused" };
@@ -53,13 +60,35 @@ export function lookUp(
     return { kind: "evicted" };
   }
   const { attempt, after } = increment;
-  if (attempt === "first") return { kind: "new" };
-  // Any earlier attempt was applied after the version that the client had already seen.
+  // Any other attempt was applied after the version that the client had already seen.
   const isCovered = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
+  if (history !== undefined)
+    return isCovered ? { kind: "new" } : lookUpEvicted(window, { identity, increment }, history());
+  if (attempt === "first") return { kind: "new" };
   if (!isCovered) return { kind: "evicted" };
   // A caller that marks every call as a retry sends no `after`, and so cannot use up the room for real retries.
   const hasRoom = after === undefined ? window.acceptsRetries : window.hasRetryReserve;
   return { kind: attempt === "retry" && !hasRoom ? "retries-full" : "new" };
+}
+
+function lookUpEvicted(
+  window: IncrementWindow,
+  { identity, increment }: Omit<PendingIncrement, "unknownSince">,
+  earlier: EarlierVerdict,
+): WindowVerdict {
+  if (earlier.kind === "applied") {
+    const { timestamp, contentHash, counter } = earlier.write;
+    assert(counter !== undefined, "the history has an increment's result");
+    const isSame = contentHash === operandsOf(identity.contentHash);
+    return isSame ? { kind: "known", timestamp, value: counter } : { kind: "reused" };
+  }
+  if (earlier.kind === "in-doubt") return { kind: "evicted" };
+  // Only a retry can overtake a first attempt, and no retry was evicted without entering the histories.
+  if (increment.attempt === "first")
+    return { kind: earlier.kind === "absent" ? "new" : "unverified" };
+  const isRuledOut =
+    earlier.kind === "absent" && window.isRememberedAfter(increment.after ?? NO_TIMESTAMP);
+  return { kind: isRuledOut ? "new" : "evicted" };
 }
 
 export type Sum =

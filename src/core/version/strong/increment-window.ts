@@ -1,7 +1,7 @@
 import { EMPTY_BYTES } from "../../encoding/bytes.ts";
 import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
-import type { WriteIdentity } from "../write-identity.ts";
+import type { WriteIdentity, WriteIdHash } from "../write-identity.ts";
 
 /** The number of a counter's latest increments that are remembered. They usually take 12 to 15 KiB. */
 export const INCREMENT_WINDOW_MAX = 1_024;
@@ -16,6 +16,12 @@ const FLAG_RETRY = 1;
 /** The result is the previous entry's plus 1, and is not stored. */
 const FLAG_NEXT_VALUE = 2;
 const FLAG_NEGATIVE = 4;
+// Release 0.7.0 ignores the flags below and drops them, so a mirror may send it any window.
+/** On all entries of a window, or on none: replicas move the entries that it evicts into their write history. */
+const FLAG_HISTORY = 8;
+const FLAG_DECIDED = 16;
+/** The entry is no increment. Those up to its timestamp may have been evicted without entering a write history. */
+const FLAG_GAP = 32;
 
 /** An increment that was applied. */
 export interface Counted {
@@ -24,7 +30,7 @@ export interface Counted {
   readonly value: number;
 }
 
-interface Entry extends Counted {
+export interface Entry extends Counted {
   /** The hash of the write id, as two numbers: decoding a thousand strings per proposal would be slow. */
   readonly idHigh: number;
   readonly idLow: number;
@@ -32,13 +38,28 @@ interface Entry extends Counted {
   readonly operands: number;
   /** A retry applied it, so its first attempt may still arrive. */
   readonly isRetry: boolean;
+  /** It was in a register that a majority had accepted, so its proposal cannot have been abandoned. */
+  readonly isDecided: boolean;
+  readonly isGap: boolean;
 }
+
+const GAP = {
+  idHigh: 0,
+  idLow: 0,
+  operands: 0,
+  value: 0,
+  isRetry: false,
+  isDecided: false,
+  isGap: true,
+};
 
 export interface WindowLimits {
   /** The number of latest increments to keep, and also the limit on entries that retries applied, reserve aside. */
   readonly entriesMax: number;
   /** No attempt of an increment with this timestamp or an earlier one is expected any more. */
   readonly agedUpTo: HlcTimestamp;
+  /** All replicas keep evicted increments in their write history. Until then, entries that retries applied are kept. */
+  readonly hasHistory?: boolean | undefined;
 }
 
 /**
@@ -52,6 +73,11 @@ export interface WindowLimits {
 export class IncrementWindow {
   readonly #limits: WindowLimits;
   readonly #entries: Entry[] = [];
+  /** The number of entries at the end that this proposal has added. */
+  #added = 0;
+  #hadHistory = false;
+  /** The write histories have every evicted increment with a later timestamp. */
+  #gapUpTo = NO_TIMESTAMP;
   /** Every increment with a later timestamp is listed. */
   #evictedUpTo = NO_TIMESTAMP;
   #retries = 0;
@@ -65,19 +91,31 @@ export class IncrementWindow {
     if (bytes.length === 0) return;
     const reader = new ByteReader(bytes);
     this.#evictedUpTo = reader.u64() as HlcTimestamp;
+    this.#hadHistory = hasHistory(bytes);
+    if (!this.#hadHistory) this.#gapUpTo = this.#evictedUpTo;
     let entry: Entry | undefined;
     while (!reader.ended) {
       entry = readEntry(reader, entry);
-      if (entry.timestamp <= limits.agedUpTo) this.#evict(entry);
+      if (entry.isGap) this.#gapUpTo = entry.timestamp;
+      else if (entry.timestamp <= limits.agedUpTo) this.#evict(entry);
       else this.#append(entry);
     }
   }
 
   /** @returns `reused` if the write id belongs to an increment with other operands */
   find({ idHash, contentHash }: WriteIdentity): Counted | "reused" | undefined {
+    const found = this.entryOf(idHash);
+    return found === undefined || found.operands === operandsOf(contentHash) ? found : "reused";
+  }
+
+  entryOf(idHash: WriteIdHash): Entry | undefined {
     const { idHigh, idLow } = halvesOf(idHash);
-    const found = this.#entries.find((entry) => entry.idLow === idLow && entry.idHigh === idHigh);
-    return found === undefined || found.operands === (contentHash & 0xff_ff) ? found : "reused";
+    return this.#entries.find((entry) => entry.idLow === idLow && entry.idHigh === idHigh);
+  }
+
+  /** Whether every increment above this timestamp that may still be retried is listed or in the write histories. */
+  isRememberedAfter(timestamp: HlcTimestamp): boolean {
+    return this.#gapUpTo <= Math.max(timestamp, this.#limits.agedUpTo);
   }
 
   /** Whether every increment with a timestamp above this one is listed. */
@@ -103,20 +141,46 @@ export class IncrementWindow {
   add({ idHash, contentHash }: WriteIdentity, added: Counted & Pick<Entry, "isRetry">): void {
     const { idHigh, idLow } = halvesOf(idHash);
     const { timestamp, value, isRetry } = added;
-    this.#append({ timestamp, value, idHigh, idLow, operands: contentHash & 0xff_ff, isRetry });
+    const operands = operandsOf(contentHash);
+    this.#append({
+      timestamp,
+      value,
+      idHigh,
+      idLow,
+      operands,
+      isRetry,
+      isDecided: false,
+      isGap: false,
+    });
+    this.#added += 1;
   }
 
-  /** Encodes the window without the entries that exceed its limit. It is empty if all of them have aged out. */
+  /**
+   * Encodes the window without the entries that exceed its limit. It is empty if all of them have aged out.
+   * With `hasHistory`, increments may only have been added to the window of a decided register.
+   */
   encode(): Uint8Array {
-    const excess = this.#entries.length - this.#limits.entriesMax;
-    const isKept = (entry: Entry, index: number): boolean => index >= excess || entry.isRetry;
-    const evicted = this.#entries.slice(0, Math.max(0, excess)).findLast((each) => !each.isRetry);
     if (this.#entries.length === 0 && this.isComplete) return EMPTY_BYTES;
-    const writer = new ByteWriter(8 + this.#entries.length * ENTRY_BYTES_MAX);
-    writer.u64(Math.max(this.#evictedUpTo, evicted?.timestamp ?? NO_TIMESTAMP));
+    const [entries, added] = [this.#entries, this.#added];
+    const withHistory = added > 0 ? this.#limits.hasHistory === true : this.#hadHistory;
+    const excess = added > 0 ? entries.length - this.#limits.entriesMax : 0;
+    // An increment enters a history only through a replica that has stored it, so its own proposal keeps it.
+    const evictable = withHistory ? Math.min(excess, entries.length - added) : excess;
+    const isPinned = ({ isRetry }: Entry): boolean => isRetry && !withHistory;
+    const evicted = entries.slice(0, Math.max(0, evictable)).findLast((each) => !isPinned(each));
+    const evictedUpTo = Math.max(this.#evictedUpTo, evicted?.timestamp ?? NO_TIMESTAMP);
+    const writer = new ByteWriter(8 + (entries.length + 1) * ENTRY_BYTES_MAX);
+    writer.u64(evictedUpTo);
     let previous: Entry | undefined;
-    for (const entry of this.#entries.filter(isKept)) {
-      writeEntry(writer, entry, previous);
+    if (withHistory && !this.isRememberedAfter(NO_TIMESTAMP)) {
+      previous = { ...GAP, timestamp: this.#gapUpTo };
+      writeEntry(writer, previous, undefined, FLAG_HISTORY | FLAG_GAP);
+    }
+    for (const [at, entry] of entries.entries()) {
+      if (entry.timestamp <= evictedUpTo && !isPinned(entry)) continue;
+      const isDecided = entry.isDecided || (added > 0 && at < entries.length - added);
+      const flags = withHistory ? FLAG_HISTORY | (isDecided ? FLAG_DECIDED : 0) : 0;
+      writeEntry(writer, entry, previous, flags);
       previous = entry;
     }
     return writer.written();
@@ -144,24 +208,59 @@ export function withoutAged(
   return window && new IncrementWindow(window, limits()).encode();
 }
 
+/** Every increment with a later timestamp is listed in the encoded window. */
+export function evictedUpToOf(window: Uint8Array | undefined): HlcTimestamp {
+  return window === undefined ? NO_TIMESTAMP : (new ByteReader(window).u64() as HlcTimestamp);
+}
+
+/** The entries of `before` that a replica must move into its write history when it stores `after`. */
+export function* evictedEntries(
+  before: Uint8Array,
+  after: Uint8Array,
+): Generator<Entry, void, undefined> {
+  if (!hasHistory(after)) return;
+  const evictedUpTo = evictedUpToOf(after);
+  const reader = new ByteReader(before, 8);
+  let entry: Entry | undefined;
+  while (!reader.ended) {
+    entry = readEntry(reader, entry);
+    if (entry.timestamp > evictedUpTo) return;
+    if (!entry.isGap) yield entry;
+  }
+}
+
+/** The part of an increment's content hash that is remembered. */
+export function operandsOf(contentHash: number): number {
+  return contentHash & 0xff_ff;
+}
+
+function hasHistory(window: Uint8Array): boolean {
+  return ((window[8] ?? 0) & FLAG_HISTORY) !== 0;
+}
+
 function varintBytes(value: number): number {
   let bytes = 1;
   for (let limit = 0x80; value >= limit; limit *= 0x80) bytes += 1;
   return bytes;
 }
 
-function halvesOf(idHash: string): Pick<Entry, "idHigh" | "idLow"> {
+export function halvesOf(idHash: string): Pick<Entry, "idHigh" | "idLow"> {
   return {
     idHigh: Number.parseInt(idHash.slice(0, 8), 16) | 0,
     idLow: Number.parseInt(idHash.slice(8), 16) | 0,
   };
 }
 
-function writeEntry(writer: ByteWriter, entry: Entry, previous: Entry | undefined): void {
+function writeEntry(
+  writer: ByteWriter,
+  entry: Entry,
+  previous: Entry | undefined,
+  flags: number,
+): void {
   const { value } = entry;
   const isNext = value === (previous?.value ?? 0) + 1;
   const sign = value < 0 ? FLAG_NEGATIVE : 0;
-  writer.u8((entry.isRetry ? FLAG_RETRY : 0) | (isNext ? FLAG_NEXT_VALUE : sign));
+  writer.u8(flags | (entry.isRetry ? FLAG_RETRY : 0) | (isNext ? FLAG_NEXT_VALUE : sign));
   writer.u32(entry.idHigh >>> 0);
   writer.u32(entry.idLow >>> 0);
   writer.u16(entry.operands);
@@ -177,5 +276,8 @@ function readEntry(reader: ByteReader, previous: Entry | undefined): Entry {
   const timestamp = ((previous?.timestamp ?? NO_TIMESTAMP) + reader.varint()) as HlcTimestamp;
   const sign = flags & FLAG_NEGATIVE ? -1 : 1;
   const value = flags & FLAG_NEXT_VALUE ? (previous?.value ?? 0) + 1 : sign * reader.varint();
-  return { timestamp, value, idHigh, idLow, operands, isRetry: (flags & FLAG_RETRY) !== 0 };
+  const isRetry = (flags & FLAG_RETRY) !== 0;
+  const isDecided = (flags & FLAG_DECIDED) !== 0;
+  const isGap = (flags & FLAG_GAP) !== 0;
+  return { timestamp, value, idHigh, idLow, operands, isRetry, isDecided, isGap };
 }

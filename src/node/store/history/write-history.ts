@@ -2,6 +2,7 @@ import { attemptAgeMsMax, type PastWrite } from "../../../core/attempts/attempt.
 import {
   keyedIdAt,
   keyedIdOf,
+  keyedIncrementId,
   WriteIdTable,
   type KeyedId,
 } from "../../../core/attempts/write-id-table.ts";
@@ -21,6 +22,7 @@ import {
 } from "../../../core/version/recent-writes.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import type { SiblingsRecord } from "../../../core/version/siblings/siblings-record.ts";
+import { evictedEntries, halvesOf } from "../../../core/version/strong/increment-window.ts";
 import { unlistedHashOf, type WriteIdHash } from "../../../core/version/write-identity.ts";
 import { awakeNow, type Clock } from "../../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../../ports/storage.ts";
@@ -33,7 +35,7 @@ import {
   type HistoryPage,
 } from "./history-pages.ts";
 
-/** About 40 MiB of memory and 21 MiB on disk. It covers a retry's minute at 17,000 evictions a second. */
+/** About 50 MiB of memory and 21 to 29 MiB on disk. It covers a retry's minute at 17,000 evictions a second. */
 const HISTORY_ENTRIES_MAX = 2 ** 20;
 /** Allows for the offset between the clock that assigned a timestamp and this node's. */
 const CLOCK_MARGIN_MS = 5_000;
@@ -56,6 +58,8 @@ interface WriteHistoryModules {
   readonly isStored: () => boolean;
   /** The generation of the key's bucket, so that it does not find the write ids of an earlier bucket of that name. */
   readonly generationOf?: (key: RecordKey) => number;
+  /** The node may have run before without storing its history. */
+  readonly wasUnstored?: boolean | undefined;
   readonly entriesMax?: number | undefined;
 }
 
@@ -80,6 +84,8 @@ export class WriteHistory implements EvictedWrites {
   #batch = 0;
   #gapCount = 0;
   #timeOffsetMs: number;
+  /** With `wasUnstored`: when this node started. */
+  readonly #incrementsSince: number;
   #stored: StoredExtent;
   #staged: StoredExtent | undefined;
 
@@ -89,6 +95,7 @@ export class WriteHistory implements EvictedWrites {
     this.#table = new WriteIdTable({ entriesMax, ageMsMax: RECENT_MS }, first);
     this.#stored = { firstPage: 0, end: first, gapCount: 0 };
     this.#timeOffsetMs = -awakeNow(clock);
+    this.#incrementsSince = modules.wasUnstored === true ? 0 : Number.NEGATIVE_INFINITY;
   }
 
   /** A stored history that cannot be trusted is replaced by a gap. @throws StorageError */
@@ -133,6 +140,8 @@ export class WriteHistory implements EvictedWrites {
   noteReplaced(key: RecordKey, before: KvRecord | undefined, after: KvRecord | undefined): void {
     if (before === undefined || after === undefined || before === after) return;
     this.noteEvicted(key, before.recent, after.recent);
+    if (before.mode === "strong" && after.mode === "strong" && before.window && after.window)
+      this.noteEvictedIncrements(key, before.window, after.window);
   }
 
   /**
@@ -203,6 +212,33 @@ export class WriteHistory implements EvictedWrites {
       if (!isNoted) this.#table.add(id, { timestamp, tag: contentHash, flag }, this.#now());
       onEvicted?.(id, !isNoted);
     }
+  }
+
+  noteEvictedIncrements(key: RecordKey, before: Uint8Array, after: Uint8Array): void {
+    const [agedUpTo, now] = [this.#agedUpTo(), this.#now()];
+    for (const evicted of evictedEntries(before, after)) {
+      const { timestamp, operands: tag, isDecided: flag, value: counter } = evicted;
+      if (timestamp <= agedUpTo) continue;
+      const id = keyedIncrementId(key, evicted);
+      const isNoted = this.#table
+        .find(id)
+        .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
+      if (!isNoted) this.#table.add(id, { timestamp, tag, flag, counter }, now);
+    }
+  }
+
+  findIncrement(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
+    const entries = this.#table.find(keyedIncrementId(key, halvesOf(idHash)));
+    const entry = entries.find(({ flag }) => flag) ?? entries[0];
+    if (entry === undefined) return undefined;
+    const { timestamp, tag: contentHash, flag: isDecided, counter } = entry;
+    return { timestamp, contentHash, isDecided, counter };
+  }
+
+  incrementsKnownMs(key: RecordKey, fence: HlcTimestamp): number {
+    const gap = this.#gaps[partitionOfRecordKey(key)] ?? this.#latestGap;
+    const since = Math.max(gap, this.#table.droppedUpTo, this.#incrementsSince);
+    return Math.min(attemptAgeMsMax(this.#modules.clock.wallMs(), fence), this.#now() - since);
   }
 
   /** Records that this replica may have stored writes in the partition, until now, of which it has no trace. */

@@ -1,5 +1,6 @@
 // A counter remembers the write ids and results of its last increments (the write-id window), so that
-// a retry is not counted twice. These tests shrink the window to 4 entries.
+// a retry is not counted twice. Older ones move into the replicas' write history. These tests
+// shrink the window to 4 entries.
 
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
@@ -76,17 +77,62 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
     expect([error.code, error.outcome, error.data.value]).toEqual(["counter-limit", "unknown", 0]);
   });
 
-  test("is rejected if its write id may have been evicted from the window", async () => {
+  test("returns its original result after it has left the window, and after all nodes have restarted", async () => {
+    const { cluster, send, addOtherIncrements, value } = await open();
+    await send({ delta: -7 });
+    await addOtherIncrements(10);
+    expect([await send({ ...RETRY, delta: -7 }), await send(RETRY)]).toEqual([
+      -7,
+      "write-id-reused",
+    ]);
+    await cluster.time.advance(100);
+    for (const node of cluster.nodes) node.kill();
+    for (const node of cluster.nodes) await cluster.run(node.start());
+    await cluster.untilConnected();
+    await cluster.untilInSync();
+    // "unmarked": the client chose the write id, but did not say whether this is a retry.
+    expect([await send({ attempt: "unmarked", delta: -7 }), await value()]).toEqual([-7, "3"]);
+  });
+
+  test("is recognised by a replica that has not seen it leave the window", async () => {
+    const { cluster, key, n1, n2, n3, send, value } = await open();
+    await cluster.run(n1.increment(key));
+    n3.kill();
+    await cluster.run(n1.increment(key, {}, WRITE_X));
+    for (let i = 0; i < 3; i++) await cluster.run(n1.increment(key));
+    // n3 gets only the next proposal, which evicts "x", and n2 misses it.
+    cluster.deliveryPolicy = ({ leg, to, request }) => {
+      const sent = request.length === 0 ? undefined : decodeRequest(request).request;
+      const isMissed = sent?.kind === "write" || (sent?.kind === "accept" && to === n2.id);
+      return isMissed && leg === "request" ? [] : [LATENCY_MS];
+    };
+    await cluster.run(n3.start());
+    await cluster.untilConnected();
+    await cluster.run(n1.increment(key));
+    n1.kill();
+    cluster.deliveryPolicy = () => [LATENCY_MS];
+    expect([await send(RETRY), await value()]).toEqual([2, "6"]);
+  });
+
+  test("is rejected if it has left the window and the replicas have lost their histories", async () => {
     const { cluster, key, n2, send, addOtherIncrements, value } = await open();
     // `after` is the timestamp of a version that the client saw before its first attempt.
     const { timestamp: after } = (await cluster.run(n2.increment(key))).version;
     await send({});
     await addOtherIncrements(4);
+    for (const node of cluster.nodes) {
+      node.kill();
+      node.disk = new MemoryDisk();
+      await cluster.run(node.start());
+      await cluster.untilConnected();
+      await cluster.untilInSync();
+    }
+    // A put would be checked against the last minute only.
+    await cluster.time.advance(70_000);
     expect(await send(RETRY)).toBe("increment-unknown");
     expect(await send({ ...RETRY, after })).toBe("increment-unknown");
-    // "unmarked": the client chose the write id, but did not say whether this is a retry.
     expect(await send({ attempt: "unmarked" })).toBe("header-invalid");
-    expect(await value()).toBe("6");
+    expect([await value(), await send({}, { writeId: writeIdOf("new") })]).toEqual(["6", 7]);
   });
 
   test("is applied if the window covers every increment since its first attempt and lacks its write id", async () => {
@@ -98,14 +144,16 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
     expect(await send({ ...RETRY, after })).toBe(16);
   });
 
-  test("is counted once if it overtakes its first attempt, and is rejected if 4 others have done so", async () => {
-    const { send, addOtherIncrements, value } = await open();
-    // These retries arrive before their first attempts, so their write ids must outlive the window.
-    for (const id of ["x", "b", "c", "d"]) await send(RETRY, { writeId: writeIdOf(id) });
-    expect(await send(RETRY, { writeId: writeIdOf("e") })).toBe("increment-unknown");
-    await addOtherIncrements(10);
+  test("is counted once if it overtakes its first attempt, however many others do so", async () => {
+    const { n1, send, value } = await open();
+    // As from a caller with its own write ids, which cannot tell a first attempt from a retry.
+    const ids = ["x", ...Array.from({ length: 19 }, (_, at) => `id-${at}`)];
+    for (const [at, id] of ids.entries()) {
+      if (at === 10) n1.kill();
+      expect(await send(RETRY, { writeId: writeIdOf(id) })).toBe(at + 1);
+    }
     // The first attempt of "x" finally arrives, and gets the result of its retry.
-    expect([await send({}), await value()]).toEqual([1, "14"]);
+    expect([await send({}), await value()]).toEqual([1, "20"]);
   });
 
   test("does not evict the write id of a PUT", async () => {
@@ -144,8 +192,9 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
 describe("the write ids that a counter keeps for deduplication (retention of 5 s)", () => {
   test("expire: an unrecognised retry is then applied, and a write removes the expired ids", async () => {
     const { cluster, key, n1, send, addOtherIncrements } = await open(FAST_GC);
-    await addOtherIncrements(10);
-    expect(await send(RETRY)).toBe("increment-unknown");
+    await send({});
+    await addOtherIncrements(9);
+    expect(await send(RETRY)).toBe(1);
     await cluster.time.advance(10_000);
     expect(await send(RETRY)).toBe(11);
     await cluster.time.advance(10_000);
@@ -163,7 +212,7 @@ describe("the write ids that a counter keeps for deduplication (retention of 5 s
     await addOtherIncrements(1);
     expect(await send(RETRY)).toBe(1);
     await addOtherIncrements(4);
-    expect(await send(RETRY)).toBe("increment-unknown");
+    expect(await send(RETRY)).toBe(1);
   });
 });
 

@@ -129,7 +129,14 @@ class ProposerFixture implements Replicas {
   readonly time = new VirtualTime({ drain });
   readonly #clock = this.time.clock();
   readonly #modules: ProposerModules = {
-    evictedWrites: { noteEvicted: () => {}, find: () => undefined, knownMs: () => 0 },
+    evictedWrites: {
+      noteEvicted: () => {},
+      find: () => undefined,
+      knownMs: () => 0,
+      noteEvictedIncrements: () => {},
+      findIncrement: () => undefined,
+      incrementsKnownMs: () => 0,
+    },
     highestWatermark: () => NO_TIMESTAMP,
     buggify: NEVER,
     clock: this.#clock,
