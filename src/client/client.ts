@@ -396,7 +396,7 @@ export class KvClient implements AsyncDisposable {
   /**
    * Atomically adds `by` to a counter, and returns the result. An absent key counts as 0. If the result would cross
    * `min` or `max`, nothing changes and the `kind` is `limited`. Requires mode `strong`.
-   * @throws KvError `not-a-counter`, `counter-overflow`; `increment-unknown` if a retry came too late to be recognised
+   * @throws KvError `not-a-counter`, `counter-overflow`; `increment-unknown` if the replicas cannot check a retry
    */
   async increment(
     key: string | Uint8Array,

@@ -54,7 +54,7 @@ export interface ClientOptions {
   readonly ordered?: boolean | undefined;
   /**
    * Declares that no other client or earlier process has sent the `writeId` of an increment, unless the call says
-   * `isRetry: true`. By default any such id may be a retry, of which a counter accepts only 1,024 an hour.
+   * `isRetry: true`. By default any such id may be a retry, which needs the replicas' write history.
    */
   readonly exclusiveWriteIds?: boolean | undefined;
   /**

@@ -205,7 +205,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "increment-unknown": {
     title: "The increment may already have been counted",
-    doc: "This request is a retry, and the counter's write-id window no longer shows whether an earlier attempt was applied. The retry was not applied, and further retries get the same response. Send the increment under a new write id only if counting it twice is better than losing it. If the write id was never sent before, send it as a first attempt: with `KV-Attempt: 1`, `isRetry: false` in the client, or `kv incr --new-write-id`.",
+    doc: "This request is a retry, and neither the counter's write-id window nor the replicas' write histories show whether an earlier attempt was applied. The retry was not applied. Do not wait for the histories to recover: a retry more than 10 minutes after its first attempt may count twice. Send the increment under a new write id only if counting it twice is better than losing it. If the write id was never sent before, send it as a first attempt: with `KV-Attempt: 1`, `isRetry: false` in the client, or `kv incr --new-write-id`.",
   },
   "write-id-reused": {
     title: "A write id was reused",

@@ -156,8 +156,8 @@ export interface IncrementOptions extends StrongWriteOptions {
   readonly ttlSeconds?: number | undefined;
   /**
    * Whether an earlier call with this `writeId` may have reached a node. With your own `writeId` the default is true,
-   * which is always safe, but fails with `increment-unknown` once the counter has had 1,024 increments within an hour.
-   * Pass false with a new id, or set the client's option `exclusiveWriteIds`.
+   * which never counts twice within 10 minutes. With false, a new id also counts while the replicas cannot check their
+   * write history, as just after a rebalance.
    */
   readonly isRetry?: boolean | undefined;
 }

@@ -42,8 +42,8 @@ interface Result {
 }
 
 /**
- * The write ids of a client's recent increments, and the last ETag of each counter. A node cannot tell a new write id
- * from one that has left the counter's window, so the client marks a call as a retry if it has sent the id before,
+ * The write ids of a client's recent increments, and the last ETag of each counter. A node cannot always tell a new
+ * write id from one that has left the counter's window, so the client marks a call as a retry if it has sent the id before,
  * or if another client may have.
  */
 export class IncrementHistory {
