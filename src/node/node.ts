@@ -2,6 +2,7 @@ import { LocalSequencer } from "../coordinator/sequencing/local-sequencer.ts";
 import { Hedging, type HedgingOptions } from "../coordinator/rounds/hedging.ts";
 import { msOfTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../core/hlc.ts";
 import type { NodeId } from "../core/ids.ts";
+import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import { FEATURES } from "../core/releases/features.ts";
@@ -36,7 +37,10 @@ import { Store, type StoreOptions } from "./store/store.ts";
 import { isMember } from "./store/stored-config.ts";
 import { Maintenance, type MaintenanceOptions } from "./maintenance.ts";
 import { UsageReports } from "./usage/usage-reports.ts";
-import { INCREMENT_WINDOW_MAX } from "../core/version/strong/increment-window.ts";
+import {
+  INCREMENT_WINDOW_MAX,
+  type WindowLimits,
+} from "../core/version/strong/increment-window.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import { collectCompaction } from "./compaction/compaction-reports.ts";
@@ -314,11 +318,7 @@ function createRequestParts(
     hedging,
     timestamps,
     telemetry,
-    windowLimits: () => ({
-      entriesMax: incrementWindowMax,
-      agedUpTo: tombstoneGc.agedUpTo,
-      hasHistory: isFinal(clusterConfig(), FEATURES.attempts.since),
-    }),
+    windowLimits: () => windowLimitsOf(incrementWindowMax, tombstoneGc, clusterConfig()),
   });
   const quotaCounter = new QuotaCounter({ self, clock, clusterConfig, isInSync, store, telemetry });
   const coordination = createCoordination(options, environment, cluster, {
@@ -514,4 +514,12 @@ function memberStatusOf(
       return ownership.resync.soleCopies.loss;
     },
   };
+}
+
+function windowLimitsOf(
+  entriesMax: number,
+  { agedUpTo }: Pick<WindowLimits, "agedUpTo">,
+  config: ClusterConfig,
+): WindowLimits {
+  return { entriesMax, agedUpTo, hasHistory: isFinal(config, FEATURES.attempts.since) };
 }
