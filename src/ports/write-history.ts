@@ -1,7 +1,6 @@
-import type { PastWrite } from "../core/attempts/attempt.ts";
 import type { HlcTimestamp } from "../core/hlc.ts";
 import type { RecordKey } from "../core/record-key.ts";
-import type { RecentWrites } from "../core/version/recent-writes.ts";
+import type { PastWrite, RecentWrites } from "../core/version/recent-writes.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { WriteIdHash } from "../core/version/write-identity.ts";
 

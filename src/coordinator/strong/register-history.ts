@@ -1,13 +1,10 @@
-import {
-  earliestAttemptOf,
-  type EarlierVerdict,
-  type HistoryReport,
-} from "../../core/attempts/attempt.ts";
+import { earliestAttemptOf, type HistoryReport } from "../../core/attempts/attempt.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import {
   isFull,
   listedAfter,
   RECENT_MS,
+  type EarlierVerdict,
   type RecentWrites,
 } from "../../core/version/recent-writes.ts";
 import { namesVersion } from "../../core/version/strong/condition.ts";

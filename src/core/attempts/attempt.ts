@@ -1,5 +1,5 @@
 import { msOfTimestamp, type HlcTimestamp } from "../hlc.ts";
-import { RECENT_MS, type KnownWrite } from "../version/recent-writes.ts";
+import { RECENT_MS, type PastWrite } from "../version/recent-writes.ts";
 
 // What replicas and coordinators exchange about the attempts of one write (docs/design/017-write-ids.md).
 
@@ -34,23 +34,6 @@ export interface AttemptReport {
   /** False if the replica may have forgotten an attempt of the last {@link RETRY_HORIZON_MS}, as after a restart. */
   readonly hasAllAttempts: boolean;
 }
-
-/** A write that a replica has stored, and may since have evicted from the key's recent writes. */
-export interface PastWrite extends KnownWrite {
-  /** Of a register: false if the write may belong to a proposal that was abandoned. */
-  readonly isDecided: boolean;
-  /** The result of an increment. */
-  readonly counter?: number | undefined;
-}
-
-/** Whether a write that its register no longer lists was applied. */
-export type EarlierVerdict =
-  | { readonly kind: "absent" }
-  | { readonly kind: "applied"; readonly write: PastWrite }
-  /** A replica stored it, but perhaps in a proposal that was abandoned; or a mirror's old source may have. */
-  | { readonly kind: "in-doubt" }
-  /** The replicas' histories do not reach back far enough. */
-  | { readonly kind: "forgotten" };
 
 /** An acceptor's response to the write ids in a prepare request. */
 export interface HistoryReport {

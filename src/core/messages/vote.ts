@@ -6,7 +6,8 @@ import { readBallot, writeBallot, type Ballot } from "../version/strong/ballot.t
 import { recordOf } from "../version/record.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import { asRegister } from "../version/strong/strong.ts";
-import type { HistoryReport, PastWrite } from "../attempts/attempt.ts";
+import type { HistoryReport } from "../attempts/attempt.ts";
+import type { PastWrite } from "../version/recent-writes.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 
 /** A replica's response to a prepare or accept request for a `strong` key. */

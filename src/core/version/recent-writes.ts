@@ -21,6 +21,23 @@ export interface KnownWrite {
   readonly contentHash: number;
 }
 
+/** A write that a replica has stored, and may since have evicted from the key's recent writes. */
+export interface PastWrite extends KnownWrite {
+  /** Of a register: false if the write may belong to a proposal that was abandoned. */
+  readonly isDecided: boolean;
+  /** The result of an increment. */
+  readonly counter?: number | undefined;
+}
+
+/** Whether a write that its register no longer lists was applied. */
+export type EarlierVerdict =
+  | { readonly kind: "absent" }
+  | { readonly kind: "applied"; readonly write: PastWrite }
+  /** A replica stored it, but perhaps in a proposal that was abandoned; or a mirror's old source may have. */
+  | { readonly kind: "in-doubt" }
+  /** The replicas' histories do not reach back far enough. */
+  | { readonly kind: "forgotten" };
+
 export const RECENT_MAX = 16;
 export const RECENT_MS = 10 * 60 * 1000;
 export const RECENT_ENTRY_BYTES = 20;

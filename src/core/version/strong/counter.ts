@@ -1,7 +1,7 @@
 import { assert } from "../../assert.ts";
-import type { EarlierVerdict } from "../../attempts/attempt.ts";
 import { latin1, latin1Text } from "../../encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
+import type { EarlierVerdict } from "../recent-writes.ts";
 import type { Content } from "../version.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import { operandsOf, type Counted, type IncrementWindow } from "./increment-window.ts";

@@ -1,4 +1,4 @@
-import { attemptAgeMsMax, type PastWrite } from "../../../core/attempts/attempt.ts";
+import { attemptAgeMsMax } from "../../../core/attempts/attempt.ts";
 import {
   keyedIdAt,
   keyedIdOf,
@@ -18,6 +18,7 @@ import {
   isFull,
   listedAfter,
   RECENT_MS,
+  type PastWrite,
   type RecentWrites,
 } from "../../../core/version/recent-writes.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
