@@ -220,7 +220,7 @@ export class WriteHistory implements EvictedWrites {
     for (const evicted of evictedEntries(before, after)) {
       const { timestamp, operands: tag, isDecided: flag, value: counter } = evicted;
       if (timestamp <= agedUpTo) continue;
-      const id = keyedIncrementId(key, evicted);
+      const id = this.#inGeneration(key, keyedIncrementId(key, evicted));
       const isNoted = this.#table
         .find(id)
         .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
@@ -229,7 +229,9 @@ export class WriteHistory implements EvictedWrites {
   }
 
   findIncrement(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
-    const entries = this.#table.find(keyedIncrementId(key, halvesOf(idHash)));
+    const entries = this.#table.find(
+      this.#inGeneration(key, keyedIncrementId(key, halvesOf(idHash))),
+    );
     const entry = entries.find(({ flag }) => flag) ?? entries[0];
     if (entry === undefined) return undefined;
     const { timestamp, tag: contentHash, flag: isDecided, counter } = entry;
