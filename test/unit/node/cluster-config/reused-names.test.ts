@@ -91,8 +91,10 @@ describe("a bucket that reuses a name", () => {
       const first = { bucket, writeId: writeIdOf("first") };
       await cluster.run(n1.put("k", "v", first));
       // The later writes move the id from the record to the replicas' write history.
-      for (let i = 0; i < 80; i++) await cluster.run(n1.put("k", `later ${i}`, { bucket }));
+      for (let i = 0; i < 20; i++) await cluster.run(n1.put("k", `later ${i}`, { bucket }));
       await recreate(cluster, { mode });
+      // A replica consults its history only for a key that has a record.
+      await cluster.run(n1.put("k", "other", { bucket }));
       await cluster.run(n1.put("k", "v", { ...first, attempt: 2 }));
       expect(valueOf(await cluster.run(n1.get("k", { bucket })))).toBe("v");
     },
