@@ -307,8 +307,8 @@ function createRequestParts(
         ? tombstoneGc.highestWatermark
         : NO_TIMESTAMP,
     leaseLeftMs: (key, version) => store.leases.leftMs(key, version),
-    isReadOnly: () => store.space.readOnly,
     pruningWatermark: () => tombstoneGc.pruningWatermark,
+    hasSpaceFor: (write) => store.space.admits(write),
     refusalOf: (record) => store.commits.refusalOf({ record }, "client"),
     renewActor: () => store.renewActor(),
     replicas,

@@ -35,6 +35,8 @@ export interface StorageSpace {
   readonly totalBytes: number;
   /** The free space that the storage needs for its compactions, with a margin. */
   readonly headroomBytes?: number;
+  /** The free space without which the storage cannot reclaim deleted data. */
+  readonly compactionBytes?: number;
 }
 
 /**

@@ -28,6 +28,8 @@ import { dependsOnConfig, type Bucket, type ReplicaSet } from "../../core/layout
 import { traceFields } from "../../core/trace-context.ts";
 import { WaitQueues, type WaitQueuesModules } from "../waiting/wait-queues.ts";
 import { KeyLocks } from "./key-locks.ts";
+import type { WriteClass } from "../../core/limits/free-space.ts";
+import { reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { sequenceEach } from "./sequence-each.ts";
 import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
@@ -50,8 +52,8 @@ interface LocalSequencerModules
   readonly checkClock: () => void;
   readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
-  /** Whether the local disk is too full for client writes, and so would reject the versions created here. */
-  readonly isReadOnly: () => boolean;
+  /** Whether the local disk would accept such a version. */
+  readonly hasSpaceFor: (write: WriteClass) => boolean;
   readonly running: RunningOperations;
 }
 
@@ -216,7 +218,7 @@ export class LocalSequencer implements Sequencer {
     if (!plan.preferenceList.includes(modules.replicas.self)) {
       throw notSequenced(plan, "no longer owns the key's partition");
     }
-    if (modules.isReadOnly() && plan.intent === "write") {
+    if (plan.intent === "write" && !this.#hasSpaceFor(plan)) {
       throw notSequenced(plan, "has no disk space");
     }
     if (!isWritable(plan.mirror) && plan.intent === "write") {
@@ -230,6 +232,11 @@ export class LocalSequencer implements Sequencer {
       plan,
       acquired instanceof Promise ? await acquired : acquired,
     );
+  }
+
+  #hasSpaceFor(plan: SequencerPlan): boolean {
+    const { hasSpaceFor } = this.#modules;
+    return hasSpaceFor("client") || hasSpaceFor(reserveWriteOf(plan) ?? "client");
   }
 
   #isTooOld({ sentAfter }: SequencerPlan): boolean {

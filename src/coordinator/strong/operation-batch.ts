@@ -25,6 +25,8 @@ export interface Applied {
 export interface OperationBatch {
   /** Operations that do not write count as repairs, which a nearly full disk still accepts. */
   readonly purpose: WritePurpose;
+  /** That of the prepare phase, if it differs. A replica cannot tell from a promise that a delete will follow. */
+  readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];
   /** The members that are added to its write-id window, once the cluster keeps increments in the write history. */

@@ -105,7 +105,7 @@ export class Proposal {
     const timestamp = timestampAfter({ own, newest });
     const ballot = ballotOf({ timestamp, actor: timestamps.actor });
     const { key, mirror } = this.#plan;
-    const { purpose, writes = [], increments } = this.#batch;
+    const { preparePurpose: purpose = this.#batch.purpose, writes = [], increments } = this.#batch;
     const asked = increments ?? (writes.every(isDated) ? writes : writes.filter(isDated));
     const areIncrements = increments !== undefined;
     const idHashes = asked.length === 0 ? undefined : asked.map(({ identity }) => identity.idHash);

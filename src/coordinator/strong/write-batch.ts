@@ -3,6 +3,7 @@ import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
+import { reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
@@ -50,14 +51,18 @@ interface Member extends BatchMember {
 
 /** The puts, deletes, touches and reads of one proposal. Reads take effect after all the writes. */
 export class WriteBatch implements OperationBatch {
-  readonly purpose: WritePurpose;
+  /** `client` whenever a member is applied, because replicas check only client writes against a mirror's state. */
+  purpose: WritePurpose;
+  readonly preparePurpose: WritePurpose;
   readonly writes: readonly ForwardPlan[];
   readonly #members: readonly Member[];
   readonly #modules: IncrementModules;
 
   constructor(plans: readonly Member["plan"][], modules: IncrementModules) {
     this.writes = plans.filter(({ intent }) => intent === "write");
-    this.purpose = this.writes.length > 0 ? "client" : "repair";
+    const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan) !== undefined);
+    this.preparePurpose = mayUseReserve ? "repair" : "client";
+    this.purpose = this.preparePurpose;
     this.#members = plans.map((plan) => ({ plan, unknownSince: undefined, outcome: undefined }));
     this.#modules = modules;
   }
@@ -107,6 +112,7 @@ export class WriteBatch implements OperationBatch {
       present = version.content === undefined ? undefined : version;
       timestamp = (timestamp + 1) as HlcTimestamp;
     }
+    this.purpose = held === prepared.held ? this.preparePurpose : "client";
     return held === prepared.held ? undefined : held && { held };
   }
 

@@ -3,10 +3,19 @@ const MiB = 1024 * 1024;
 /** The default free-space watermark: this many bytes or the storage's headroom, but at most a tenth of the disk. */
 const WATERMARK_BYTES = 256 * MiB;
 export const WATERMARK_FRACTION = 1 / 10;
+/**
+ * Deletes free nothing until a compaction has run, which itself needs space. So on a small disk the default watermark
+ * is this multiple of a compaction, up to half of the disk, and repairs leave the second multiple free.
+ */
+const WATERMARK_COMPACTIONS = 3 / 2;
+const REPAIR_COMPACTIONS = 4 / 3;
+const WATERMARK_FRACTION_MAX = 1 / 2;
 /** The watermark for free inodes. LevelDB creates many files before it removes old ones. */
 const WATERMARK_FILES = 128;
-/** Below this fraction of the watermark, the node also rejects repairs. */
-const RESERVE_FRACTION = 1 / 4;
+/** Below a fraction of the watermark in this range, the node also rejects repairs and leases. */
+const REPAIR_FRACTION = { min: 1 / 4, max: 7 / 8 };
+/** Below this fraction of the watermark, it also rejects deletes. */
+const DELETE_FRACTION = 1 / 8;
 /** Below this fraction of the watermark, it writes nothing at all. */
 const LAST_FRACTION = 1 / 16;
 /** A read-only node accepts client writes again only when this multiple of the watermark is free. */
@@ -23,6 +32,15 @@ export type WritePurpose = "client" | "repair";
  */
 export type MaintenanceWrite = "upkeep";
 
+/**
+ * The client writes that still pass when a disk or a quota is full: deletes, and the leases (locks, elections,
+ * registrations) that consumers take before they delete.
+ */
+export type ReserveWrite = "delete" | "lease";
+
+/** What decides how much of the reserve a write may use. */
+export type WriteClass = WritePurpose | MaintenanceWrite | ReserveWrite;
+
 /** The resource that a disk is short of. */
 export type DiskLack = "space" | "files";
 
@@ -30,6 +48,7 @@ interface Measured {
   readonly freeBytes: number;
   readonly totalBytes: number;
   readonly headroomBytes?: number;
+  readonly compactionBytes?: number;
   readonly freeFiles: number;
   readonly totalFiles: number;
 }
@@ -70,10 +89,19 @@ export class FreeSpace {
     return this.#readOnly;
   }
 
-  admits(purpose: WritePurpose | MaintenanceWrite): boolean {
-    if (purpose === "client") return !this.#readOnly;
-    const fraction = purpose === "repair" ? RESERVE_FRACTION : LAST_FRACTION;
-    return this.#share >= fraction;
+  admits(write: WriteClass): boolean {
+    if (write === "client") return !this.#readOnly;
+    if (write === "upkeep") return this.#share >= LAST_FRACTION;
+    if (write === "delete") return this.#share >= DELETE_FRACTION;
+    const { min, max } = REPAIR_FRACTION;
+    const { compactionBytes = 0, freeBytes } = this.#disk;
+    const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
+    return this.#share >= min && (keptBytes === 0 || freeBytes >= keptBytes);
+  }
+
+  /** How much must be freed before a read-only node accepts client writes again. */
+  get shortfallBytes(): number {
+    return Math.max(0, this.#watermarkBytes * RESUME_FACTOR - this.#disk.freeBytes);
   }
 
   /** The scarcer resource, relative to its watermark. */
@@ -92,11 +120,15 @@ export class FreeSpace {
   }
 
   get #shareOfBytes(): number {
-    const { freeBytes, totalBytes, headroomBytes = 0 } = this.#disk;
-    const wantedBytes = Math.max(WATERMARK_BYTES, headroomBytes);
-    return shareOf(
-      freeBytes,
-      this.#bytesMin ?? Math.min(wantedBytes, totalBytes * WATERMARK_FRACTION),
+    return shareOf(this.#disk.freeBytes, this.#watermarkBytes);
+  }
+
+  get #watermarkBytes(): number {
+    if (this.#bytesMin !== undefined) return this.#bytesMin;
+    const { totalBytes, headroomBytes = 0, compactionBytes = 0 } = this.#disk;
+    return Math.max(
+      Math.min(Math.max(WATERMARK_BYTES, headroomBytes), totalBytes * WATERMARK_FRACTION),
+      Math.min(compactionBytes * WATERMARK_COMPACTIONS, totalBytes * WATERMARK_FRACTION_MAX),
     );
   }
 

@@ -1,6 +1,7 @@
 import type { ReplicaResponse, Failure, OnResponse, Refusal } from "../../core/response.ts";
 import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
+import { reserveWriteIn } from "../../core/usage/reserve-writes.ts";
 import { NO_HASH } from "../../core/merkle/record-hash.ts";
 import { compareBytes, concatBytes, latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -159,7 +160,8 @@ export class CommitQueue {
   ): Refusal | undefined {
     const { space, telemetry } = this.#modules;
     if (this.#state !== "open") return "stopping";
-    const limit = space.admits(purpose) ? this.#limitExceededBy(write) : "diskFreeBytesMin";
+    const hasSpace = space.admits(purpose) || this.#fitsReserve(write, purpose);
+    const limit = hasSpace ? this.#limitExceededBy(write) : "diskFreeBytesMin";
     if (limit === undefined) return undefined;
     telemetry.metrics.refused.with(limit).add();
     return limit === "diskFreeBytesMin" ? "no-space" : "overloaded";
@@ -268,6 +270,17 @@ export class CommitQueue {
 
   #isAdmitted({ isMaintenance, key, record }: QueuedWrite): boolean {
     return (isMaintenance === true && record === undefined) || this.admits(key);
+  }
+
+  /** A promise has no record. Proposers send it as a repair if the proposal is a delete or a lease. */
+  #fitsReserve(
+    { record }: Pick<QueuedWrite, "record">,
+    purpose: WritePurpose | MaintenanceWrite,
+  ): boolean {
+    const { space } = this.#modules;
+    if (record === undefined) return purpose === "repair" && space.admits("delete");
+    const kind = reserveWriteIn(record);
+    return kind !== undefined && space.admits(kind);
   }
 
   #limitExceededBy(

@@ -1,9 +1,4 @@
-import {
-  FreeSpace,
-  type DiskLack,
-  type MaintenanceWrite,
-  type WritePurpose,
-} from "../../core/limits/free-space.ts";
+import { FreeSpace, type DiskLack, type WriteClass } from "../../core/limits/free-space.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { storageErrorKind, type Storage, type StorageSpace } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -78,8 +73,8 @@ export class SpaceWatch {
     return this.#full;
   }
 
-  admits(purpose: WritePurpose | MaintenanceWrite): boolean {
-    return !this.#full && this.#space.admits(purpose);
+  admits(write: WriteClass): boolean {
+    return !this.#full && this.#space.admits(write);
   }
 
   spent(bytes: number): void {

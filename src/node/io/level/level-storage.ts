@@ -2,6 +2,7 @@ import type { StatsFs } from "node:fs";
 import { readdir, rm, statfs, writeFile } from "node:fs/promises";
 import { Level } from "level";
 import { KvError } from "../../../core/errors.ts";
+import { FreeSpace } from "../../../core/limits/free-space.ts";
 import { sleep, type Clock } from "../../../ports/clock.ts";
 import {
   sizeOfBatch,
@@ -81,6 +82,7 @@ export class LevelStorage implements Storage {
   readonly #compactor: RangeCompactor;
   readonly #filter: KeyFilter;
   readonly #reaper: FileReaper;
+  readonly #freeSpace: FreeSpace;
   #stats = parseLevelStats("");
   #hasFailedWrite = false;
   #reopening: Promise<void> | undefined;
@@ -90,7 +92,7 @@ export class LevelStorage implements Storage {
   private constructor(
     path: string,
     db: Level<Uint8Array, Uint8Array>,
-    { writeBufferSize, keyFilterBytes }: LevelOptions,
+    { writeBufferSize, keyFilterBytes, diskFreeBytesMin }: LevelOptions & StorageLimits,
     { clock = systemClock, telemetry }: LevelStorageModules,
   ) {
     this.#path = path;
@@ -108,11 +110,13 @@ export class LevelStorage implements Storage {
       onStall: (ms) => stalled?.add(ms / 1_000),
     });
     this.#filter = new KeyFilter(keyFilterBytes, db);
+    this.#freeSpace = new FreeSpace({ diskFreeBytesMin });
     this.#reaper = new FileReaper(path, clock);
     this.#compactor = new RangeCompactor({
       clock,
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
       canCompact: async () => (await this.#compactionObstacle()) === undefined && !this.#isBusy,
+      shortfallBytes: () => this.#freeSpace.shortfallBytes,
       compact: (range) => this.#compact(range),
       save: (counts) => writeGarbage(path, counts),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
@@ -136,7 +140,7 @@ export class LevelStorage implements Storage {
         valueEncoding: "buffer",
       });
       await db.open();
-      const storage = new LevelStorage(path, db, options, modules);
+      const storage = new LevelStorage(path, db, { ...limits, ...options }, modules);
       await storage.#prepare(misordered, modules).catch(async (error: unknown) => {
         await storage.close();
         throw error;
@@ -257,10 +261,14 @@ export class LevelStorage implements Storage {
 
   async space(): Promise<StorageSpace> {
     try {
-      return {
+      const space: StorageSpace = {
         ...spaceOf(await statfs(this.#path)),
         headroomBytes: this.#bytesOf(HEADROOM_BUFFERS),
+        compactionBytes: this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes,
       };
+      this.#freeSpace.measured(space);
+      if (this.#freeSpace.shortfallBytes > 0) this.#compactor.checkSoon();
+      return space;
     } catch (error) {
       throw storageError(error);
     }
@@ -340,12 +348,11 @@ export class LevelStorage implements Storage {
 
   /** A compaction that meets corruption or a full disk makes LevelDB reject all further writes. */
   async #compactionObstacle(): Promise<string | undefined> {
-    const { freeBytes } = await this.space();
+    const { freeBytes, compactionBytes = 0 } = await this.space();
     if (this.#isDamaged) return "part of it is corrupt";
     if (this.#hasFailedWrite || this.#reopening !== undefined)
       return "a write has failed, and the disk must have free space again first";
-    const neededBytes = this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes;
-    const missingMiB = Math.ceil((neededBytes - freeBytes) / 2 ** 20);
+    const missingMiB = Math.ceil((compactionBytes - freeBytes) / 2 ** 20);
     return missingMiB > 0 ? `that needs ${missingMiB} MiB more free disk space` : undefined;
   }
 

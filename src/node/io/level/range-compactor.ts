@@ -14,6 +14,8 @@ const CHECK_EVERY_MS = 5_000;
 const GARBAGE_SHARE = 1 / 4;
 /** Less is not worth flushing the write buffer, which each manual compaction does first. */
 const GARBAGE_BYTES_MIN = 4 * MiB;
+/** On a nearly full disk any share is worth it, provided that the garbage is this share of what the disk lacks. */
+const SHORTFALL_SHARE = 1 / 2;
 /** A bulk load has written this share of a range, and this many bytes to all such ranges. */
 const LOAD_SHARE = 1 / 2;
 const LOAD_BYTES_MIN = 256 * MiB;
@@ -27,6 +29,8 @@ interface RangeCompactorModules {
   /** The size of the range in tables. */
   readonly sizeOf: (range: KeyRange) => Promise<number>;
   readonly canCompact: () => Promise<boolean>;
+  /** How much must be freed for the node to accept client writes; 0 if the disk has enough. */
+  readonly shortfallBytes: () => number;
   readonly compact: (range: KeyRange) => Promise<void>;
   readonly save: (counts: GarbageCounts) => Promise<void>;
   readonly onError: (error: unknown) => void;
@@ -48,7 +52,7 @@ interface Step {
  * Compacts partitions in two cases that LevelDB handles badly:
  *
  * - **After deletions.** LevelDB compacts when a level grows. Deletions add almost nothing, so it would keep the deleted
- *   data indefinitely.
+ *   data indefinitely. On a nearly full disk, much less garbage is enough to start.
  * - **When idle after a bulk load.** Reads that pass through several levels make LevelDB merge those levels ("seek
  *   compactions"). It would do that work just when clients begin to read.
  */
@@ -97,6 +101,11 @@ export class RangeCompactor extends Worker {
     return this.#compactions.run(() => this.#compact(ranges, () => true, mayContinue));
   }
 
+  /** Schedules a check, although nothing may have been written. */
+  checkSoon(): void {
+    this.wake(CHECK_EVERY_MS);
+  }
+
   /** Waits for the compaction in progress, and saves the counts. */
   override async close(): Promise<void> {
     await super.close();
@@ -125,10 +134,29 @@ export class RangeCompactor extends Worker {
     this.#hasUncheckedCounts = false;
     await this.#save();
     await this.#compact(await this.#due("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN), () => true);
+    await this.#relieveDisk();
     if (!wasIdle) return this.wake(CHECK_EVERY_MS);
     await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
       this.#isIdle(),
     );
+  }
+
+  /** Compacts until the disk has enough free space, beginning with the ranges that have the most garbage. */
+  async #relieveDisk(): Promise<void> {
+    const { shortfallBytes } = this.#modules;
+    const lackingBytes = shortfallBytes();
+    if (lackingBytes === 0) return;
+    const ranges: number[] = [];
+    let bytes = 0;
+    const byGarbage = [...this.#changes].toSorted(([, a], [, b]) => b.garbage - a.garbage);
+    for (const [range, { garbage }] of byGarbage) {
+      if (garbage === 0 || bytes >= Math.max(lackingBytes, GARBAGE_BYTES_MIN)) break;
+      ranges.push(range);
+      bytes += garbage;
+    }
+    if (bytes < Math.max(lackingBytes * SHORTFALL_SHARE, GARBAGE_BYTES_MIN)) return;
+    ranges.sort((a, b) => a - b);
+    await this.#compact(ranges, () => shortfallBytes() > 0);
   }
 
   #isIdle(): boolean {

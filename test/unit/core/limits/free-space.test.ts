@@ -70,6 +70,29 @@ describe("free space", () => {
     }
   });
 
+  test("deletes are accepted down to an eighth of the read-only threshold, and leases as far as repairs", () => {
+    const admitted = (free: number): readonly boolean[] =>
+      (["lease", "delete", "upkeep"] as const).map((write) =>
+        spaceOf(free, { min: 1_000 }).admits(write),
+      );
+    expect(admitted(250)).toEqual([true, true, true]);
+    expect(admitted(125)).toEqual([false, true, true]);
+    expect(admitted(124)).toEqual([false, false, true]);
+  });
+
+  test("on a small disk, neither clients nor repairs take the space that a compaction needs", () => {
+    const space = new FreeSpace({ diskFreeBytesMin: undefined });
+    const admitted = (free: number): readonly boolean[] => {
+      space.measured({ ...disk(free * MiB, 256 * MiB), compactionBytes: 60 * MiB });
+      return [space.admits("client"), space.admits("repair")];
+    };
+    expect([90, 89, 78].map(admitted)).toEqual([
+      [true, true],
+      [false, true],
+      [false, false],
+    ]);
+  });
+
   test("between disk measurements, each byte written lowers the estimate by two bytes", () => {
     const space = spaceOf(1_100, { min: 1_000 });
     // The storage writes each byte twice: to its log and to a table.

@@ -19,12 +19,14 @@ let compactor: RangeCompactor;
 /** The compacted ranges of partitions, as "first-last". */
 let compacted: string[];
 let hasSpace: boolean;
+let shortfallBytes: number;
 let savedGarbage: GarbageCounts;
 
 beforeEach(() => {
   time = new VirtualTime({ drain });
   compacted = [];
   hasSpace = true;
+  shortfallBytes = 0;
   savedGarbage = [];
   const clock = time.clock();
   compactor = new RangeCompactor({
@@ -33,8 +35,10 @@ beforeEach(() => {
     sizeOf: ({ start, end }) =>
       Promise.resolve((Number(end[2]) - Number(start[2]) + 1) * PARTITION_BYTES),
     canCompact: () => Promise.resolve(hasSpace),
+    shortfallBytes: () => shortfallBytes,
     compact({ start, end }) {
       compacted.push(`${start[2]}-${end[2]}`);
+      shortfallBytes = Math.max(0, shortfallBytes - 10 * MiB);
       return sleep(clock, 1_000);
     },
     save: async (counts) => void (savedGarbage = counts),
@@ -61,6 +65,19 @@ test("a partition is compacted once a quarter of it is garbage, and adjacent one
   overwrite([20], 2);
   await time.advance(60_000);
   expect(compacted).toEqual(["20-20"]);
+});
+
+test("on a nearly full disk, the partitions with the most garbage are compacted until enough is free", async () => {
+  overwrite([1, 50], 2);
+  overwrite([10, 20], 10);
+  // Too little garbage to make a difference.
+  shortfallBytes = 100 * MiB;
+  await time.advance(60_000);
+  expect(compacted).toEqual([]);
+  shortfallBytes = 20 * MiB;
+  compactor.checkSoon();
+  await time.advance(60_000);
+  expect(compacted).toEqual(["10-10", "20-20"]);
 });
 
 test("a compaction waits until there is enough free disk space", async () => {
@@ -134,6 +151,7 @@ test.each([false, true])(
     compactor = new RangeCompactor({
       clock,
       sizeOf: (range) => Promise.resolve(sizeOf(range)),
+      shortfallBytes: () => 0,
       canCompact: () => Promise.resolve(true),
       compact(range) {
         sizes.push(sizeOf(range));

@@ -9,8 +9,10 @@ import { metaKey } from "../../../../src/node/store/meta.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { put, summaryOf } from "../../coordinator/batching/support.ts";
 
 const CARTS = parseBucketName("carts");
+const KEYS = ["k0", "k1", "k2", "k3", "k4", "k5"];
 const MiB = 1024 * 1024;
 const OPTIONS = { diskFreeBytesMin: MiB, recordCacheBytes: 0 };
 
@@ -22,6 +24,18 @@ function fillDisk({ disk }: VirtualNode, freeBytes: number): void {
 /** Simulates deleting the files that filled the disk. */
 function freeSpace({ disk }: VirtualNode): void {
   disk.capacityBytes += 100 * MiB;
+}
+
+async function openWithFullDisks(
+  mode: "lww" | "siblings" | "strong",
+  freeBytes: number,
+): Promise<VirtualCluster> {
+  const cluster = await VirtualCluster.open({ options: OPTIONS, bucket: { mode } });
+  await cluster.untilFinalised();
+  for (const key of KEYS) await cluster.run(cluster.node(1).put(key, "v"));
+  for (const node of cluster.nodes) fillDisk(node, freeBytes);
+  await cluster.time.advance(1_100);
+  return cluster;
 }
 
 describe("full disks (N=3 R=2 W=2)", () => {
@@ -131,6 +145,53 @@ describe("full disks (N=3 R=2 W=2)", () => {
     expect(valueOf(await cluster.run(n3.get("k")))).toBe("v");
     expect(cluster.valuesOnDisk("k")).toEqual(["v", "v", "v"]);
     expect(cluster.valuesOnDisk("x")).toEqual([undefined, undefined, undefined]);
+  });
+
+  test.each(["lww", "siblings", "strong"] as const)(
+    "disks that are too full for repairs accept deletes, alone and in a batch, down to a hard limit (%s)",
+    async (mode) => {
+      const cluster = await openWithFullDisks(mode, MiB / 5);
+      const n1 = cluster.node(1);
+      expect(await cluster.errorOf(n1.put("k0", "w"))).toMatchObject({ outcome: "not-applied" });
+      // Each node coordinates one, so some are forwarded.
+      for (const [at, node] of cluster.nodes.entries()) await cluster.run(node.delete(`k${at}`));
+      const items = ["k3", "k4"].map((key) => ({ ...put(key, "", key), content: undefined }));
+      const results = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
+      expect(results.map(summaryOf)).toEqual(["k3", "k4"]);
+      for (const key of KEYS.slice(0, 5))
+        expect(valueOf(await cluster.run(n1.get(key)))).toBeUndefined();
+      for (const node of cluster.nodes) fillDisk(node, MiB / 10);
+      await cluster.time.advance(1_100);
+      expect(await cluster.errorOf(n1.delete("k5"))).toMatchObject({ outcome: "not-applied" });
+    },
+  );
+
+  test("nearly full disks accept a delete that leaves a sibling", async () => {
+    const bucket = { mode: "siblings", blindWrites: "sibling" } as const;
+    const cluster = await VirtualCluster.open({ options: OPTIONS, bucket });
+    const n1 = cluster.node(1);
+    const { context } = await cluster.run(n1.put("k", "deleted"));
+    await cluster.run(n1.put("k", "kept"));
+    for (const node of cluster.nodes) fillDisk(node, MiB / 5);
+    await cluster.time.advance(1_100);
+    await cluster.run(n1.delete("k", { context, w: 3 }));
+    expect(valueOf(await cluster.run(n1.get("k")))).toBe("kept");
+  });
+
+  test("nearly full disks accept a lock and its release, and report an unmet condition as such", async () => {
+    const cluster = await openWithFullDisks("strong", MiB / 2);
+    const n1 = cluster.node(1);
+    const absent = { condition: { ifNoneMatch: ["*"] }, ttlSeconds: 10 } as const;
+    expect(await cluster.errorOf(n1.put("lock", "v", absent))).toMatchObject({
+      outcome: "not-applied",
+    });
+    await cluster.run(n1.put("lock", "v", { ...absent, lease: true }));
+    await cluster.run(n1.delete("lock", { condition: { ifMatch: ["*"] } }));
+    // Without its cached ballot, the proposer proposes the value again.
+    await cluster.time.advance(61_000);
+    expect(await cluster.errorOf(n1.delete("k0", { condition: absent.condition }))).toMatchObject({
+      code: "condition-unmet",
+    });
   });
 
   test("a new node can join and take over partitions from a node too full even for repairs", async () => {

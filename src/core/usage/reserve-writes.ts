@@ -1,0 +1,51 @@
+import { NO_TIMESTAMP } from "../hlc.ts";
+import { WAITING_VALUE_BYTES_MAX } from "../buckets/bucket.ts";
+import type { ReserveWrite } from "../limits/free-space.ts";
+import { newestListed } from "../version/recent-writes.ts";
+import type { KvRecord } from "../version/record.ts";
+import type { Condition } from "../version/strong/condition.ts";
+import { isLabelled } from "../version/strong/lease-label.ts";
+import { EXCLUSIVE_MS_MAX, kindOfLease } from "../version/strong/lease.ts";
+import type { Update } from "../version/strong/update.ts";
+import { ttlMsOf, type Content, type Version } from "../version/version.ts";
+
+interface Requested {
+  readonly content: Content | undefined;
+  readonly update?: Update | undefined;
+  readonly condition?: Condition | undefined;
+  readonly ttlSeconds: number | undefined;
+}
+
+/** Classifies a request. The version that a `lease` writes satisfies {@link isLease}. */
+export function reserveWriteOf(request: Requested): ReserveWrite | undefined {
+  const { content, update, condition, ttlSeconds } = request;
+  if (content === undefined) return update === undefined ? "delete" : undefined;
+  if (condition === undefined || ttlSeconds === undefined) return undefined;
+  if (content.value.length > WAITING_VALUE_BYTES_MAX) return undefined;
+  const isExclusive = condition.lease === true && fitsExclusiveLease(ttlSeconds);
+  return isExclusive || isLabelled(content.contentType) ? "lease" : undefined;
+}
+
+/** Classifies a record by its last write, so that replicas need no flag from the coordinator. */
+export function reserveWriteIn(record: KvRecord): ReserveWrite | undefined {
+  const values = record.versions.filter(({ content }) => content !== undefined);
+  if (record.mode === "strong" && values.some(isLease))
+    return values.every(isSmall) ? "lease" : undefined;
+  // A delete that leaves other siblings adds no version, and shows only in the recent writes.
+  const lastWrite = record.mode === "siblings" ? newestListed(record.recent) : NO_TIMESTAMP;
+  return values.every(({ timestamp }) => timestamp < lastWrite) ? "delete" : undefined;
+}
+
+/** Whether a `strong` version belongs to a lock, an election or a registration. */
+export function isLease({ content, lease }: Version): boolean {
+  return kindOfLease(lease) === "requested" || isLabelled(content?.contentType);
+}
+
+/** A touch or a conditional put with such a TTL renews an exclusive lease. Any other makes it an ordinary value. */
+export function fitsExclusiveLease(ttlSeconds: number | undefined): boolean {
+  return ttlSeconds !== undefined && ttlMsOf(ttlSeconds) <= EXCLUSIVE_MS_MAX;
+}
+
+function isSmall({ content }: Version): boolean {
+  return (content?.value.length ?? 0) <= WAITING_VALUE_BYTES_MAX;
+}
