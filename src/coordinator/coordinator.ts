@@ -115,7 +115,7 @@ export class Coordinator implements Operations {
       ...this.#modules,
       ...shared,
       write: (request) =>
-        this.#quotas.write(request, request, (left) => this.#write(request, left)),
+        this.#quotas.write(request, request, (admitted, left) => this.#write(admitted, left)),
     });
     this.#watcher = new Watcher({ ...shared, operations: this });
   }
@@ -189,10 +189,10 @@ export class Coordinator implements Operations {
     }
     const size = content?.value.length ?? 0;
     const refused = refusedOutcome(request);
-    return this.#quotas.write(request, { content, timeoutMs }, (left) =>
+    return this.#quotas.write(request, { content, timeoutMs }, (admitted, left) =>
       this.#writeBudget.run(
         { size, timeoutMs: left.timeoutMs, refused, user: request.user },
-        (leftMs) => this.#write(request, { content, timeoutMs: leftMs }),
+        (leftMs) => this.#write(admitted, { content, timeoutMs: leftMs }),
       ),
     );
   }

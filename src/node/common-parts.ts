@@ -157,8 +157,8 @@ export function createCoordination(
     checkClock,
     clock,
     clusterConfig,
-    measureBucket: (bucket) =>
-      measureBucket(bucket, { self, clock, clusterConfig, membership, quotaCounter }),
+    measureBucket: (bucket, part) =>
+      measureBucket(bucket, part, { self, clock, clusterConfig, membership, quotaCounter }),
     tombstoneGc,
     sequencers,
     replicas,

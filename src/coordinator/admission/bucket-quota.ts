@@ -45,6 +45,12 @@ export class BucketQuota {
     return this.#usedBytes;
   }
 
+  /** Whether a recent measurement found the quota used up. */
+  isFull(quotaBytes: number): boolean {
+    const ageMs = this.#modules.clock.now() - this.#measuredAt;
+    return ageMs <= AGE_MS_MAX && this.#usedBytes >= quotaBytes;
+  }
+
   /** Reserves bytes if that needs no new measurement. */
   enter(bytes: number, quotaBytes: number): boolean {
     const ageMs = this.#modules.clock.now() - this.#measuredAt;

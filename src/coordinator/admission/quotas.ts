@@ -1,17 +1,19 @@
-import { KvError } from "../../core/errors.ts";
-import { msOfTimestamp } from "../../core/hlc.ts";
+import { latin1Text } from "../../core/encoding/bytes.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { RECENT_MS } from "../../core/version/recent-writes.ts";
-import type { Version } from "../../core/version/version.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
+import { isWritable } from "../../core/mirror/mirror.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import { leaseAllowanceOf, type BucketSize, type QuotaPart } from "../../core/usage/quota.ts";
+import { fitsExclusiveLease } from "../../core/usage/reserve-writes.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type {
   BatchItem,
   BatchRequest,
   BatchResult,
   Operations,
-  ReadResult,
   Received,
   WriteRequest,
 } from "../../ports/operations.ts";
@@ -19,10 +21,12 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "./admission.ts";
 import { BucketQuota } from "./bucket-quota.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
-import type { BucketSize } from "../../core/usage/quota.ts";
+import { addsNothing, isLeaseWrite, isStored, type SizedWrite } from "./full-bucket.ts";
 
 /** Limit on the requests that wait for a measurement. */
 const WAITING_MAX = 4_096;
+/** Limit on a batch's concurrent reads of the values that it would replace. No byte budget covers them. */
+const READS_MAX = 8;
 /** The longest text of a counter. */
 const COUNTER_BYTES = 17;
 
@@ -31,26 +35,33 @@ export interface QuotasModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   /** Queries the members for a bucket's size. Never rejects. */
-  readonly measureBucket: (bucket: BucketName) => Promise<BucketSize>;
+  readonly measureBucket: (bucket: BucketName, part: QuotaPart) => Promise<BucketSize>;
   readonly telemetry: Telemetry;
 }
 
 type Modules = QuotasModules & Pick<Operations, "read">;
 
-type Write = Omit<WriteRequest, "content" | "timeoutMs">;
+type Write = Omit<WriteRequest, "content">;
 
-type SizedWrite = Omit<WriteRequest, "timeoutMs">;
+/** `unless-growing`: the key's sequencer decides. `full`: rejected, unless the bucket has space after all. */
+type Verdict = "admitted" | "unless-growing" | "full" | KvError;
 
-interface Reservation extends Pick<Write, "bucket" | "user"> {
-  readonly bytes: number;
+/** The quota check of one request. */
+interface Check {
+  readonly user: Write["user"];
   readonly until: Instant;
+  /** To be released when the request ends. */
+  readonly reserved: (readonly [quota: BucketQuota, bytes: number])[];
 }
 
 /** Enforces the buckets' size quotas. It comes before the node's shared queues, so that its waits hold up no other bucket. */
 export class Quotas {
   readonly #modules: Modules;
   readonly #waiting: ConcurrencyLimit;
-  readonly #buckets = new Map<BucketName, BucketQuota>();
+  readonly #quotas: Record<QuotaPart, Map<BucketName, BucketQuota>> = {
+    all: new Map(),
+    leases: new Map(),
+  };
 
   constructor(modules: Modules) {
     this.#modules = modules;
@@ -62,28 +73,34 @@ export class Quotas {
   write<T>(
     request: Write,
     received: Received,
-    write: (received: Received) => Promise<T>,
+    write: (request: Write, received: Received) => Promise<T>,
   ): Promise<T> {
-    const { content, timeoutMs } = received;
-    const bytes = this.#bytesOf(request, content);
-    if (bytes === 0) return write(received);
-    const { bucket, user } = request;
-    const until = this.#deadline(timeoutMs);
-    return this.#reserve({ bucket, user, bytes, until }).then(async (quota) => {
-      if (quota instanceof KvError) {
-        const isExempt =
-          quota.code === "quota-exceeded" &&
-          ((await this.#addsNothing(request, content, until)) ||
-            (await this.#isStored({ ...request, content }, until)));
-        if (!isExempt) throw this.#rejection(quota, request);
-        return write({ content, timeoutMs: this.#leftOf(timeoutMs, until) });
-      }
-      try {
-        return await write({ content, timeoutMs: this.#leftOf(timeoutMs, until) });
-      } finally {
-        quota?.leave(bytes);
-      }
-    });
+    return this.#bytesOf(request, received.content) === 0
+      ? write(request, received)
+      : this.#writeLimited(request, received, write);
+  }
+
+  async #writeLimited<T>(
+    request: Write,
+    { content, timeoutMs }: Received,
+    write: (request: Write, received: Received) => Promise<T>,
+  ): Promise<T> {
+    const check = this.#begin(request.user, timeoutMs);
+    try {
+      const [verdict = "full"] = await this.#admit(
+        request.bucket,
+        [{ ...request, content }],
+        check,
+      );
+      if (verdict === "full" || verdict instanceof KvError) throw this.#rejection(verdict, request);
+      const left = { content, timeoutMs: this.#leftOf(timeoutMs, check.until) };
+      if (verdict === "admitted") return await write(request, left);
+      return await write({ ...request, mustNotGrow: true }, left).catch((error: unknown) => {
+        throw hasCode(error, "quota-exceeded") ? this.#rejection("full", request) : error;
+      });
+    } finally {
+      for (const [quota, bytes] of check.reserved) quota.leave(bytes);
+    }
   }
 
   /** Calls `run` with the items that no quota rejects. */
@@ -94,154 +111,202 @@ export class Quotas {
     const { items, timeoutMs } = request;
     const byBucket = this.#limitedWrites(items);
     if (byBucket.size === 0) return run(request);
-    const until = this.#deadline(timeoutMs);
-    const reserved = new Map<BucketQuota, number>();
-    const rejected = new Map<BatchItem | Write, BatchResult>();
+    const check = this.#begin(items[0]?.user, timeoutMs);
+    const verdicts = new Map<BatchItem | SizedWrite, Verdict | undefined>();
     try {
       // In a fixed order, so that two batches cannot each hold the allowance that the other waits for.
-      for (const [bucket, { bytes, writes }] of [...byBucket].toSorted(([a], [b]) =>
-        a < b ? -1 : 1,
-      )) {
-        const quota = await this.#reserve({ bucket, user: items[0]?.user, bytes, until });
-        if (quota instanceof KvError) {
-          // One read at a time, because no byte budget covers their values.
-          for (const one of writes) {
-            if (quota.code === "quota-exceeded" && (await this.#isStored(one, until))) continue;
-            rejected.set(one, { kind: "failed", error: this.#rejection(quota, one) });
-          }
-        } else if (quota !== undefined) reserved.set(quota, bytes);
+      for (const [bucket, writes] of [...byBucket].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+        const found = await this.#admit(bucket, writes, check);
+        for (const [at, write] of writes.entries()) verdicts.set(write, found[at]);
       }
-      const admitted = items.filter((item) => !rejected.has(item));
+      const admitted = items.flatMap((item) => {
+        const verdict = verdicts.get(item) ?? "admitted";
+        if (verdict === "unless-growing") return [{ ...item, mustNotGrow: true }];
+        return verdict === "admitted" ? [item] : [];
+      });
       const results =
         admitted.length === 0
           ? []
-          : await run({ items: admitted, timeoutMs: this.#leftOf(timeoutMs, until) });
+          : await run({ items: admitted, timeoutMs: this.#leftOf(timeoutMs, check.until) });
       let next = 0;
-      return items.flatMap((item) => rejected.get(item) ?? results[next++] ?? []);
+      return items.flatMap((item): BatchResult | [] => {
+        const verdict = verdicts.get(item);
+        if (item.kind === "write" && (verdict === "full" || verdict instanceof KvError))
+          return { kind: "failed", error: this.#rejection(verdict, item) };
+        const result = results[next++];
+        const hasGrown = result?.kind === "failed" && result.error.code === "quota-exceeded";
+        if (item.kind === "read" || !hasGrown) return result ?? [];
+        return { kind: "failed", error: this.#rejection("full", item) };
+      });
     } finally {
-      for (const [quota, bytes] of reserved) quota.leave(bytes);
+      for (const [quota, bytes] of check.reserved) quota.leave(bytes);
     }
   }
 
-  /**
-   * Whether a conditional put replaces a value that is at least as large, as a lease's renewal does. The ETag is left to
-   * the proposer, because a retry may find its own version.
-   */
-  async #addsNothing(
-    request: Write,
-    content: Received["content"],
+  /** @returns a verdict for each write */
+  async #admit(
+    bucket: BucketName,
+    writes: readonly SizedWrite[],
+    check: Check,
+  ): Promise<readonly Verdict[]> {
+    // What a full bucket accepts need not wait for a new measurement, but a rejection must.
+    const isFull = this.#quotas.all.get(bucket)?.isFull(this.#quotaOf(bucket) ?? Infinity);
+    const early = isFull === true ? await this.#admitToFull(bucket, writes, check) : undefined;
+    if (early?.every((verdict) => verdict === "admitted") === true) return early;
+    const verdict = await this.#reserve({ bucket, part: "all", writes }, check);
+    if (verdict !== "full") return writes.map(() => verdict);
+    return early ?? (await this.#admitToFull(bucket, writes, check));
+  }
+
+  /** A full bucket accepts leases up to their own allowance, and writes that add no bytes. */
+  async #admitToFull(
+    bucket: BucketName,
+    writes: readonly SizedWrite[],
+    check: Check,
+  ): Promise<readonly Verdict[]> {
+    const { clock, clusterConfig } = this.#modules;
+    const config = clusterConfig();
+    const isSiblings = config.buckets.get(bucket)?.mode === "siblings";
+    // A read would let concurrent writes each replace the same sibling, and all be kept.
+    if (isSiblings && isFinal(config, FEATURES["growth-checks"].since))
+      return writes.map(() => "unless-growing");
+    const leases = new Set(writes.filter(isLeaseWrite));
+    const leased = new Set([...leases].map(({ key }) => latin1Text(key)));
+    const ofLeases =
+      leases.size === 0
+        ? "full"
+        : await this.#reserve({ bucket, part: "leases", writes: [...leases] }, check);
+    // The other half of the time is left for the writes.
+    const readUntil = (clock.now() + check.until) / 2;
+    const verdictOf = async (write: SizedWrite): Promise<Verdict> => {
+      if (leases.has(write) && ofLeases === "admitted") return "admitted";
+      // A read would not show the lease that the same batch takes.
+      if (!leases.has(write) && leased.has(latin1Text(write.key))) return "full";
+      if (isSiblings && write.attempt === 1) return "full";
+      if (clock.now() > readUntil) return this.#timedOut(bucket);
+      const verdict = await this.#compareWithStored(write, isSiblings, check.until);
+      return verdict === "full" && leases.has(write) ? ofLeases : verdict;
+    };
+    const verdicts: Verdict[] = [];
+    for (let at = 0; at < writes.length; at += READS_MAX)
+      verdicts.push(...(await Promise.all(writes.slice(at, at + READS_MAX).map(verdictOf))));
+    return verdicts;
+  }
+
+  async #compareWithStored(
+    write: SizedWrite,
+    isSiblings: boolean,
     until: Instant,
-  ): Promise<boolean> {
-    if (content === undefined || request.condition?.ifMatch === undefined) return false;
+  ): Promise<Verdict> {
+    const { clock, read } = this.#modules;
+    const { bucket, key, requestId, user } = write;
     try {
-      const { version } = await this.#read(request, until);
-      return content.value.length <= (version?.content?.value.length ?? -1);
+      const timeoutMs = Math.max(1, until - clock.now());
+      const found = await read({ bucket, key, r: undefined, requestId, timeoutMs, user });
+      const fits = isSiblings ? isStored(write, found, clock.wallMs()) : addsNothing(write, found);
+      return fits ? "admitted" : "full";
     } catch (error) {
-      throw request.attempt > 1 ? inDoubt(error) : error;
-    }
-  }
-
-  /**
-   * Whether a retry finds its own version, which may be what filled the bucket. The replicas then recognise its write
-   * id. The checks of age and size keep a client from storing more under an id that they have forgotten.
-   */
-  async #isStored(request: SizedWrite, until: Instant): Promise<boolean> {
-    const { clock } = this.#modules;
-    if (request.attempt === 1 || clock.now() >= until) return false;
-    const isOwn = ({ writeId, timestamp, content }: Version): boolean =>
-      writeId === request.writeId &&
-      msOfTimestamp(timestamp) > clock.wallMs() - RECENT_MS &&
-      (request.content?.value.length ?? 0) <= (content?.value.length ?? -1);
-    try {
-      const { version, siblings } = await this.#read(request, until);
-      return (version !== undefined && isOwn(version)) || siblings.some(isOwn);
-    } catch (error) {
-      // The rejection reports the outcome as unknown.
-      if (error instanceof KvError) return false;
+      if (error instanceof KvError) return error;
       throw error;
     }
   }
 
-  #read({ bucket, key, requestId, user }: Write, until: Instant): Promise<ReadResult> {
-    const timeoutMs = Math.max(1, until - this.#modules.clock.now());
-    return this.#modules.read({ bucket, key, r: undefined, requestId, timeoutMs, user });
-  }
-
-  #limitedWrites(
-    items: readonly BatchItem[],
-  ): ReadonlyMap<BucketName, { bytes: number; writes: SizedWrite[] }> {
-    const byBucket = new Map<BucketName, { bytes: number; writes: SizedWrite[] }>();
+  #limitedWrites(items: readonly BatchItem[]): ReadonlyMap<BucketName, readonly SizedWrite[]> {
+    const byBucket = new Map<BucketName, SizedWrite[]>();
     for (const item of items) {
-      if (item.kind === "read") continue;
-      const bytes = this.#bytesOf(item, item.content);
-      if (bytes === 0) continue;
-      const group = byBucket.get(item.bucket) ?? { bytes: 0, writes: [] };
-      group.bytes += bytes;
-      group.writes.push(item);
-      byBucket.set(item.bucket, group);
+      if (item.kind === "read" || this.#bytesOf(item, item.content) === 0) continue;
+      const writes = byBucket.get(item.bucket) ?? [];
+      writes.push(item);
+      byBucket.set(item.bucket, writes);
     }
     return byBucket;
   }
 
   /** The most that a write can add to its bucket; 0 if no quota applies to it. */
-  #bytesOf({ bucket, key, update }: Write, content: Received["content"]): number {
+  #bytesOf(write: Omit<Write, "timeoutMs">, content: Received["content"]): number {
+    const { bucket, key, ttlSeconds, update } = write;
     if (this.#quotaOf(bucket) === undefined) return 0;
     if (content !== undefined) return key.length + content.value.length;
-    return { delete: 0, touch: 0, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
+    // Such a touch adds nothing, but may make a lease an ordinary value: see `addsNothing`.
+    const touch = fitsExclusiveLease(ttlSeconds) ? 0 : 1;
+    return { delete: 0, touch, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
   }
 
+  /** undefined also for a read-only mirror, whose own error has the advice that works. */
   #quotaOf(bucket: BucketName): number | undefined {
-    return this.#modules.clusterConfig().buckets.get(bucket)?.quotaBytes;
+    const { buckets, mirrors } = this.#modules.clusterConfig();
+    const quotaBytes = buckets.get(bucket)?.quotaBytes;
+    return quotaBytes !== undefined && isWritable(mirrors?.get(bucket)) ? quotaBytes : undefined;
   }
 
-  /** @returns where the bytes are reserved, or why they are not; undefined if the quota was removed meanwhile */
-  async #reserve({
-    bucket,
-    user,
-    bytes,
-    until,
-  }: Reservation): Promise<BucketQuota | KvError | undefined> {
-    const quotaBytes = this.#quotaOf(bucket);
-    if (quotaBytes === undefined) return undefined;
-    const quota = this.#buckets.get(bucket) ?? this.#track(bucket);
-    if (quota.enter(bytes, quotaBytes)) return quota;
+  async #reserve(
+    {
+      bucket,
+      part,
+      writes,
+    }: { bucket: BucketName; part: QuotaPart; writes: readonly SizedWrite[] },
+    { reserved, until, user }: Check,
+  ): Promise<Verdict> {
+    const bucketBytes = this.#quotaOf(bucket);
+    if (bucketBytes === undefined) return "admitted";
+    const quotaBytes = part === "all" ? bucketBytes : leaseAllowanceOf(bucketBytes);
+    const bytes = writes.reduce((sum, write) => sum + this.#bytesOf(write, write.content), 0);
+    const quota = this.#quotas[part].get(bucket) ?? this.#track(bucket, part);
     try {
-      const verdict = await this.#waiting.run(user, () => quota.wait(bytes, { quotaBytes, until }));
-      if (verdict === "reserved") return quota;
-      if (verdict === "full") {
-        const detail = `bucket '${bucket}' stores about ${quota.usedBytes} bytes, and its quota is ${quotaBytes}; delete keys or raise quotaBytes`;
-        return new KvError("quota-exceeded", detail);
-      }
+      const verdict = quota.enter(bytes, quotaBytes)
+        ? "reserved"
+        : await this.#waiting.run(user, () => quota.wait(bytes, { quotaBytes, until }));
+      if (verdict !== "reserved") return verdict === "full" ? verdict : this.#timedOut(bucket);
     } catch (error) {
       if (error instanceof KvError) return error;
       throw error;
     }
+    reserved.push([quota, bytes]);
+    return "admitted";
+  }
+
+  /** Also drops the buckets that no longer have a quota. */
+  #track(bucket: BucketName, part: QuotaPart): BucketQuota {
+    const { clock, measureBucket } = this.#modules;
+    const quotas = this.#quotas[part];
+    for (const name of quotas.keys()) if (this.#quotaOf(name) === undefined) quotas.delete(name);
+    // Members stop counting when a quota is removed, and the writes that still wait must then pass.
+    const measure = async (): Promise<BucketSize> =>
+      this.#quotaOf(bucket) === undefined
+        ? { bytes: 0, isComplete: true }
+        : measureBucket(bucket, part);
+    const quota = new BucketQuota({ clock, measure });
+    quotas.set(bucket, quota);
+    return quota;
+  }
+
+  #timedOut(bucket: BucketName): KvError {
     this.#modules.telemetry.metrics.refused.with("quotaWaitsMax").add();
     const detail = `timed out while checking the quota of bucket '${bucket}'; retry later`;
     return new KvError("overloaded", detail, { retryAfterMs: OVERLOAD_RETRY_AFTER_MS });
   }
 
-  /** Also drops the buckets that no longer have a quota. */
-  #track(bucket: BucketName): BucketQuota {
-    const { clock, measureBucket } = this.#modules;
-    for (const name of this.#buckets.keys())
-      if (this.#quotaOf(name) === undefined) this.#buckets.delete(name);
-    // Members stop counting when a quota is removed, and the writes that still wait must then pass.
-    const measure = async (): Promise<BucketSize> =>
-      this.#quotaOf(bucket) === undefined ? { bytes: 0, isComplete: true } : measureBucket(bucket);
-    const quota = new BucketQuota({ clock, measure });
-    this.#buckets.set(bucket, quota);
-    return quota;
+  #rejection(verdict: "full" | KvError, write: Pick<Write, "attempt" | "bucket">): KvError {
+    const error = verdict === "full" ? this.#exceeded(write.bucket) : verdict;
+    return write.attempt > 1 ? inDoubt(error) : error;
   }
 
-  #rejection(error: KvError, { attempt }: Write): KvError {
-    if (error.code === "quota-exceeded")
-      this.#modules.telemetry.metrics.quotaRejections.with().add();
-    return attempt > 1 ? inDoubt(error) : error;
+  #exceeded(bucket: BucketName): KvError {
+    this.#modules.telemetry.metrics.quotaRejections.with().add();
+    const quotaBytes = this.#quotaOf(bucket) ?? 0;
+    const usedBytes = this.#quotas.all.get(bucket)?.usedBytes ?? 0;
+    const allowance = leaseAllowanceOf(quotaBytes);
+    const leases =
+      this.#quotas.leases.get(bucket)?.isFull(allowance) === true
+        ? `; its leases have also used up their allowance of ${allowance} bytes`
+        : "";
+    const detail = `bucket '${bucket}' stores about ${usedBytes} bytes, and its quota is ${quotaBytes}${leases}; delete keys or raise quotaBytes`;
+    return new KvError("quota-exceeded", detail);
   }
 
-  #deadline(timeoutMs: number | undefined): Instant {
-    return this.#modules.admission.endOf(this.#modules.clock.now(), timeoutMs);
+  #begin(user: Write["user"], timeoutMs: number | undefined): Check {
+    const { admission, clock } = this.#modules;
+    return { user, until: admission.endOf(clock.now(), timeoutMs), reserved: [] };
   }
 
   /** As in the admission queues, the node's default timeout starts with the work. */

@@ -19,7 +19,7 @@ export interface ForwardModules extends RoundModules {
 
 /** Everything that a sequencer needs to run the operation. */
 export interface ForwardPlan
-  extends WritePlan, Pick<SequencerRequest, "intent" | "context" | "condition"> {}
+  extends WritePlan, Pick<SequencerRequest, "intent" | "context" | "condition" | "mustNotGrow"> {}
 
 export interface Forwarded extends Written {
   readonly context: CausalContext;
@@ -99,7 +99,7 @@ export function sequencerRequestOf(
 ): SequencerRequest {
   const { key, identity, content, ttlSeconds, durability } = plan;
   const w = plan.isUsualW === true ? USUAL_W : plan.w;
-  const { intent, context, condition, update, sentAfter, isRetry } = plan;
+  const { intent, context, condition, update, sentAfter, isRetry, mustNotGrow } = plan;
   const withEffects = update !== undefined || replicas.knows(replica, "write-effects");
   return {
     intent,
@@ -115,6 +115,7 @@ export function sequencerRequestOf(
     withEffects,
     sentAfter,
     isRetry,
+    mustNotGrow,
   };
 }
 

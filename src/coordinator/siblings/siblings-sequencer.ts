@@ -1,10 +1,11 @@
 import { reasonText, type ReplicaResponse, type Refusal } from "../../core/response.ts";
 import { assert } from "../../core/assert.ts";
 import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
-import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import { bucketWatermark, prunableUpTo } from "../../core/mirror/mirror.ts";
+import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import type { ReadResponse } from "../../core/messages/response.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
+import { checkGrowth } from "../../core/usage/quota.ts";
 import { recentOf } from "../../core/version/recent-writes.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
 import {
@@ -150,6 +151,7 @@ export class SiblingsSequencer {
       watermark,
       pruneUpTo,
     });
+    if (plan.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
     // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
     // would have to become a new actor, which adds an entry to the causal context of every key it writes.
     const reason = modules.refusalOf(record);

@@ -27,6 +27,7 @@ export async function write(
     intent: "write",
     context,
     condition: undefined,
+    mustNotGrow: request.mustNotGrow,
   } as const);
   const forwarded = await forward(forwardPlan, order, modules);
   assert(forwarded.kind === "written", "no condition was set");

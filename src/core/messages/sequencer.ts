@@ -53,6 +53,8 @@ export interface SequencerRequest {
   readonly sentAfter?: number | undefined;
   /** Only with `sentAfter`: an earlier attempt may have been applied. */
   readonly isRetry?: boolean | undefined;
+  /** Of `siblings` writes only, with the feature `growth-checks`: the bucket has reached its quota. */
+  readonly mustNotGrow?: boolean | undefined;
 }
 
 /** The result of the write on the sequencer. */
@@ -82,6 +84,7 @@ const FLAG_EFFECTS = 128;
 /** These share a byte with W, because the first byte of flags is full. */
 const FLAG_SENT_AFTER = 128;
 const FLAG_RETRY = 64;
+const FLAG_MUST_NOT_GROW = 32;
 /** Keeps `sentAfter` positive: a client may have sent its request before the sequencer started. */
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
@@ -116,9 +119,10 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
       (withEffects ? FLAG_EFFECTS : 0),
   );
   const { sentAfter } = request;
-  if (sentAfter === undefined) writer.u8(request.w);
+  const w = request.w | (request.mustNotGrow === true ? FLAG_MUST_NOT_GROW : 0);
+  if (sentAfter === undefined) writer.u8(w);
   else {
-    writer.u8(request.w | FLAG_SENT_AFTER | (request.isRetry === true ? FLAG_RETRY : 0));
+    writer.u8(w | FLAG_SENT_AFTER | (request.isRetry === true ? FLAG_RETRY : 0));
     writer.u64(Math.floor(sentAfter) + SENT_AFTER_BIAS_MS);
   }
   writer.shortText(request.identity.writeId);
@@ -138,7 +142,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
   const flaggedW = reader.u8();
-  const w = flaggedW & ~(FLAG_SENT_AFTER | FLAG_RETRY);
+  const w = flaggedW & ~(FLAG_SENT_AFTER | FLAG_RETRY | FLAG_MUST_NOT_GROW);
   const sentAfter = flaggedW & FLAG_SENT_AFTER ? reader.u64() - SENT_AFTER_BIAS_MS : undefined;
   const writeId = reader.shortText() as WriteId;
   const contentType = flags & FLAG_CONTENT_TYPE ? reader.shortText() : undefined;
@@ -171,6 +175,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
     withEffects,
     sentAfter,
     isRetry: sentAfter === undefined ? undefined : (flaggedW & FLAG_RETRY) !== 0,
+    mustNotGrow: flaggedW & FLAG_MUST_NOT_GROW ? true : undefined,
   };
 }
 

@@ -22,7 +22,7 @@ export interface BucketUsage extends UsageFigures {
   readonly name: string;
   /** The bucket is large, and was extrapolated from a sample of its partitions. */
   readonly sampled: boolean;
-  /** Absent without a quota. Unlike the size, `usedBytes` includes expired values that are still stored. */
+  /** Absent without a quota. Unlike the size, `usedBytes` is always current. */
   readonly quota?: { readonly bytes: number; readonly usedBytes: number };
 }
 

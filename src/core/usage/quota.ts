@@ -1,11 +1,20 @@
+import { KvError } from "../errors.ts";
+import { msOfTimestamp, type HlcTimestamp } from "../hlc.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { MetadataRecord } from "../version/metadata-record.ts";
 import type { KvRecord } from "../version/record.ts";
 import { valueBytesOf } from "../version/value-bytes.ts";
+import type { Version } from "../version/version.ts";
+import { isLease } from "./reserve-writes.ts";
 
 /** Fewer partitions say too little about the others. */
 const SAMPLE_PARTITIONS_MIN = 4;
+const LEASE_SHARE = 1 / 16;
+const LEASE_BYTES_MIN = 64 * 1024;
+
+/** All values of a bucket, or only its leases. */
+export type QuotaPart = "all" | "leases";
 
 /** A bucket's bytes on one member, by partition; null unless it is an in-sync replica and has counted the partition. */
 export type PartitionSizes = readonly (number | null)[];
@@ -17,15 +26,52 @@ export interface BucketSize {
   readonly isComplete: boolean;
 }
 
-/** What a record counts towards a quota. It does not depend on the time, so only a commit can change a bucket's sum. */
-export function quotaBytesOf(
-  key: RecordKey,
-  stored: KvRecord | MetadataRecord | undefined,
-): number {
-  if (stored === undefined) return 0;
+/** What a record counts towards a quota. */
+export interface Charge {
+  readonly bytes: number;
+  readonly isLease: boolean;
+  /** When the last of its values expires, and that value's TTL; undefined if one never does. */
+  readonly expiry: { readonly atMs: number; readonly ttlMs: number } | undefined;
+}
+
+export const NO_CHARGE: Charge = { bytes: 0, isLease: false, expiry: undefined };
+
+/** Siblings count together until the last one expires, because a record's metadata has only their total size. */
+export function chargeOf(key: RecordKey, stored: KvRecord | MetadataRecord | undefined): Charge {
+  if (stored === undefined) return NO_CHARGE;
   const metadata = stored.kind === "metadata" ? stored : new MetadataRecord(stored);
-  if (metadata.record.versions.every(({ content }) => content === undefined)) return 0;
-  return keyOfRecordKey(key).length + valueBytesOf(metadata);
+  let last: Version | undefined;
+  for (const version of metadata.record.versions) {
+    if (version.content !== undefined && endOf(version) > (last === undefined ? 0 : endOf(last)))
+      last = version;
+  }
+  if (last === undefined) return NO_CHARGE;
+  const { expiresAt: atMs, timestamp } = last;
+  return {
+    bytes: keyOfRecordKey(key).length + valueBytesOf(metadata),
+    isLease: metadata.record.mode === "strong" && isLease(last),
+    expiry: atMs === undefined ? undefined : { atMs, ttlMs: atMs - msOfTimestamp(timestamp) },
+  };
+}
+
+function endOf({ expiresAt = Infinity }: Version): number {
+  return expiresAt;
+}
+
+/** @throws KvError `quota-exceeded` if a key's next record counts for more than the one before it does now */
+export function checkGrowth(
+  key: RecordKey,
+  { before, next, clock }: { before: KvRecord | undefined; next: KvRecord; clock: HlcTimestamp },
+): void {
+  const { bytes, expiry } = chargeOf(key, before);
+  const replacedBytes = (expiry?.atMs ?? Infinity) > msOfTimestamp(clock) ? bytes : 0;
+  if (chargeOf(key, next).bytes <= replacedBytes) return;
+  throw new KvError("quota-exceeded", "the write would enlarge a key of a full bucket");
+}
+
+/** A full bucket accepts new leases while its leases take less than this. */
+export function leaseAllowanceOf(quotaBytes: number): number {
+  return Math.max(LEASE_BYTES_MIN, Math.ceil(quotaBytes * LEASE_SHARE));
 }
 
 /** The size of each partition that some member has reported. The median ignores a replica that lags. */

@@ -19,7 +19,7 @@ export interface ReplicaUsage extends Usage {
   readonly sampled: boolean;
 }
 
-/** What one member counts towards a bucket's quota, in at least one partition. Expired values are included. */
+/** What one member counts towards a bucket's quota, in at least one partition. */
 export interface QuotaUsage extends Pick<ReplicaUsage, "name" | "bytes" | "partitions"> {
   readonly quotaBytes: number;
 }

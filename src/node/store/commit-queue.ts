@@ -7,6 +7,7 @@ import { compareBytes, concatBytes, latin1Text } from "../../core/encoding/bytes
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { traceFields } from "../../core/trace-context.ts";
+import { NO_CHARGE } from "../../core/usage/quota.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import {
@@ -120,9 +121,9 @@ interface CommitQueueModules {
  * for metadata, and `copy` for bulk loads. `batch-durability.ts` decides how durable each batch is.
  */
 export class CommitQueue {
-  readonly sizes = new StoredSizes();
   /** Whether the key's bucket accepts records. The node sets it before the first write. */
   admits: (key: RecordKey) => boolean = () => true;
+  readonly sizes: StoredSizes;
   readonly #options: CommitQueueOptions;
   readonly #modules: CommitQueueModules;
   readonly #slowLogBudget = new LogRateLimiter({ perSecond: 1, burst: 5 });
@@ -141,6 +142,7 @@ export class CommitQueue {
   constructor(options: CommitQueueOptions, modules: CommitQueueModules) {
     this.#options = options;
     this.#modules = modules;
+    this.sizes = new StoredSizes(modules.clock);
   }
 
   /** Calls the listener whenever a read of the key may return something new. */
@@ -405,7 +407,7 @@ export class CommitQueue {
     this.#logIfSlow(writers, phases);
     for (const commit of commits) this.#finish(commit);
     for (const { key, merged } of copied) {
-      this.sizes.changed(key, merged, 0);
+      this.sizes.changed(key, merged, NO_CHARGE);
       cache.drop(key);
       for (const listener of this.#listeners) listener(key);
     }
@@ -498,7 +500,7 @@ export class CommitQueue {
     const { cache, quarantine } = this.#modules;
     const { key, merged } = commit;
     if (commit.isConfirmed && commit.changes)
-      this.sizes.changed(key, merged, commit.replacedQuotaBytes);
+      this.sizes.changed(key, merged, commit.replacedCharge);
     if (commit.endsQuarantine) quarantine.release(key);
     if (commit.isNews) for (const listener of this.#listeners) listener(key);
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);

@@ -16,7 +16,7 @@ import { isInLeaseIndex, leaseIndexWrite } from "./leases/lease-index.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { StoredMetadata } from "./stored-records.ts";
 import type { StoredSizes } from "./quotas/stored-sizes.ts";
-import { quotaBytesOf } from "../../core/usage/quota.ts";
+import { chargeOf, type Charge } from "../../core/usage/quota.ts";
 import type { WriteHistory } from "./history/write-history.ts";
 
 /** A write that is waiting in the commit queue. */
@@ -76,7 +76,7 @@ export class KeyCommit {
   /** What the stored record contributes to its Merkle tree; undefined if it is corrupt. */
   replacedHash: number | undefined;
   /** What the stored record counts towards a quota; undefined if it is corrupt or is not counted. */
-  replacedQuotaBytes: number | undefined;
+  replacedCharge: Charge | undefined;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
   /** The change to the lease index, if `merged` needs one. */
@@ -115,9 +115,9 @@ export class KeyCommit {
       stored.kind === "quarantined"
         ? undefined
         : recordHash(this.key, stored.kind === "metadata" ? stored.metadata : before);
-    this.replacedQuotaBytes =
+    this.replacedCharge =
       stored.kind !== "quarantined" && sizes.covers(this.key)
-        ? quotaBytesOf(this.key, stored.kind === "metadata" ? stored.metadata : before)
+        ? chargeOf(this.key, stored.kind === "metadata" ? stored.metadata : before)
         : undefined;
     this.merged = before;
     this.#late = undefined;

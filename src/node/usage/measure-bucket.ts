@@ -8,6 +8,7 @@ import {
   reportedSizes,
   type BucketSize,
   type PartitionSizes,
+  type QuotaPart,
 } from "../../core/usage/quota.ts";
 import { sleep, type Clock } from "../../ports/clock.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -30,15 +31,19 @@ export interface MeasureModules {
 /** Queries the members for the size of a bucket with a quota. */
 export async function measureBucket(
   bucket: BucketName,
+  part: QuotaPart,
   modules: MeasureModules,
 ): Promise<BucketSize> {
   const { clock, clusterConfig, membership, quotaCounter, self } = modules;
-  const reports = [quotaCounter?.sizesOf(bucket) ?? []];
+  const reports = [quotaCounter?.sizesOf(bucket, part) ?? []];
   const peers = clusterConfig()
     .layout.others(self)
     .filter((peer) => membership.isAtLeast(peer, "late"));
   const all = Promise.all(
-    peers.map(async (peer) => reports.push(await requestSizes(peer, bucket, modules))),
+    peers.map(async (peer) => {
+      const sizes = await requestSizes(peer, bucket, modules);
+      reports.push(part === "all" ? sizes : sizes.slice(PARTITION_COUNT));
+    }),
   );
   for (;;) {
     const hasAll = (await Promise.race([all, sleep(clock, STRAGGLER_MS)])) !== undefined;
@@ -48,7 +53,7 @@ export async function measureBucket(
   }
 }
 
-/** A member that fails reports no partition. */
+/** As `QuotaCounter.respond`. A member that fails reports no partition. */
 async function requestSizes(
   peer: NodeId,
   bucket: BucketName,

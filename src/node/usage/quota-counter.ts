@@ -4,14 +4,12 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { parseRecordKey, recordKeysOf } from "../../core/record-key.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
-import { quotaBytesOf, type PartitionSizes } from "../../core/usage/quota.ts";
+import { chargeOf, type PartitionSizes, type QuotaPart } from "../../core/usage/quota.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { ScanRange } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pacer } from "../background/pacer.ts";
 import { Worker } from "../background/worker.ts";
-import type { PartitionCount } from "../store/quotas/stored-sizes.ts";
 import type { Store } from "../store/store.ts";
 
 /** Pages are small because commits wait for them. */
@@ -52,21 +50,22 @@ export class QuotaCounter extends Worker {
   }
 
   /** Empty for a bucket without a quota. */
-  sizesOf(name: BucketName): PartitionSizes {
+  sizesOf(name: BucketName, part: QuotaPart = "all"): PartitionSizes {
     const { clusterConfig, isInSync, self, store } = this.#modules;
     const { buckets, layout } = clusterConfig();
-    const [bucket, counts] = [buckets.get(name), store.commits.sizes.buckets.get(name)];
-    if (bucket === undefined || counts === undefined) return [];
-    if (counts.some(({ covers }) => covers !== "all")) this.wake();
-    return counts.map(({ bytes, covers }, partition) => {
+    const [bucket, count] = [buckets.get(name), store.commits.sizes.of(name)];
+    if (bucket === undefined || count === undefined) return [];
+    if (count.covers.some((covers) => covers !== "all")) this.wake();
+    return count.covers.map((covers, partition) => {
       const isReplica = layout.present(partition, bucket).includes(self) && isInSync(partition);
-      return isReplica && covers === "all" ? bytes : null;
+      return isReplica && covers === "all" ? count[part].of(partition) : null;
     });
   }
 
-  /** This member's response to a peer, as JSON. */
+  /** This member's response to a peer, as JSON: the partitions' sizes, and then those of their leases, which 0.7.0 ignores. */
   respond(name: BucketName): ReplicaResponse<Report> {
-    return { kind: "ok", value: utf8(JSON.stringify(this.sizesOf(name))) };
+    const sizes = [...this.sizesOf(name), ...this.sizesOf(name, "leases")];
+    return { kind: "ok", value: utf8(JSON.stringify(sizes)) };
   }
 
   /** The buckets take turns page by page, so that a large one does not delay the others. */
@@ -74,14 +73,15 @@ export class QuotaCounter extends Worker {
     const { store, telemetry } = this.#modules;
     for (let isDone = false; !isDone;) {
       isDone = true;
-      for (const [name, counts] of store.commits.sizes.buckets) {
-        const partition = counts.findIndex(({ covers }) => covers !== "all");
-        const count = counts[partition];
-        if (count === undefined || this.isStopped) continue;
+      for (const name of store.commits.sizes.names) {
+        const covers = store.commits.sizes.of(name)?.covers ?? [];
+        const partition = covers.findIndex((covered) => covered !== "all");
+        if (partition === -1 || this.isStopped) continue;
         isDone = false;
         try {
-          const range = recordKeysOf(partition, name);
-          const records = await store.commits.betweenCommits(() => this.#countPage(count, range));
+          const records = await store.commits.betweenCommits(() =>
+            this.#countPage(name, partition),
+          );
           await this.#pacer.pace(records);
         } catch (error) {
           telemetry.log.warn(
@@ -95,19 +95,21 @@ export class QuotaCounter extends Worker {
   }
 
   /** @returns the number of records read */
-  async #countPage(count: PartitionCount, range: ScanRange): Promise<number> {
-    const after = typeof count.covers === "string" ? range.after : count.covers;
-    const { entries, ended } = await this.#modules.store.storage.scanMetadata(
-      { ...range, after },
-      PAGE,
-    );
+  async #countPage(name: BucketName, partition: number): Promise<number> {
+    const { commits, storage } = this.#modules.store;
+    const count = commits.sizes.of(name);
+    const covers = count?.covers[partition] ?? "all";
+    if (count === undefined || covers === "all") return 0;
+    const range = recordKeysOf(partition, name);
+    const after = covers === "none" ? range.after : covers;
+    const { entries, ended } = await storage.scanMetadata({ ...range, after }, PAGE);
     for (const entry of entries) {
       const key = parseRecordKey(entry.key);
       if (key === undefined) continue;
       const stored = decodeMetadataRecord(key, entry.value);
-      if (stored.kind === "metadata") count.bytes += quotaBytesOf(key, stored);
+      if (stored.kind === "metadata") count.add(partition, chargeOf(key, stored));
     }
-    count.covers = ended ? "all" : (entries.at(-1)?.key ?? "all");
+    count.covers[partition] = ended ? "all" : (entries.at(-1)?.key ?? "all");
     return entries.length;
   }
 }

@@ -6,49 +6,96 @@ import {
   partitionOfRecordKey,
   type RecordKey,
 } from "../../../core/record-key.ts";
-import { quotaBytesOf } from "../../../core/usage/quota.ts";
+import { chargeOf, type Charge } from "../../../core/usage/quota.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import { ExpiringSums } from "./expiring-sums.ts";
 
-/** The size of one partition of a bucket. */
-export interface PartitionCount {
-  bytes: number;
-  /** The records that `bytes` covers. A key means those up to and including it. */
-  covers: "none" | Uint8Array | "all";
+/** After a larger step back of the wall clock, the values that are no longer expired are counted again. */
+const CLOCK_STEP_MS_MAX = 1_000;
+
+/** The records of a partition that are counted. A key means those up to and including it. */
+type Coverage = "none" | Uint8Array | "all";
+
+/** The size of each partition of a bucket. */
+export class BucketCount {
+  readonly covers: Coverage[] = Array.from({ length: PARTITION_COUNT }, () => "none");
+  readonly all = new ExpiringSums();
+  /** The part of `all` that leases take. */
+  readonly leases = new ExpiringSums();
+
+  add(partition: number, charge: Charge): void {
+    if (charge.bytes > 0) this.all.add(partition, charge);
+    if (charge.isLease) this.leases.add(partition, charge);
+  }
+
+  subtract(partition: number, charge: Charge): void {
+    if (charge.bytes > 0) this.all.subtract(partition, charge);
+    if (charge.isLease) this.leases.subtract(partition, charge);
+  }
+
+  reset(partition: number): void {
+    this.covers[partition] = "none";
+    this.all.clear(partition);
+    this.leases.clear(partition);
+  }
 }
 
 /** The sizes of the buckets that have a quota. `QuotaCounter` scans each once, and commits keep the sums exact. */
 export class StoredSizes {
-  readonly buckets = new Map<BucketName, readonly PartitionCount[]>();
+  readonly #clock: Pick<Clock, "wallMs">;
+  readonly #buckets = new Map<BucketName, BucketCount>();
+  #latestMs = 0;
+
+  constructor(clock: Pick<Clock, "wallMs">) {
+    this.#clock = clock;
+  }
+
+  get names(): readonly BucketName[] {
+    return [...this.#buckets.keys()];
+  }
 
   /** Tracks exactly these buckets from now on. */
   track(names: ReadonlySet<BucketName>): void {
-    for (const name of this.buckets.keys()) if (!names.has(name)) this.buckets.delete(name);
-    for (const name of names) {
-      if (!this.buckets.has(name))
-        this.buckets.set(name, Array.from({ length: PARTITION_COUNT }, uncounted));
+    for (const name of this.#buckets.keys()) if (!names.has(name)) this.#buckets.delete(name);
+    for (const name of names)
+      if (!this.#buckets.has(name)) this.#buckets.set(name, new BucketCount());
+  }
+
+  /** The bucket's count without what has expired by now; undefined if it has no quota. */
+  of(name: BucketName): BucketCount | undefined {
+    if (!this.#buckets.has(name)) return undefined;
+    const nowMs = this.#clock.wallMs();
+    if (nowMs < this.#latestMs - CLOCK_STEP_MS_MAX) {
+      for (const each of this.#buckets.keys()) this.#buckets.set(each, new BucketCount());
+      this.#latestMs = nowMs;
     }
+    this.#latestMs = Math.max(this.#latestMs, nowMs);
+    const count = this.#buckets.get(name);
+    count?.all.advance(nowMs);
+    count?.leases.advance(nowMs);
+    return count;
   }
 
   /** Whether a change of this record must be reported. The scan will find the others. */
   covers(key: RecordKey): boolean {
-    const covers = this.#countOf(key)?.covers ?? "none";
-    return covers === "all" || (covers !== "none" && compareBytes(key, covers) <= 0);
+    if (this.#buckets.size === 0) return false;
+    return isCovered(key, this.#buckets.get(bucketOfRecordKey(key)));
   }
 
-  /** @param replacedBytes undefined if the change is unknown, so that the partition must be counted again */
-  changed(key: RecordKey, record: KvRecord | undefined, replacedBytes: number | undefined): void {
-    const count = this.#countOf(key);
-    if (count === undefined || !this.covers(key)) return;
-    if (replacedBytes === undefined) Object.assign(count, uncounted());
-    else count.bytes += quotaBytesOf(key, record) - replacedBytes;
-  }
-
-  #countOf(key: RecordKey): PartitionCount | undefined {
-    if (this.buckets.size === 0) return undefined;
-    return this.buckets.get(bucketOfRecordKey(key))?.[partitionOfRecordKey(key)];
+  /** @param replaced undefined if the change is unknown, so that the partition must be counted again */
+  changed(key: RecordKey, record: KvRecord | undefined, replaced: Charge | undefined): void {
+    if (this.#buckets.size === 0) return;
+    const count = this.of(bucketOfRecordKey(key));
+    if (count === undefined || !isCovered(key, count)) return;
+    const partition = partitionOfRecordKey(key);
+    if (replaced === undefined) return count.reset(partition);
+    count.subtract(partition, replaced);
+    count.add(partition, chargeOf(key, record));
   }
 }
 
-function uncounted(): PartitionCount {
-  return { bytes: 0, covers: "none" };
+function isCovered(key: RecordKey, count: BucketCount | undefined): boolean {
+  const covers = count?.covers[partitionOfRecordKey(key)] ?? "none";
+  return covers === "all" || (covers !== "none" && compareBytes(key, covers) <= 0);
 }

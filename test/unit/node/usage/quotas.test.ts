@@ -16,6 +16,7 @@ import { changedBuckets } from "../../../../src/core/layout/bucket-change.ts";
 const KEYS = Array.from({ length: 90 }, (_, i) => `k${10 + i}`);
 const VALUE = "v".repeat(97);
 const QUOTA_EXCEEDED = { code: "quota-exceeded", status: 507, outcome: "not-applied" };
+const LOCK = { condition: { ifNoneMatch: ["*"] }, lease: true, ttlSeconds: 9 } as const;
 
 function setQuota(node: VirtualNode, quotaBytes: number | undefined): Promise<unknown> {
   return node.change({
@@ -53,7 +54,7 @@ test("a bucket at its quota rejects puts until a key is deleted or the quota is 
   await cluster.run(n1.delete("k10"));
   await cluster.run(coordinator.put("new", VALUE));
   // For a retry the outcome is unknown, because the first attempt may have been applied.
-  expect(await cluster.errorOf(n1.put("new", VALUE, { attempt: 2 }))).toMatchObject({
+  expect(await cluster.errorOf(n1.put("other", VALUE, { attempt: 2 }))).toMatchObject({
     ...QUOTA_EXCEEDED,
     outcome: "unknown",
   });
@@ -74,21 +75,22 @@ test.each(["lww", "siblings", "strong"] as const)(
     const results = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
     const rejected = { code: "quota-exceeded", outcome: "unknown" };
     expect(results.map(summaryOf)).toEqual(["fills", Object.values(rejected)]);
-    // Neither a larger value under the id, nor the same value under another id, passes.
-    expect(await cluster.errorOf(n1.put("k10", `${VALUE}+`, retry))).toMatchObject(rejected);
-    expect(await cluster.errorOf(n1.put("k10", VALUE, { attempt: 2 }))).toMatchObject(rejected);
+    // A larger value under the same id does not pass. A siblings key recognises the id first.
+    const larger = await cluster.errorOf(n1.put("k10", `${VALUE}+`, retry));
+    expect(larger.code).toBe(mode === "siblings" ? "write-id-reused" : "quota-exceeded");
   },
 );
 
-test("the retry of the increment that filled a bucket returns its sum", async () => {
+test("a full bucket increments its counters, and recognises a retry, but creates none", async () => {
   const { cluster, n1 } = await open(5, { bucket: { mode: "strong" } });
   const request = { writeId: parseWriteId("fills") };
   await cluster.run(n1.increment("hits", {}, request));
-  expect(await cluster.errorOf(n1.increment("hits"))).toMatchObject(QUOTA_EXCEEDED);
+  expect(await cluster.errorOf(n1.increment("other"))).toMatchObject(QUOTA_EXCEEDED);
   expect((await cluster.run(n1.increment("hits", { attempt: "retry" }, request))).counter).toBe(1);
+  expect((await cluster.run(n1.increment("hits", { delta: 99 }))).counter).toBe(100);
 });
 
-test("in a batch on a bucket at its quota, only the puts fail", async () => {
+test("in a batch on a bucket at its quota, only the puts of new keys fail", async () => {
   const { cluster, n1 } = await openWithFullBucket();
   const items = [
     put("a", "v"),
@@ -109,22 +111,62 @@ test("in a batch on a bucket at its quota, only the puts fail", async () => {
   expect(n1.telemetry.count("quotaRejections")).toBe(2);
 });
 
-test("a strong bucket at its quota rejects increments and lock acquisitions, but accepts TTL renewals", async () => {
-  const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
-  expect(await cluster.errorOf(n1.increment("hits"))).toMatchObject(QUOTA_EXCEEDED);
-  // `wait` makes the write a lock acquisition.
-  const waiting = { condition: { ifNoneMatch: ["*"] }, wait: { hasLeft: () => false } } as const;
-  expect(await cluster.errorOf(n1.put("lock", "v", waiting))).toMatchObject(QUOTA_EXCEEDED);
-  // A touch renews the TTL. It is sent through `delete` because it has no value.
-  await cluster.run(n1.delete("k10", { update: { kind: "touch" }, ttlSeconds: 9 }));
+test.each(["lww", "siblings", "strong"] as const)(
+  "a full bucket accepts a put that does not enlarge its key, alone and in a batch (%s)",
+  async (mode) => {
+    const { cluster, n1 } = await openWithFullBucket({ bucket: { mode } });
+    // Far above its quota, so that the puts do not make space.
+    await cluster.run(setQuota(n1, 10));
+    for (const node of [...cluster.nodes, await cluster.coordinator()]) {
+      await cluster.run(node.put("k10", VALUE));
+      expect(await cluster.errorOf(node.put("k10", `${VALUE}+`))).toMatchObject(QUOTA_EXCEEDED);
+    }
+    const items = [put("k11", `${VALUE}+`), put("k12", "v", "smaller"), put("new", "")];
+    const results = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
+    const rejected = ["quota-exceeded", "not-applied"];
+    expect(results.map(summaryOf)).toEqual([rejected, "smaller", rejected]);
+    expect(n1.telemetry.count("quotaRejections")).toBe(3);
+  },
+);
+
+test("of concurrent merges of the same siblings, a full bucket keeps only as many as they replace", async () => {
+  const bucket = { mode: "siblings", blindWrites: "sibling" } as const;
+  const { cluster, n1 } = await open(197, { bucket });
+  for (const value of [VALUE, VALUE]) await cluster.run(n1.put("k10", value));
+  const { context } = await cluster.run(n1.get("k10"));
+  // The coordinator measures the bucket again.
+  await cluster.time.advance(1_100);
+  const merges = cluster.nodes.map((node) => node.put("k10", VALUE + VALUE, { context }));
+  const results = await cluster.run(Promise.allSettled(merges));
+  expect(results.filter(({ status }) => status === "fulfilled")).toHaveLength(1);
+  expect((await usageOf(cluster))?.quota?.usedBytes).toBe(197);
 });
 
-test("a bucket at its quota accepts a put with If-Match that does not enlarge the value", async () => {
+test("a full bucket accepts locks up to their allowance, and renews them beyond it", async () => {
   const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
-  const renewal = { condition: { ifMatch: ["*"] }, ttlSeconds: 9 };
-  await cluster.run(n1.put("k10", VALUE, renewal));
-  expect(await cluster.errorOf(n1.put("k10", `${VALUE}+`, renewal))).toMatchObject(QUOTA_EXCEEDED);
-  expect(await cluster.errorOf(n1.put("k10", VALUE))).toMatchObject(QUOTA_EXCEEDED);
+  const holder = "h".repeat(16 * 1024);
+  const waiting = { ...LOCK, lease: undefined, wait: { hasLeft: () => false } };
+  await cluster.run(n1.put("lock0", holder, waiting));
+  for (const key of ["lock1", "lock2", "lock3"]) await cluster.run(n1.put(key, holder, LOCK));
+  const refusal = await cluster.errorOf(cluster.node(2).put("lock4", "h", LOCK));
+  expect(refusal).toMatchObject(QUOTA_EXCEEDED);
+  expect(refusal.message).toContain("allowance of 65536 bytes");
+  await cluster.run(n1.put("lock0", holder, { condition: { ifMatch: ["*"] }, ttlSeconds: 9 }));
+  await cluster.time.advance(11_000);
+  await cluster.run(n1.put("lock4", "h", LOCK));
+});
+
+test("a full bucket does not let a lock become an ordinary value", async () => {
+  const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
+  await cluster.run(n1.put("lock", "1", LOCK));
+  // A touch is sent through `delete` because it has no value.
+  const touch = (key: string, ttlSeconds?: number): Promise<unknown> =>
+    n1.delete(key, { update: { kind: "touch" }, ttlSeconds });
+  for (const write of [() => n1.put("lock", "1"), () => n1.increment("lock"), () => touch("lock")])
+    expect(await cluster.errorOf(write())).toMatchObject(QUOTA_EXCEEDED);
+  await cluster.run(touch("lock", 9));
+  await cluster.run(touch("k10", 3_600));
+  expect(await cluster.errorOf(touch("absent"))).toMatchObject({ code: "key-not-found" });
 });
 
 test("concurrent puts exceed a quota by at most 1/16 of it plus one value, per coordinating node", async () => {
@@ -162,8 +204,10 @@ test.each(["lww", "siblings", "strong"] as const)(
   },
 );
 
-test("quota usage survives a rebalance and a crash of all members", async () => {
+test("quota usage and expiry survive a rebalance and a crash of all members", async () => {
   const { cluster, n1 } = await openWithFullBucket();
+  await cluster.run(n1.put("k10", VALUE, { ttlSeconds: 120 }));
+  const expiresAt = cluster.time.clock().now() + 120_000;
   const n4 = await cluster.join();
   expect(await cluster.errorOf(n1.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
   await cluster.untilRebalanced();
@@ -173,20 +217,27 @@ test("quota usage survives a rebalance and a crash of all members", async () => 
   await cluster.untilConnected();
   expect((await usageOf(cluster))?.quota?.usedBytes).toBe(1_000);
   expect(await cluster.errorOf(n4.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
+  await cluster.time.advance(expiresAt - cluster.time.clock().now());
+  expect((await usageOf(cluster))?.quota?.usedBytes).toBe(900);
 });
 
 test.each(["lww", "siblings", "strong"] as const)(
-  "garbage collection frees the quota of expired values (%s)",
+  "expired values stop counting at once, and their garbage collection changes nothing (%s)",
   async (mode) => {
     const options = {
       antiEntropyKeysPerSecond: 1e5,
       antiEntropyEveryMs: 1_000,
-      forgetAfterMs: 1_000,
+      forgetAfterMs: 4_000,
     };
     const { cluster, n1 } = await open(100, { bucket: { mode }, options });
     await cluster.run(n1.put("old", VALUE, { ttlSeconds: 1 }));
-    await cluster.time.advance(12_000);
-    expect((await usageOf(cluster))?.quota?.usedBytes).toBe(0);
+    expect(await cluster.errorOf(n1.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
+    await cluster.time.advance(1_001);
+    await cluster.run(n1.put("new", VALUE));
+    // An expired value gives no credit for an overwrite.
+    expect(await cluster.errorOf(n1.put("old", "v"))).toMatchObject(QUOTA_EXCEEDED);
+    await cluster.time.advance(20_000);
+    expect((await usageOf(cluster))?.quota?.usedBytes).toBe(100);
   },
 );
 

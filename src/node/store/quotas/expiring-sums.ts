@@ -1,0 +1,89 @@
+import { PARTITION_COUNT } from "../../../core/partition.ts";
+import type { Charge } from "../../../core/usage/quota.ts";
+
+/** A slot spans at most this share of its values' TTL, or {@link SLOT_MS_MIN}. */
+const SLOT_SHARE_MAX = 1 / 64;
+const SLOT_MS_MIN = 1_024;
+
+/** The charges with similar TTLs that expire in one interval. */
+interface Slot {
+  /** When it was created. Charges that had expired by then are not in it. */
+  readonly sinceMs: number;
+  /** The latest expiry in it. */
+  endsAtMs: number;
+  /** By partition. */
+  readonly bytes: Float64Array;
+}
+
+/**
+ * Sums charges by partition, and drops them when they expire. A charge's slot follows from the charge alone, so an
+ * overwrite can subtract it again without an index of keys. Each power of two of TTLs has at most about 128 slots of
+ * 2 KiB at a time, however many values there are.
+ */
+export class ExpiringSums {
+  readonly #sums = new Float64Array(PARTITION_COUNT);
+  readonly #slots = new Map<number, Slot>();
+  /** Never decreases, so that a charge which was dropped is not subtracted a second time. */
+  #nowMs = 0;
+  /** No slot ends earlier. */
+  #dueMs = Infinity;
+
+  of(partition: number): number {
+    return this.#sums[partition] ?? 0;
+  }
+
+  add(partition: number, charge: Charge): void {
+    this.#change(partition, charge, charge.bytes);
+  }
+
+  /** The charge must have been added before. */
+  subtract(partition: number, charge: Charge): void {
+    this.#change(partition, charge, -charge.bytes);
+  }
+
+  clear(partition: number): void {
+    this.#sums[partition] = 0;
+    for (const { bytes } of this.#slots.values()) bytes[partition] = 0;
+  }
+
+  /** Drops the slots whose charges have all expired. */
+  advance(nowMs: number): void {
+    this.#nowMs = Math.max(this.#nowMs, nowMs);
+    if (this.#nowMs < this.#dueMs) return;
+    this.#dueMs = Infinity;
+    for (const [id, { bytes, endsAtMs }] of this.#slots) {
+      if (endsAtMs > this.#nowMs) {
+        this.#dueMs = Math.min(this.#dueMs, endsAtMs);
+        continue;
+      }
+      this.#slots.delete(id);
+      for (const [partition, expired] of bytes.entries()) addTo(this.#sums, partition, -expired);
+    }
+  }
+
+  #change(partition: number, { expiry }: Charge, bytes: number): void {
+    if (expiry !== undefined) {
+      const id = slotIdOf(expiry);
+      let slot = this.#slots.get(id);
+      if (expiry.atMs <= (slot?.sinceMs ?? this.#nowMs)) return;
+      if (slot === undefined) {
+        slot = { sinceMs: this.#nowMs, endsAtMs: 0, bytes: new Float64Array(PARTITION_COUNT) };
+        this.#slots.set(id, slot);
+      }
+      slot.endsAtMs = Math.max(slot.endsAtMs, expiry.atMs);
+      this.#dueMs = Math.min(this.#dueMs, slot.endsAtMs);
+      addTo(slot.bytes, partition, bytes);
+    }
+    addTo(this.#sums, partition, bytes);
+  }
+}
+
+/** The start of the slot's interval, which is a multiple of 1,024, plus the logarithm of its width. */
+function slotIdOf({ atMs, ttlMs }: NonNullable<Charge["expiry"]>): number {
+  const log = Math.floor(Math.log2(Math.max(SLOT_MS_MIN, ttlMs * SLOT_SHARE_MAX)));
+  return atMs - (atMs % 2 ** log) + log;
+}
+
+function addTo(sums: Float64Array, partition: number, bytes: number): void {
+  sums[partition] = (sums[partition] ?? 0) + bytes;
+}
