@@ -136,6 +136,7 @@ test("of concurrent merges of the same siblings, a full bucket keeps only as man
   const { context } = await cluster.run(n1.get("k10"));
   // The coordinator measures the bucket again.
   await cluster.time.advance(1_100);
+  expect((await usageOf(cluster))?.quota?.usedBytes).toBe(197);
   const merges = cluster.nodes.map((node) => node.put("k10", VALUE + VALUE, { context }));
   const results = await cluster.run(Promise.allSettled(merges));
   expect(results.filter(({ status }) => status === "fulfilled")).toHaveLength(1);
