@@ -4,7 +4,7 @@ import { KvError } from "../../core/errors.ts";
 import type { WriteResult } from "../../ports/operations.ts";
 import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { forward } from "../rounds/forward.ts";
-import { queryOrder } from "../rounds/round.ts";
+import { proposingOrder, queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /**
@@ -21,7 +21,11 @@ export async function write(
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
   const context = contextOf(operation, modules);
-  const order = queryOrder(modules.replicas, preferenceList, "forward");
+  // Sequencers check the growth of their own records, so all coordinators must then choose the same one.
+  const order =
+    request.mustNotGrow === true
+      ? proposingOrder(modules.replicas, preferenceList)
+      : queryOrder(modules.replicas, preferenceList, "forward");
   // No object spread here: on Node 20, its result is slow to create and slow to read.
   const forwardPlan = Object.assign(plan, {
     intent: "write",

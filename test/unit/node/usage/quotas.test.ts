@@ -134,8 +134,6 @@ test("of concurrent merges of the same siblings, a full bucket keeps only as man
   const { cluster, n1 } = await open(197, { bucket });
   for (const value of [VALUE, VALUE]) await cluster.run(n1.put("k10", value));
   const { context } = await cluster.run(n1.get("k10"));
-  // The coordinator measures the bucket again.
-  await cluster.time.advance(1_100);
   expect((await usageOf(cluster))?.quota?.usedBytes).toBe(197);
   const merges = cluster.nodes.map((node) => node.put("k10", VALUE + VALUE, { context }));
   const results = await cluster.run(Promise.allSettled(merges));
