@@ -3265,7 +3265,7 @@ components:
             properties:
               name: { type: string }
               quota:
-                description: Only for a bucket with a quota. `usedBytes` includes expired values that are still stored.
+                description: Only for a bucket with a quota. `usedBytes` is always current, and excludes expired values.
                 type: object
                 required: [bytes, usedBytes]
                 additionalProperties: false

@@ -4,8 +4,11 @@ import { hasCode, KvClient, KvError } from "quorate-client";
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "job-queue";
-// A queue is one partition key, so polling it is a single range read. Claims and results spread over all nodes.
+// A queue is one partition key, so polling it is a single range read. Claims spread over all nodes.
 await kv.admin.putBucket(bucket, { mode: "strong", partitionSegments: 2 });
+// A worker stores the result before it deletes the job, so results must not count towards a quota on the queue.
+const results = "job-results";
+await kv.admin.putBucket(results, { mode: "strong" });
 const queue = "pending/default/";
 
 const [command, ...words] = process.argv.slice(2);
@@ -50,7 +53,7 @@ async function claim(id) {
     const result = await run(job.text(), lease.signal);
     // A job can run twice, if its worker dies or stalls. Only the first result is kept, for a day.
     await kv
-      .put(`results/${id}`, result, { bucket, ifAbsent: true, ttlSeconds: 86_400 })
+      .put(id, result, { bucket: results, ifAbsent: true, ttlSeconds: 86_400 })
       .then(() => console.log(`finished ${job.text()}: ${result}`))
       .catch((error) => {
         if (!hasCode(error, "condition-unmet")) throw error;

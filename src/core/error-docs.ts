@@ -261,11 +261,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "no-space": {
     title: "Too few replicas have space for this write",
-    doc: "No replica applied the write, and at least one rejected it because its disk is full or nearly full. Reads still work. Find the node with `kv status` and free some space; it then accepts writes again automatically.",
+    doc: "No replica applied the write, and at least one rejected it because its disk is full or nearly full. Reads still work, and so do deletes until less than an eighth of `--disk-free-bytes-min` is free. Find the node with `kv status`, and delete keys or free other space on its disk; it then accepts writes again automatically. If a delete gets this error, free other space first.",
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",
-    doc: "The bucket rejects puts and increments. Reads, touches, deletes and lease renewals still work. Delete keys, or raise the quota with `kv bucket set NAME --quota-bytes N`. Expired values count until they are garbage-collected.",
+    doc: "The bucket rejects writes that add bytes. Reads, deletes, touches, overwrites that are no larger, and increments of existing counters still work. So do locks, up to 1/16 of the quota or 64 KiB. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
   },
   "gateway-unavailable": {
     title: "No node could be reached",

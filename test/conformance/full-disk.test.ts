@@ -3,6 +3,8 @@ import { statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
+import { FreeSpace } from "../../src/core/limits/free-space.ts";
+import { recordKeyPrefix } from "../../src/core/record-key.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { needsSmallDisks, SmallDisk } from "../jepsen-like/nemesis/small-disk.ts";
 
@@ -73,6 +75,38 @@ test.skipIf(!needsSmallDisks())(
     await expect(storage.reopen()).rejects.toMatchObject({ kind: "no-space" });
     const [found] = await storage.getMany([utf8("k")]);
     expect(found?.length).toBe(value.length);
+    await storage.close();
+  },
+);
+
+test.skipIf(!needsSmallDisks())(
+  "a disk below its watermark gets its space back when a fifth of each partition is deleted",
+  { timeout: 120_000 },
+  async () => {
+    using disk = new SmallDisk({ mebibytes: 320 });
+    const value = randomBytes(VALUE.length);
+    const keys = Array.from({ length: 200 }, (_, nth) =>
+      Uint8Array.of(...recordKeyPrefix(Math.floor(nth / 50)), ...utf8(`b\0${100 + nth}`)),
+    );
+    const loading = await LevelStorage.open(disk.data);
+    for (const key of keys) await loading.batch([{ key, value }], { sync: false });
+    // Closing frees the files that are only held open.
+    await loading.flush();
+    await loading.close();
+    const storage = await LevelStorage.open(disk.data);
+    const space = new FreeSpace({ diskFreeBytesMin: undefined });
+    const isReadOnly = async (): Promise<boolean> => {
+      space.measured(await storage.space());
+      return space.readOnly;
+    };
+    disk.fill({ leaveBytes: 88 * VALUE.length });
+    expect(await isReadOnly()).toBe(true);
+    const deleted = keys.filter((_, nth) => nth % 5 === 0);
+    await storage.batch(
+      deleted.map((key) => ({ key, value: undefined, replacedBytes: value.length })),
+      { sync: true },
+    );
+    await expect.poll(isReadOnly, { interval: 250, timeout: 90_000 }).toBe(false);
     await storage.close();
   },
 );

@@ -103,7 +103,7 @@ export const PROPERTIES: {
     parse: (text) => (text === "none" ? undefined : quota(text)),
     default: () => undefined,
     isLater: true,
-    doc: "approximate limit on the bytes of all keys and values, without replicas; a full bucket rejects puts and increments",
+    doc: "approximate limit on the bytes of all keys and values, without replicas; a full bucket rejects writes that add bytes",
   },
   blindWrites: {
     ...words("overwrite", "sibling", "refuse"),

@@ -73,7 +73,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   recordCacheBytes:
     "memory for the cache of recently used records; unless set, a quarter of --storage-memory-bytes",
   diskFreeBytesMin:
-    "free disk space below which client writes are rejected; repairs continue down to a quarter of it; default: the database's size, within 256 MiB to 4 GiB and a tenth of the disk",
+    "free disk space below which client writes are rejected; repairs and locks continue down to about a quarter of it, and deletes to an eighth; default: the database's size, within 256 MiB to 4 GiB, and less on a small disk",
   diskPollMs: "interval between checks of the free disk space",
   peerQueueBytesMax: "maximum bytes queued for one peer; further messages fail immediately",
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",

@@ -140,7 +140,7 @@ test("job queue: every job gets one result although a node and a busy worker are
   await waitFor("an empty queue", async () =>
     (await valuesOf("job-queue", "pending/")).length === 0 ? true : undefined,
   );
-  const results = await valuesOf("job-queue", "results/");
+  const results = await valuesOf("job-results", "");
   expect(results.toSorted()).toEqual(["FIVE", "FOUR", "ONE", "THREE", "TWO"]);
   const finished = workers.flatMap(({ stdout }) => stdout.match(/^finished .*/gm) ?? []);
   expect(finished).toEqual([...new Set(finished)]);
