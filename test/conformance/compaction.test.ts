@@ -4,6 +4,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
+import { SPANNING_WRITES } from "../../src/node/compaction/local-compaction.ts";
 import { readGarbage } from "../../src/node/io/level/garbage-file.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { VirtualTime } from "../../src/testing/virtual-clock.ts";
@@ -33,6 +34,28 @@ test("LevelStorage reclaims the disk space of a key that was deleted just before
   await expect.poll(() => afterRestart.stats().tableBytes, { timeout: 20_000 }).toBeLessThan(MiB);
   await afterRestart.close();
   expect(await readGarbage(path)).toEqual([]);
+});
+
+test("a requested compaction frees a value that was written and deleted within one write buffer", async () => {
+  const storage = await LevelStorage.open(temporaryFolder());
+  const [deleted, live] = [storageKeyOf("deleted"), storageKeyOf("live")];
+  await storage.batch(
+    [
+      { key: deleted, value: randomBytes(2 * MiB) },
+      { key: live, value: utf8("v") },
+    ],
+    { sync: false },
+  );
+  await storage.batch([{ key: deleted, value: undefined }], { sync: false });
+  expect(await storage.sizeBytes()).toBeGreaterThan(2 * MiB);
+  const afterFlush = (): Promise<void> => storage.batch(SPANNING_WRITES, { sync: true });
+  expect(await storage.compact({ afterFlush, isCancelled: () => false })).toBeUndefined();
+  expect(await storage.sizeBytes()).toBeLessThan(MiB);
+  expect((await storage.getMany([deleted, live])).map((value) => value?.length)).toEqual([
+    undefined,
+    1,
+  ]);
+  await storage.close();
 });
 
 test.each(["[[1,", "{}", '[null,[1],[1,"2"],[-1,2]]'])(

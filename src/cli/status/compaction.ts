@@ -96,7 +96,7 @@ function cellsOf({ compaction, node }: MemberCompaction): readonly string[] {
 
 /** @param parts one for each member, with the same cause and bucket */
 function keptText(parts: readonly KeptRecords[]): string {
-  const [{ bucket = null, cause = "age" } = {}] = parts;
+  const { bucket, cause } = parts[0] ?? { bucket: null, cause: "age" };
   const inMs = Math.max(...parts.map(({ collectableAtMs }) => collectableAtMs ?? 0)) - Date.now();
   const when = `all can be collected in about ${durationText(inMs)}`;
   const why = {

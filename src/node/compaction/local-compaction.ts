@@ -26,7 +26,7 @@ const PEERS_MS_MAX = 120_000;
  * Deletions of two keys that never exist, and that enclose all others. LevelDB rewrites a table of its lowest level only
  * if a higher table overlaps it, and a small database may have nothing else.
  */
-const SPANNING_WRITES = [0x00, 0xff].map((byte) => ({
+export const SPANNING_WRITES = [0x00, 0xff].map((byte) => ({
   key: Uint8Array.of(byte),
   value: undefined,
 }));
