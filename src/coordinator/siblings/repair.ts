@@ -1,25 +1,23 @@
-import { isFinal } from "../../core/layout/finalisation.ts";
-import { FEATURES } from "../../core/releases/features.ts";
-import { hasExpired, hasNoValue, withoutExpired } from "../../core/version/gc-eligibility.ts";
+import {
+  hasExpired,
+  hasNoValue,
+  withoutExpired,
+  withoutValues,
+} from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
-import type { ProtocolModules } from "../protocol.ts";
 import { read, type ReadModules } from "../rounds/quorum-read.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
 
 /** Repairs by reading with blocking read repair, then removes long-expired siblings from all replicas. */
 export async function repair(
   plan: WriteBackPlan,
-  modules: ReadModules & Pick<ProtocolModules, "clusterConfig">,
+  modules: ReadModules,
 ): Promise<KvRecord | undefined> {
   const { record } = await read({ ...plan, readRepair: "blocking" }, modules);
-  const watermark = modules.clusterWatermark(plan.key);
-  if (record?.mode !== "siblings" || !hasExpired(record, watermark)) return record;
-  // A record without a value is collected whole. Its expiry decides how long the change feed keeps it.
-  const isCollected =
-    hasNoValue(record, watermark) &&
-    isFinal(modules.clusterConfig(), FEATURES["siblings-gc"].since);
-  if (!isCollected) await dropExpired(plan, record, modules);
+  if (record?.mode === "siblings" && hasExpired(record, modules.clusterWatermark(plan.key))) {
+    await dropExpired(plan, record, modules);
+  }
   return record;
 }
 
@@ -32,7 +30,10 @@ export function dropExpired(
   record: SiblingsRecord,
   { clusterWatermark, replicas }: Pick<ReadModules, "clusterWatermark" | "replicas">,
 ): Promise<unknown> {
-  const left = withoutExpired(key, record, clusterWatermark(key));
+  const watermark = clusterWatermark(key);
+  const left = hasNoValue(record, watermark)
+    ? withoutValues(key, record)
+    : withoutExpired(key, record, watermark);
   const write = { key, record: left, durability: "sync", purpose: "repair" } as const;
   const responses = preferenceList.map(
     (node) =>

@@ -18,7 +18,12 @@ import type { Version } from "./version.ts";
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   if (record.timestamp > clusterWatermark) return false;
-  if (record.mode === "siblings" && record.lastWriteAt > clusterWatermark) return false;
+  if (record.mode === "siblings") {
+    // An expired version that has lost its value looks like a tombstone, but is as young as its expiry.
+    const isYoung = (version: Version): boolean =>
+      version.expiresAt !== undefined && !isExpiredEverywhere(version, clusterWatermark);
+    if (record.lastWriteAt > clusterWatermark || record.versions.some(isYoung)) return false;
+  }
   if (record.mode === "strong" && timestampOfBallot(record.promised) > clusterWatermark)
     return false;
   return hasNoValue(record, clusterWatermark);
@@ -52,6 +57,15 @@ export function withoutExpired(
   const entries = withoutDead(record.entries, ({ version }) =>
     isExpiredEverywhere(version, clusterWatermark),
   );
+  return amended(key, record, { entries });
+}
+
+/** For a record whose values have all expired. The versions stay, because a change feed must still report them. */
+export function withoutValues(key: RecordKey, record: SiblingsRecord): SiblingsRecord {
+  const entries = record.entries.map((entry) => ({
+    ...entry,
+    siblings: entry.siblings.map(({ emptied }) => emptied),
+  }));
   return amended(key, record, { entries });
 }
 

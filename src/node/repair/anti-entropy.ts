@@ -13,7 +13,7 @@ import {
   type RecordKey,
   type PlacedBucket,
 } from "../../core/record-key.ts";
-import { hasExpired, hasNoValue, isCollectable } from "../../core/version/gc-eligibility.ts";
+import { hasExpired, isCollectable } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
@@ -362,7 +362,9 @@ export class AntiEntropy extends Worker {
     );
     if (others.length < replicas - 1 && !isCollectable(first, watermark)) return "different";
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
-    if (first.mode === "siblings" && hasNoValue(first, watermark)) return "alike";
+    // Without a change feed the sweep is about to delete the record, values and all.
+    const isKept = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;
+    if (first.mode === "siblings" && !isKept && isCollectable(first, watermark)) return "alike";
     return hasExpired(first, clusterWatermark) ? "expired" : "alike";
   }
 

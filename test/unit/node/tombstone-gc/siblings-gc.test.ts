@@ -2,6 +2,7 @@
 // deleted, once the GC watermark has passed the writes that superseded their versions.
 
 import { expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
@@ -117,6 +118,35 @@ test("a node that joins gets pruned records, and collects the key once it is del
   for (const key of keys) await cluster.run(joiner.delete(key));
   await cluster.time.advance(2 * COLLECTION_MS);
   expect(keys.flatMap((key) => actorCounts(cluster, key)).filter((count) => count > 0)).toEqual([]);
+});
+
+test("a change feed reports a delete and an expiry for its whole retention, although the expired value is freed", async () => {
+  const cluster = await openCluster({ nodes: 1 });
+  const node = cluster.node(1);
+  await cluster.untilFinalised();
+  const properties = { changes: "on", deletesKeptSeconds: 7_200 } as const;
+  await cluster.run(node.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "any" }));
+  await cluster.run(node.put("expired", "v".repeat(1_000), { ttlSeconds: 7_000 }));
+  await cluster.run(node.put("deleted", "v"));
+  const pass = async (seconds: number): Promise<void> => {
+    node.wallOffsetMs += 1_000 * seconds;
+    await cluster.time.advance(COLLECTION_MS);
+  };
+  await pass(6_900);
+  let page = await cluster.run(node.changes());
+  while (!page.isCurrent) page = await cluster.run(node.changes({ since: page.cursor }));
+  const { session } = await cluster.run(node.delete("deleted", { session: "new" }));
+  await pass(1_000);
+  expect(node.siblings("expired")?.bytes.length).toBeLessThan(200);
+  const { changes } = await cluster.run(node.changes({ since: page.cursor }));
+  const states = changes.map(
+    ({ key, expired, siblings }) => `${utf8Text(key)} ${expired} ${siblings.length}`,
+  );
+  expect(states.toSorted()).toEqual(["deleted false 0", "expired true 0"]);
+
+  await pass(7_200);
+  expect([actorCounts(cluster, "expired"), actorCounts(cluster, "deleted")]).toEqual([[0], [0]]);
+  expect((await cluster.run(node.get("deleted", { session }))).siblings).toEqual([]);
 });
 
 test.skipIf(!needsPreviousReleases())(
