@@ -259,17 +259,24 @@ export class SiblingHistory {
     );
   }
 
-  /** What the writer had certainly seen when it sent its context. */
+  /**
+   * What the writer had certainly seen when it sent its context. A write's response omits the actors that were pruned,
+   * so it can equal a much older context. It therefore counts only for writes that were called after it.
+   */
   *#shownTo(write: SiblingWrite): Generator<SeenSibling> {
-    const done = new Set<string>();
-    const open = [write.sent];
-    for (let sent = open.pop(); sent !== undefined; sent = open.pop()) {
-      if (done.has(sent)) continue;
-      done.add(sent);
+    const latestCalls = new Map<string, number>();
+    const open = [write];
+    for (let at = open.pop(); at !== undefined; at = open.pop()) {
+      const { call, sent } = at;
+      if (sent === undefined || !(call > (latestCalls.get(sent) ?? -Infinity))) continue;
+      latestCalls.set(sent, call);
       const context = this.#contexts.get(sent);
       if (context === undefined) continue;
       yield* context.shown.values();
-      for (const { sent: before } of context.writtenBy) if (before !== undefined) open.push(before);
+      const isSource = ({ causality, end = Infinity }: Operation): boolean =>
+        causality?.context === sent && end <= call;
+      for (const earlier of context.writtenBy)
+        if (earlier.attempts.some(isSource)) open.push(earlier);
     }
   }
 
