@@ -57,7 +57,10 @@ export function lookUp(
   if (found === "reused") return { kind: "reused" };
   if (found !== undefined) return { kind: "known", timestamp: found.timestamp, value: found.value };
   if (unknownSince !== undefined && !window.isCompleteAfter((unknownSince - 1) as HlcTimestamp)) {
-    return { kind: "evicted" };
+    // An earlier round may have applied it, or have found it in the history.
+    const earlier = history?.();
+    if (earlier?.kind !== "applied") return { kind: "evicted" };
+    return lookUpEvicted(window, { identity, increment }, earlier);
   }
   const { attempt, after } = increment;
   // Any other attempt was applied after the version that the client had already seen.

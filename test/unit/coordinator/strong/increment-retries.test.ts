@@ -220,8 +220,8 @@ describe("a Paxos proposal with several increments that another node finishes co
   // Columns: later increments, results of the proposal's two increments, final counter value.
   test.each([
     [1, [2, 3], "4"],
-    [3, ["increment-unknown", 3], "6"],
-    [6, ["increment-unknown", "increment-unknown"], "9"],
+    [3, [2, 3], "6"],
+    [6, [2, 3], "9"],
   ])("is not applied again after %i more increments", async (count, outcomes, total) => {
     const { cluster, key, n1, n2, n3, addOtherIncrements, value } = await open();
     // n2 cannot forward to n1, so it will propose its own increments. On n1, two increments queue
@@ -250,7 +250,7 @@ describe("a Paxos proposal with several increments that another node finishes co
     deliver();
     await cluster.time.advance(5);
     cluster.cut([n1], [n3]);
-    // n1 is preempted and retries. It can report only the results that are still in the window of 4.
+    // n1 is preempted and retries. It finds the results in the window of 4, or else in the write histories.
     expect(await cluster.run(batch)).toEqual(outcomes);
     expect(await value()).toBe(total);
   });
