@@ -143,21 +143,9 @@ export class SiblingsSequencer {
     });
     const recent = recentOf(timestamp, plan.identity);
     const watermark = modules.highestWatermark();
-    const record = successor(plan.key, before, {
-      version,
-      context,
-      recent,
-      clock,
-      watermark,
-      pruneUpTo,
-    });
-    if (plan.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
-    // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
-    // would have to become a new actor, which adds an entry to the causal context of every key it writes.
-    const reason = modules.refusalOf(record);
-    if (reason !== undefined) {
-      throw notSequenced(plan, reasonText(reason));
-    }
+    const write = { version, context, recent, clock, watermark, pruneUpTo };
+    const record = successor(plan.key, before, write);
+    this.#checkSpace(plan, { before, record, clock });
     const written = { record, timestamp, purpose: "client", watchOwn } as const;
     plan.deadline.extend();
     const acked = await replicate(plan, order, written, modules);
@@ -174,6 +162,24 @@ export class SiblingsSequencer {
       acked,
       context: seenBy(version, { context, before, record, watermark: stable }),
     };
+  }
+
+  /** @throws KvError if the bucket's quota or the local disk has no space for the record */
+  #checkSpace(
+    plan: SequencerPlan,
+    {
+      before,
+      record,
+      clock,
+    }: { before: SiblingsRecord | undefined; record: SiblingsRecord; clock: HlcTimestamp },
+  ): void {
+    if (plan.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
+    // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
+    // would have to become a new actor, which adds an entry to the causal context of every key it writes.
+    const reason = this.#modules.refusalOf(record);
+    if (reason !== undefined) {
+      throw notSequenced(plan, reasonText(reason));
+    }
   }
 }
 
