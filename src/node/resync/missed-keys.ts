@@ -12,7 +12,7 @@ import { hasNoValue } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { dotOf, type Dot } from "../../core/version/dot.ts";
-import { includesDot, staleSiblings } from "../../core/version/siblings/stale-siblings.ts";
+import { includesDot, staleAfterCopy } from "../../core/version/siblings/stale-siblings.ts";
 import { NO_BALLOT, type Ballot } from "../../core/version/strong/ballot.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Worker } from "../background/worker.ts";
@@ -160,7 +160,7 @@ export class MissedKeys {
         const decoded = decodeMetadataRecord(key, value);
         const own = decoded.kind === "metadata" ? decoded.record : undefined;
         if (own?.mode === "siblings") {
-          const siblings = staleSiblings(own, theirs, highestFence()).map(dotOf);
+          const siblings = staleAfterCopy(own, theirs, highestFence()).map(dotOf);
           if (siblings.length > 0) yield { key, siblings };
           continue;
         }
@@ -185,7 +185,7 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
 function removalOf({ key, mode, siblings, watermark }: Missed): MaintenanceTask {
   if (mode === "siblings") {
     const stale = siblings.filter(({ timestamp }) => timestamp <= watermark);
-    return { kind: "supersede", key, stale };
+    return { kind: "omit", key, stale };
   }
   const isOld = (record: KvRecord): boolean =>
     record.mode === mode && changedAt(record) <= watermark;

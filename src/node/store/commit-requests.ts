@@ -4,7 +4,7 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
 import type { Dot } from "../../core/version/dot.ts";
-import { withSuperseded } from "../../core/version/siblings/stale-siblings.ts";
+import { withOmitted } from "../../core/version/siblings/stale-siblings.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
@@ -32,8 +32,8 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       readonly canDiscard: (stored: StrongRecord) => boolean;
     }
   | {
-      /** Marks these versions of a `siblings` record as superseded. */
-      readonly kind: "supersede";
+      /** Removes these versions from the local `siblings` record only. */
+      readonly kind: "omit";
       readonly stale: readonly Dot[];
     }
   | {
@@ -145,11 +145,14 @@ export function queuedMaintenanceOf(
               })
             : stored,
       };
-    case "supersede":
+    case "omit":
       return {
         ...common,
-        next: (stored) =>
-          stored?.mode === "siblings" ? withSuperseded(task.key, stored, task.stale) : stored,
+        next: (stored) => {
+          if (stored?.mode !== "siblings") return stored;
+          const left = withOmitted(task.key, stored, task.stale);
+          return left.entries.length === 0 ? undefined : left;
+        },
       };
     case "rewrite":
       return { ...common, next: (stored) => stored, rewrites: true };

@@ -102,8 +102,8 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     breaks: "a new version is replicated without the record that it belongs to",
     checkers: ["lost-siblings"],
     file: "src/coordinator/siblings/siblings-sequencer",
-    find: "const record = successor(plan.key, before, {",
-    replace: "const record = successor(plan.key, undefined, {",
+    find: "const record = successor(plan.key, before, write)",
+    replace: "const record = successor(plan.key, undefined, write)",
   },
   "deduplication-drops-siblings": {
     breaks:

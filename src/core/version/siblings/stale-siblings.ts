@@ -2,7 +2,6 @@ import type { HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
 import type { Dot } from "../dot.ts";
 import type { KvRecord } from "../record.ts";
-import { withoutDead } from "./dead-siblings.ts";
 import type { Sibling } from "./sibling.ts";
 import type { SiblingsRecord } from "./siblings-record.ts";
 import { amended } from "./siblings.ts";
@@ -26,24 +25,31 @@ export function staleSiblings(
   );
 }
 
-/** For a stored record: marks these versions as superseded. */
-export function withSuperseded(
-  key: RecordKey,
-  record: SiblingsRecord,
-  stale: readonly Dot[],
-): SiblingsRecord {
-  const isStale = (sibling: Sibling): boolean => includesDot(stale, sibling);
-  if (!record.siblings.some(isStale)) return record;
-  return amended(key, record, { entries: withoutDead(record.entries, isStale) });
+/**
+ * The stale values of a local record into which a resync has merged `source`.
+ *
+ * Invariant: a value is never removed together with the one that it superseded. If an old record has discarded a value
+ * that the source still has, it holds an unacknowledged write that the source never saw. That write must stay.
+ */
+export function staleAfterCopy(
+  own: SiblingsRecord,
+  source: KvRecord | undefined,
+  watermark: HlcTimestamp,
+): readonly Sibling[] {
+  const isOld = source?.mode === "siblings" && own.lastWriteAt <= watermark;
+  const discarded = isOld ? staleSiblings(source, own, watermark) : [];
+  return staleSiblings(own, source, watermark).filter(({ timestamp }) =>
+    discarded.every((value) => timestamp < value.timestamp),
+  );
 }
 
-/** For a record that is about to be merged: leaves these versions out, so that it says nothing about them. */
+/** Leaves these versions out without discarding them, so that a replica that still has one keeps it. */
 export function withOmitted(
   key: RecordKey,
   record: SiblingsRecord,
   stale: readonly Dot[],
 ): SiblingsRecord {
-  if (stale.length === 0) return record;
+  if (!record.siblings.some((sibling) => includesDot(stale, sibling))) return record;
   const entries = record.entries.map((entry) => ({
     ...entry,
     siblings: entry.siblings.filter((sibling) => !includesDot(stale, sibling)),

@@ -12,7 +12,7 @@ import {
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const FAST_GC = {
   antiEntropyKeysPerSecond: 1_000_000,
@@ -147,6 +147,31 @@ test("a change feed reports a delete and an expiry for its whole retention, alth
   await pass(7_200);
   expect([actorCounts(cluster, "expired"), actorCounts(cluster, "deleted")]).toEqual([[0], [0]]);
   expect((await cluster.run(node.get("deleted", { session }))).siblings).toEqual([]);
+});
+
+test("a returning disk with an old unacknowledged write does not remove both it and the value that it superseded", async () => {
+  const cluster = await openCluster();
+  const [n1, n2] = [cluster.node(1), cluster.node(2)];
+  const { context } = await cluster.run(n2.put("k", "v", { w: 3 }));
+  const stored = storageKeyOf("k");
+  const before = n2.disk.get(stored) ?? new Uint8Array();
+  await cluster.run(n2.put("k", "unacknowledged", { context, w: 3 }));
+  const original = n1.disk.copy();
+  // Only the original disk of n1 has the second write.
+  for (const node of cluster.nodes) {
+    node.kill();
+    node.disk.overwrite(stored, before);
+  }
+  for (const node of cluster.nodes) await cluster.run(node.start());
+  await cluster.untilConnected();
+  await cluster.untilInSync();
+  await cluster.run(n2.put("other", "v", { w: 3 }));
+  await cluster.time.advance(COLLECTION_MS);
+  n1.kill();
+  n1.disk = original;
+  await crash(cluster, n1);
+  await cluster.time.advance(COLLECTION_MS);
+  expect(await valuesAt(cluster, n2)).toBe("unacknowledged");
 });
 
 test.skipIf(!needsPreviousReleases())(

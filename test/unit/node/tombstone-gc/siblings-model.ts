@@ -14,7 +14,7 @@ import {
 } from "../../../../src/core/version/siblings/siblings.ts";
 import {
   staleSiblings,
-  withSuperseded,
+  withOmitted,
 } from "../../../../src/core/version/siblings/stale-siblings.ts";
 import { seenBy } from "../../../../src/core/version/siblings/successor.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
@@ -29,7 +29,7 @@ export const RULES = [
   "a replica rejects a write up to its fence",
   "the watermark waits for the members' copies in flight",
   "a replica rejects another copy that adds an old value",
-  "a resync supersedes the old values that its sources lack",
+  "a resync removes the old values that its sources lack",
   "a resync does so even if the sources have the key",
   "a site ignores the values up to its inbound fence",
   "a site does so even in a record with a newer write",
@@ -245,12 +245,12 @@ export class SiblingsModel {
     own.record = merged(own.backup, copied);
     if (
       own.record === undefined ||
-      !this.#has("a resync supersedes the old values that its sources lack")
+      !this.#has("a resync removes the old values that its sources lack")
     )
       return;
     if (copied !== undefined && !this.#has("a resync does so even if the sources have the key"))
       return;
-    own.record = withSuperseded(
+    own.record = withOmitted(
       KEY,
       own.record,
       staleSiblings(own.record, copied, this.#watermark(site)),
