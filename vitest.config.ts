@@ -37,6 +37,7 @@ const SIM_QUICK = ["test/sim/{clients,scenario,states,world}/*.test.ts"];
 const SIM_CI = [
   "test/sim/directed/directed.test.ts",
   "test/sim/mirrors/mirrors.test.ts",
+  "test/sim/year.test.ts",
   "test/sim/smoke/{members,modes,quick,single-fault,upgrade}.test.ts",
 ];
 
@@ -74,14 +75,15 @@ const E2E_ALONE = [
   "test/jepsen-like/upgrade.test.ts",
 ];
 
-/** A short file that runs for minutes. */
-const LONGEST = "test/jepsen-like/smoke.test.ts";
+/** Short files that run for minutes. */
+const LONGEST = ["test/jepsen-like/smoke.test.ts", "test/sim/year.test.ts"];
 
 /** Without timings from an earlier run vitest orders files by size, and the longest would run last, on one core. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const sorted = await super.sort(files);
-    const isLongest = ({ moduleId }: TestSpecification): boolean => moduleId.endsWith(LONGEST);
+    const isLongest = ({ moduleId }: TestSpecification): boolean =>
+      LONGEST.some((path) => moduleId.endsWith(path));
     return [...sorted.filter(isLongest), ...sorted.filter((file) => !isLongest(file))];
   }
 }

@@ -48,6 +48,13 @@ export class RecordingTelemetry implements Telemetry {
     return this.#find(metric, labels)?.observations ?? [];
   }
 
+  /** Drops the log lines and the histograms' observations, which a real node does not keep. */
+  clearRecordings(): void {
+    this.lines.length = 0;
+    for (const family of this.#series.values())
+      for (const series of family.values()) series.observations.length = 0;
+  }
+
   #find(metric: MetricName, labels: readonly string[]): Series | undefined {
     return this.#series.get(metric)?.get(nameOf(metric, labels));
   }

@@ -50,7 +50,11 @@ export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): P
         ];
   const what = `the disk of ${node} ${state}`;
   if (stopped.length === 0) {
-    const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.`;
+    const deletes =
+      diskLacks === "files" || refusesCopies(status)
+        ? ""
+        : " It also accepts deletes, which free space within seconds.";
+    const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.${deletes}`;
     return [{ what, advice }];
   }
   const cancel = blocksRebalance ? " To give up the rebalance instead, run `kv plan cancel`." : "";

@@ -54,6 +54,10 @@ export class CollectedVersions {
     }
   }
 
+  clear(): void {
+    this.#last.clear();
+  }
+
   of(address: RecordKey): Version | undefined {
     return this.#last.get(latin1Text(address));
   }
