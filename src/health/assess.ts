@@ -8,7 +8,7 @@ import { about, type EndpointReport, type Health, type Problem } from "./report.
 import { memberProblems, peerViewsOf } from "./member-problems.ts";
 import { mirrorFindings, mirrorsOf } from "./convergence/mirrors.ts";
 import { diskProblems, fullParticipants } from "./limits/disks.ts";
-import { quotaFindings, restrictionsOf } from "./limits/restrictions.ts";
+import { quotaNotes, restrictionsOf } from "./limits/restrictions.ts";
 import { blockedCopyProblems, tombstoneGcNotes } from "./limits/stalls.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
@@ -50,10 +50,8 @@ export function assessHealth(
   const unreached = new Set(peerViewsOf(statuses, "unreachable").map(([{ to }]) => to));
   const mirrorViews = mirrorsOf(all);
   const mirrors = mirrorFindings(mirrorViews);
-  const quotas = newest && quotaFindings(newest, usage);
   const problems = [
     ...(isStarting ? [] : effectProblems(effects, absent)),
-    ...(quotas?.problems ?? []),
     ...reports
       .filter(({ status }) => status === null || ![...unrecognised, ...shutOut].includes(status))
       .filter(({ endpoint, state }) => state !== "silent" || !unreached.has(endpoint))
@@ -75,7 +73,7 @@ export function assessHealth(
     notes: [
       ...suspected.notes,
       ...mirrors.notes,
-      ...(quotas?.notes ?? []),
+      ...(newest === undefined ? [] : quotaNotes(newest, usage)),
       ...(newest === undefined ? [] : tombstoneGcNotes(all, newest, absent.down)),
       ...(isStarting ? [] : upgradeNotes(statuses)),
       ...(newest === undefined ? [] : lowReplicationNotes(newest)),

@@ -39,7 +39,7 @@ export function addStatus(program: KvCommand, shell: Shell): void {
         "which buckets clients cannot read or write, and what to do. " +
         "Also prints the estimated keys and size of the largest buckets and of each member, " +
         "which members are behind, when each was last verified, and the state and lag of each mirror. " +
-        "A full disk, a full bucket and a rebalance that has stopped fail the check. " +
+        "A full disk and a rebalance that has stopped fail the check; a full bucket is only reported. " +
         "A member that has been slow for under a minute is reported, but does not fail the check. " +
         "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint responded.",
     )

@@ -2,7 +2,7 @@ import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import type { BucketUsage, ClusterUsage } from "../../core/usage/cluster-usage.ts";
 import { namesText } from "../names.ts";
-import type { Health, Problem, Restriction } from "../report.ts";
+import type { Restriction } from "../report.ts";
 import { bytesText } from "../usage-text.ts";
 
 /** What each cause means for a bucket, in the singular and the plural. */
@@ -78,31 +78,27 @@ export function hasQuotas({ buckets }: Pick<ClusterStatus, "buckets">): boolean 
   return buckets.some(({ quotaBytes }) => quotaBytes !== undefined);
 }
 
-/** Reports full buckets, and those whose quota could not be checked. */
-export function quotaFindings(
+/**
+ * Reports full buckets, and those whose quota could not be checked. A full bucket is not a problem of the cluster:
+ * scripts wait for a healthy verdict between restarts, and a tenant must not be able to stop them.
+ */
+export function quotaNotes(
   { buckets }: ClusterStatus,
   usage: ClusterUsage | undefined,
-): Pick<Health, "problems" | "notes"> {
+): readonly string[] {
   const measured = new Set(usage?.buckets.flatMap(({ name, quota }) => (quota ? [name] : [])));
   const unknown = buckets
     .filter(({ name, quotaBytes }) => quotaBytes !== undefined && !measured.has(name))
     .map(({ name }) => `'${name}'`);
-  return {
-    problems: quotaProblems(fullBuckets(usage)),
-    notes:
-      unknown.length === 0
-        ? []
-        : [
-            `the quota of ${namesText(unknown)} was not checked, because no member has reported a size yet`,
-          ],
-  };
+  const unchecked = `the quota of ${namesText(unknown)} was not checked, because no member has reported a size yet`;
+  return [...fullBucketNotes(fullBuckets(usage)), ...(unknown.length === 0 ? [] : [unchecked])];
 }
 
 function fullBuckets(usage: ClusterUsage | undefined): readonly BucketUsage[] {
   return usage?.buckets.filter(({ quota }) => quota && quota.usedBytes >= quota.bytes) ?? [];
 }
 
-function quotaProblems(full: readonly BucketUsage[]): readonly Problem[] {
+function fullBucketNotes(full: readonly BucketUsage[]): readonly string[] {
   const [first] = full;
   if (first?.quota === undefined) return [];
   const { bytes, usedBytes } = first.quota;
@@ -110,6 +106,6 @@ function quotaProblems(full: readonly BucketUsage[]): readonly Problem[] {
   const what = isOne
     ? `bucket '${first.name}' is full and rejects writes that add data: it stores ${bytesText(usedBytes)}, and its quota is ${bytesText(bytes)}`
     : `buckets ${namesText(full.map(({ name }) => `'${name}'`))} have reached their quotas and reject writes that add data`;
-  const advice = `Delete keys, or raise the quota with \`kv bucket set ${isOne ? first.name : "BUCKET"} --quota-bytes SIZE\`. Reads, deletes and other buckets are not affected.`;
-  return [{ what, advice }];
+  const advice = `Delete keys, or raise the quota with \`kv bucket set ${isOne ? first.name : "BUCKET"} --quota-bytes SIZE\``;
+  return [`${what}. ${advice}`];
 }

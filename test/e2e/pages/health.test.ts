@@ -92,6 +92,5 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
     await fetch(`${dev.url(1)}/v1/buckets/default`, { method: "PUT", body });
     await expectText("Bucket 'default' is full");
     await expectText("except that bucket 'default' has reached its quota");
-    await expectHeadline("1 problem");
   });
 });

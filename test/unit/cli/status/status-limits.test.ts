@@ -32,15 +32,14 @@ function usageOf(usedBytes: number): ClusterUsage {
 describe("a quota", () => {
   const reports = [report(clusterOf(3, { buckets: WITH_QUOTA }))];
 
-  test("is a problem once it is reached, and an exception to the availability", () => {
+  test("is reported once it is reached, as an exception to the availability that does not fail the check", () => {
     expect(assessHealth(reports, [], usageOf(999))).toMatchObject({
       verdict: "healthy",
       notes: [],
     });
-    const { problems, restrictions } = assessHealth(reports, [], usageOf(1_000));
-    expect(problems.map(({ what }) => what)).toEqual([
-      expect.stringContaining("bucket 'orders' is full"),
-    ]);
+    const { notes, restrictions, verdict } = assessHealth(reports, [], usageOf(1_000));
+    expect(notes).toEqual([expect.stringContaining("bucket 'orders' is full")]);
+    expect(verdict).toBe("healthy");
     expect(exceptionsText(restrictions)).toContain("'orders' has reached its quota");
   });
 
@@ -69,6 +68,7 @@ describe("a full disk", () => {
       [joiner({ ...FULL, diskRefusesCopies: false })],
     );
     expect(`${problems[0]?.what} ${transfer}`).toMatch(/^the disk of n4 (?!.*stopped)/);
+    expect(problems[0]?.advice).toContain("accepts deletes");
   });
 
   test("stops a resync, which does not blame its sources", () => {
