@@ -11,6 +11,7 @@ import type { Membership } from "../../../../src/node/membership/membership.ts";
 import { SyncBarrier } from "../../../../src/node/repair/sync-barrier.ts";
 import type { Transport } from "../../../../src/ports/transport.ts";
 import { ReplicaHarness } from "../support.ts";
+import { assert } from "../../../../src/core/assert.ts";
 
 const BEFORE = { directoryId: "00000000000000aa", startEpoch: 1, position: 5 };
 const FINALITY = { release: "0.8.0", identity: "0".repeat(32) };
@@ -45,10 +46,10 @@ test.each([
     const clock = time.clock();
     const config = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
     let directory = BEFORE;
-    const send: Transport["send"] = (_, { onReply }) => {
+    const send: Transport["send"] = (_, request) => {
       const writer = new ByteWriter(256);
       encodeReportResponse(writer, { kind: "ok", value: utf8(JSON.stringify(directory)) });
-      onReply({ kind: "payload", payload: writer.written() });
+      request.onReply({ kind: "payload", payload: writer.written() });
     };
     const barrier = new SyncBarrier({
       self: parseNodeId("n1"),
@@ -62,7 +63,8 @@ test.each([
       resync: { isFullyInSync: true, storeHistory: () => Promise.resolve(true) },
       store,
     });
-    const opening = barrier.open() ?? expect.unreachable();
+    const opening = barrier.open();
+    assert(opening !== undefined, "all members are in sync");
     directory = after;
     const closed = barrier.close(opening, new Worker(clock, { run: async () => {} }));
     expect(await time.settled(closed)).toBe(counts);
