@@ -34,8 +34,10 @@ const OPTIONS = {
   recordCacheBytes: 64 * 1024,
 };
 
-/** The kinds of heap objects that hold data. V8's compiled code and type feedback keep growing for a long time. */
-const DATA_TYPES = new Set(["object", "array", "string", "closure", "number"]);
+/**
+ * The kinds of heap objects that hold data. V8's compiled code keeps growing for a long time, and hash tables jump between two capacities.
+ */
+const DATA_TYPES = new Set(["object", "string", "closure", "number"]);
 
 interface HeapSnapshot {
   readonly snapshot: { readonly meta: { node_fields: string[]; node_types: [string[]] } };

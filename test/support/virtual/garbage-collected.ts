@@ -56,6 +56,7 @@ export class CollectedVersions {
 
   clear(): void {
     this.#last.clear();
+    this.#siblings.clear();
   }
 
   of(address: RecordKey): Version | undefined {

@@ -138,10 +138,11 @@ test("the older option name answerBytesMax still limits the size of a response",
   await expect(client.get("k")).rejects.toThrow("exceeded max size");
 });
 
-test("every client.admin method can still be called directly on the client", async () => {
+test("every client.admin method of 0.7.0 can still be called directly on the client", async () => {
   await using client = new KvClient({ endpoints: await FakeNode.closedUrl() });
   // The first name is "constructor".
-  const [, ...names] = Object.getOwnPropertyNames(Object.getPrototypeOf(client.admin));
+  const [, ...all] = Object.getOwnPropertyNames(Object.getPrototypeOf(client.admin));
+  const names = all.filter((name) => !["startCompaction", "compactionStatus"].includes(name));
   expect(names).toContain("putBucket");
   for (const name of names as "putBucket"[]) {
     const spy = vi.spyOn(client.admin, name).mockResolvedValue(name as never);
