@@ -91,10 +91,14 @@ export class LocalCompaction extends Worker {
     [this.#kept, this.#blockers] = [new Map(), new Set()];
     this.#bytesBefore = await store.storage.sizeBytes();
     scrub.isUrgent = true;
-    // A nearly full disk must not wait for the scrub. An obstacle is reported if it remains.
-    if (store.space.readOnly) await this.#compact();
-    const blocker = await this.#raiseWatermark().finally(() => (scrub.isUrgent = false));
-    if (blocker !== undefined) this.#blockers.add(`the GC watermark cannot advance: ${blocker}`);
+    try {
+      // A nearly full disk must not wait for the scrub. An obstacle is reported if it remains.
+      if (store.space.readOnly) await this.#compact();
+      const blocker = await this.#raiseWatermark();
+      if (blocker !== undefined) this.#blockers.add(`the GC watermark cannot advance: ${blocker}`);
+    } finally {
+      scrub.isUrgent = false;
+    }
     if (this.#options.forgetAfterMs > 0) await this.#collect();
     const obstacle = await this.#compact();
     if (obstacle !== undefined) this.#blockers.add(`the database was not compacted: ${obstacle}`);

@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import type { CompactionProgress } from "../../../../src/core/compaction.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
+import { LocalCompaction } from "../../../../src/node/compaction/local-compaction.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
@@ -77,4 +78,22 @@ test("a compaction names the bucket whose change feed keeps its tombstones", asy
   await cluster.time.advance(FORGET_AFTER_MS + 4_000);
   const [result] = await compact(cluster);
   expect(result?.kept).toMatchObject([{ cause: "changes", bucket: "feed", records: 1 }]);
+});
+
+test("a compaction that fails on a full disk leaves the scrub at its usual pace", async () => {
+  const cluster = await VirtualCluster.open({ nodes: 1 });
+  const { clock, telemetry } = cluster.node(1);
+  const scrub = { isUrgent: false };
+  const storage = {
+    sizeBytes: () => Promise.resolve(0),
+    compact: () => Promise.reject(new Error("no space")),
+  };
+  const modules = { clock, scrub, store: { space: { readOnly: true }, storage }, telemetry };
+  const compaction = new LocalCompaction(options as never, modules as never);
+  compaction.handle("compact");
+  await cluster.time.advance(100);
+  expect(compaction.handle("show").compaction?.blockers).toEqual([
+    "the compaction failed: no space",
+  ]);
+  expect(scrub.isUrgent).toBe(false);
 });
