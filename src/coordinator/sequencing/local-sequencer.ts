@@ -182,7 +182,7 @@ export class LocalSequencer implements Sequencer {
   ): Promise<void> {
     if (this.#isStopping) throw notSequenced(plan, "is stopping");
     const unlock = await this.#lock(plan);
-    const batch = mirroredRegister(register, fence);
+    const batch = mirroredRegister(register, fence, this.#modules.windowLimits);
     const [response] = await this.#proposer.propose(plan, batch).finally(unlock);
     if (response?.kind === "failed") throw response.error;
   }

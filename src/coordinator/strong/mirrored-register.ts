@@ -1,13 +1,17 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import { withoutHistory, type WindowLimits } from "../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Prepared } from "./prepared.ts";
 import type { Applied, OperationBatch } from "./operation-batch.ts";
 
 /** A proposal that keeps the higher timestamp. An expiry's tombstone is as old as its value, so it passes the fence. */
 export function mirroredRegister(
-  { held, window }: StrongRecord,
+  { held, window: received }: StrongRecord,
   fence: () => HlcTimestamp,
+  limits: () => WindowLimits,
 ): OperationBatch {
+  // After a promotion, proposers would take the peer's marks as a sign that this cluster has been finalised.
+  const window = received && (limits().hasHistory === true ? received : withoutHistory(received));
   const apply = (prepared: Prepared): Applied | undefined => {
     const fenced = fence();
     if (held === undefined || held.timestamp <= (prepared.held?.timestamp ?? NO_TIMESTAMP))

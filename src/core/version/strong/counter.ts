@@ -43,7 +43,7 @@ export type WindowVerdict =
   | ({ readonly kind: "known" } & Counted)
   /**
    * `evicted`: it may have been applied. `retries-full`: it was not, but its first attempt could not be recognised.
-   * `unverified`: a first attempt, of which the replicas cannot tell whether a retry has overtaken it.
+   * `unverified`: the proposer cannot tell whether a retry has overtaken this attempt, but may for the next one.
    */
   | { readonly kind: "reused" | "evicted" | "retries-full" | "unverified" };
 
@@ -67,6 +67,9 @@ export function lookUp(
   const isCovered = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
   if (history !== undefined)
     return isCovered ? { kind: "new" } : lookUpEvicted(window, { identity, increment }, history());
+  // This proposer has yet to learn of the finalisation, and another may have evicted the retry that overtook this
+  // attempt. It must not add even a covered increment, which would remove the mark from the window.
+  if (window.reliesOnHistory) return { kind: "unverified" };
   if (attempt === "first") return { kind: "new" };
   if (!isCovered) return { kind: "evicted" };
   // A caller that marks every call as a retry sends no `after`, and so cannot use up the room for real retries.

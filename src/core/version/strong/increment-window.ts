@@ -128,6 +128,11 @@ export class IncrementWindow {
     return this.isCompleteAfter(this.#limits.agedUpTo);
   }
 
+  /** Whether an increment that a retry applied may be in the write histories only. */
+  get reliesOnHistory(): boolean {
+    return this.#hadHistory && !this.isComplete;
+  }
+
   get acceptsRetries(): boolean {
     return this.#retries < this.#limits.entriesMax;
   }
@@ -206,6 +211,23 @@ export function withoutAged(
   limits: () => WindowLimits,
 ): Uint8Array | undefined {
   return window && new IncrementWindow(window, limits()).encode();
+}
+
+/** Another site's encoded window, for a cluster that keeps no increments in its write histories yet. */
+export function withoutHistory(window: Uint8Array): Uint8Array {
+  if (!hasHistory(window)) return window;
+  const reader = new ByteReader(window);
+  const writer = new ByteWriter(window.length + ENTRY_BYTES_MAX);
+  writer.u64(reader.u64());
+  let entry: Entry | undefined;
+  let previous: Entry | undefined;
+  while (!reader.ended) {
+    entry = readEntry(reader, entry);
+    if (entry.isGap) continue;
+    writeEntry(writer, entry, previous, 0);
+    previous = entry;
+  }
+  return writer.written();
 }
 
 /** Every increment with a later timestamp is listed in the encoded window. */

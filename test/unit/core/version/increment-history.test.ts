@@ -9,6 +9,7 @@ import { lookUp } from "../../../../src/core/version/strong/counter.ts";
 import {
   evictedEntries,
   IncrementWindow,
+  withoutHistory,
 } from "../../../../src/core/version/strong/increment-window.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 
@@ -75,4 +76,27 @@ test("a proposal keeps its own increments, and only those of earlier ones are kn
     [3, true],
     [4, false],
   ]);
+});
+
+/** The verdict of a proposer that keeps no history on the first attempt of increment 1. */
+function verdictBeforeFinalisation(bytes: Uint8Array, after?: number): string {
+  const increment = { ...RETRY, attempt: "first", after: after as HlcTimestamp } as const;
+  const pending = { identity: identityOf(1), increment, unknownSince: undefined };
+  return lookUp(new IncrementWindow(bytes, UPGRADING), pending).kind;
+}
+
+test("a proposer that has not learned of the finalisation adds nothing after another has evicted into the history", () => {
+  const pinned = new IncrementWindow(EMPTY_BYTES, UPGRADING);
+  pinned.add(identityOf(1), { timestamp: 1 as HlcTimestamp, value: 1, isRetry: true });
+  expect(verdictBeforeFinalisation(proposed(pinned.encode(), [[2], [3]], UPGRADING))).toBe("known");
+  const evicted = proposed(pinned.encode(), [[2], [3]]);
+  expect(verdictBeforeFinalisation(evicted)).toBe("unverified");
+  expect(verdictBeforeFinalisation(evicted, 3)).toBe("unverified");
+});
+
+test("a mirror's target that is not finalised can continue a finalised source's window", () => {
+  const source = proposed(proposed(EMPTY_BYTES, [[1], [2], [3]], UPGRADING), [[4], [5]]);
+  const target = withoutHistory(source);
+  expect(target).toEqual(proposed(EMPTY_BYTES, [[1], [2], [3], [4], [5]], UPGRADING));
+  expect(verdictBeforeFinalisation(target)).toBe("new");
 });
