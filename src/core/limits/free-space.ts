@@ -16,6 +16,13 @@ const WATERMARK_FILES = 128;
 const REPAIR_FRACTION = { min: 1 / 4, max: 7 / 8 };
 /** Below this fraction of the watermark, it also rejects deletes. */
 const DELETE_FRACTION = 1 / 8;
+/**
+ * Deletes also leave this multiple of a compaction free, if the watermark has room for it. Otherwise their tombstones
+ * could take the space without which nothing is ever freed.
+ */
+const DELETE_COMPACTIONS = 9 / 8;
+/** Something else may have filled the disk that far. So deletes may then still write this fraction of a compaction. */
+const OVERDRAFT_COMPACTIONS = 1 / 32;
 /** Below this fraction of the watermark, it writes nothing at all. */
 const LAST_FRACTION = 1 / 16;
 /** A read-only node accepts client writes again only when this multiple of the watermark is free. */
@@ -69,6 +76,8 @@ export class FreeSpace {
     totalFiles: Infinity,
   };
   #readOnly = false;
+  /** What was written since the free space fell below the floor for deletes. */
+  #overdraftBytes = 0;
 
   constructor({ diskFreeBytesMin }: { diskFreeBytesMin: number | undefined }) {
     this.#bytesMin = diskFreeBytesMin;
@@ -76,12 +85,14 @@ export class FreeSpace {
 
   measured(disk: Measured): void {
     this.#disk = disk;
+    if (!this.#isBelowDeleteFloor) this.#overdraftBytes = 0;
     if (this.hasFreeSpace) this.#readOnly = false;
     this.#updateReadOnly();
   }
 
   spent(bytes: number): void {
     this.#disk = { ...this.#disk, freeBytes: this.#disk.freeBytes - bytes * BYTES_ON_DISK };
+    if (this.#isBelowDeleteFloor) this.#overdraftBytes += bytes * BYTES_ON_DISK;
     this.#updateReadOnly();
   }
 
@@ -92,7 +103,8 @@ export class FreeSpace {
   admits(write: WriteClass): boolean {
     if (write === "client") return !this.#readOnly;
     if (write === "upkeep") return this.#share >= LAST_FRACTION;
-    if (write === "delete") return this.#share >= DELETE_FRACTION;
+    if (write === "delete")
+      return this.#share >= DELETE_FRACTION && this.#overdraftBytes <= this.#overdraftBytesMax;
     const { min, max } = REPAIR_FRACTION;
     const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
@@ -104,6 +116,11 @@ export class FreeSpace {
     return Math.max(0, this.#watermarkBytes * RESUME_FACTOR - this.#disk.freeBytes);
   }
 
+  /** This much garbage must be compacted, because deletes are about to stop. The overdraft leaves at least as much. */
+  get urgentGarbageBytes(): number {
+    return this.#isBelowDeleteFloor ? this.#overdraftBytesMax / (2 * BYTES_ON_DISK) : Infinity;
+  }
+
   /** The scarcer resource, relative to its watermark. */
   get scarcest(): DiskLack {
     return this.#shareOfFiles < this.#shareOfBytes ? "files" : "space";
@@ -112,6 +129,19 @@ export class FreeSpace {
   /** Whether enough is free to accept client writes again. */
   get hasFreeSpace(): boolean {
     return this.#share >= RESUME_FACTOR;
+  }
+
+  get #isBelowDeleteFloor(): boolean {
+    const { compactionBytes = 0, freeBytes } = this.#disk;
+    const floorBytes = Math.min(
+      compactionBytes * DELETE_COMPACTIONS,
+      this.#watermarkBytes * REPAIR_FRACTION.max,
+    );
+    return floorBytes > compactionBytes && freeBytes < floorBytes;
+  }
+
+  get #overdraftBytesMax(): number {
+    return (this.#disk.compactionBytes ?? 0) * OVERDRAFT_COMPACTIONS;
   }
 
   /** How much is free, as a multiple of the watermark. */

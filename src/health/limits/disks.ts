@@ -49,19 +49,27 @@ export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): P
           `Free some space on the disk that holds the data of ${node}`,
         ];
   const what = `the disk of ${node} ${state}`;
+  const targets = mirrors
+    .filter(({ role }) => role === "target")
+    .map(({ bucket }) => `'${bucket}'`);
+  // Its change feed is applied in order, so the first put holds up every later delete.
+  const mirrored =
+    targets.length === 0
+      ? ""
+      : ` Deletes at the source do not free space in ${listed(targets)}. To give up such a copy, run \`kv mirror rm\` at both sites and \`kv bucket rm\` at this one.`;
   if (stopped.length === 0) {
     const deletes =
       diskLacks === "files" || refusesCopies(status)
         ? ""
-        : " It also accepts deletes, which free space within seconds.";
-    const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.${deletes}`;
+        : " It also accepts deletes; `kv compact` then frees their space.";
+    const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.${deletes}${mirrored}`;
     return [{ what, advice }];
   }
   const cancel = blocksRebalance ? " To give up the rebalance instead, run `kv plan cancel`." : "";
   return [
     {
       what: `${what}, and ${listed(stopped)} ${stopped.length === 1 ? "has" : "have"} stopped`,
-      advice: `${remedy}; the copy and writes then resume automatically. If the disk has space, check the node's --disk-free-bytes-min.${cancel}`,
+      advice: `${remedy}; the copy and writes then resume automatically. If the disk has space, check the node's --disk-free-bytes-min.${cancel}${mirrored}`,
     },
   ];
 }

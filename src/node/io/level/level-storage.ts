@@ -117,6 +117,7 @@ export class LevelStorage implements Storage {
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
       canCompact: async () => (await this.#compactionObstacle()) === undefined && !this.#isBusy,
       shortfallBytes: () => this.#freeSpace.shortfallBytes,
+      urgentGarbageBytes: () => this.#freeSpace.urgentGarbageBytes,
       compact: (range) => this.#compact(range),
       save: (counts) => writeGarbage(path, counts),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),

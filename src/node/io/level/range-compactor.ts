@@ -31,6 +31,8 @@ interface RangeCompactorModules {
   readonly canCompact: () => Promise<boolean>;
   /** How much must be freed for the node to accept client writes; 0 if the disk has enough. */
   readonly shortfallBytes: () => number;
+  /** As `FreeSpace.urgentGarbageBytes`. */
+  readonly urgentGarbageBytes: () => number;
   readonly compact: (range: KeyRange) => Promise<void>;
   readonly save: (counts: GarbageCounts) => Promise<void>;
   readonly onError: (error: unknown) => void;
@@ -81,6 +83,7 @@ export class RangeCompactor extends Worker {
   }
 
   written(writes: readonly StorageWrite[]): void {
+    const lacksSpace = this.#modules.shortfallBytes() > 0;
     for (const { key, value, replacedBytes = 0 } of writes) {
       const range = rangeOf(key);
       if (range === undefined) continue;
@@ -89,6 +92,8 @@ export class RangeCompactor extends Worker {
       changes.written += bytes;
       this.#bytesSinceCheck += bytes;
       if (value === undefined) changes.garbage += key.length + replacedBytes;
+      // The tombstone of a small value saves nothing, but a compaction regains the space that it took.
+      else if (lacksSpace && replacedBytes > 0) changes.garbage += key.length + replacedBytes;
       // A tombstone replaces a record with a much smaller one. Other overwrites make the levels grow.
       else if (2 * value.length < replacedBytes) changes.garbage += replacedBytes - value.length;
     }
@@ -143,7 +148,7 @@ export class RangeCompactor extends Worker {
 
   /** Compacts until the disk has enough free space, beginning with the ranges that have the most garbage. */
   async #relieveDisk(): Promise<void> {
-    const { shortfallBytes } = this.#modules;
+    const { shortfallBytes, urgentGarbageBytes } = this.#modules;
     const lackingBytes = shortfallBytes();
     if (lackingBytes === 0) return;
     const ranges: number[] = [];
@@ -154,7 +159,8 @@ export class RangeCompactor extends Worker {
       ranges.push(range);
       bytes += garbage;
     }
-    if (bytes < Math.max(lackingBytes * SHORTFALL_SHARE, GARBAGE_BYTES_MIN)) return;
+    const worthwhileBytes = Math.max(lackingBytes * SHORTFALL_SHARE, GARBAGE_BYTES_MIN);
+    if (bytes < Math.min(worthwhileBytes, urgentGarbageBytes())) return;
     ranges.sort((a, b) => a - b);
     await this.#compact(ranges, () => shortfallBytes() > 0);
   }

@@ -1,6 +1,8 @@
 // What `kv status` says when a quota, a full disk or a stalled background task refuses or stops something.
 import { describe, expect, test } from "vitest";
 import type { ClusterStatus, ClusterUsage } from "../../../../src/client/client.ts";
+import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
+import { diskProblems } from "../../../../src/health/limits/disks.ts";
 import { assessHealth } from "../../../../src/health/assess.ts";
 import { servesAll } from "../../../../src/health/effects.ts";
 import { exceptionsText } from "../../../../src/health/limits/restrictions.ts";
@@ -10,6 +12,7 @@ import { kv } from "../../../support/processes/shell.ts";
 import { bucket, clusterOf } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
+const TARGET = { bucket: "orders", role: "target", state: "active" } as MirrorStatus;
 const FULL = { state: "read-only", diskLacks: "space", diskRefusesCopies: true } as const;
 const WITH_QUOTA = [bucket("default"), { ...bucket("orders"), quotaBytes: 1_000 }];
 const JOIN = {
@@ -70,6 +73,15 @@ describe("a full disk", () => {
     expect(`${problems[0]?.what} ${transfer}`).toMatch(/^the disk of n4 (?!.*stopped)/);
     expect(problems[0]?.advice).toContain("accepts deletes");
   });
+
+  test.each(["n1", "n2"])(
+    "on a mirror's target is not freed by deletes at the source (worker %s)",
+    (worker) => {
+      const mirrors = [{ ...TARGET, worker }];
+      const [problem] = diskProblems(clusterOf(3, { ...FULL, mirrors }), false);
+      expect(problem?.advice).toMatch(/not free space in 'orders'.*`kv mirror rm`.*`kv bucket rm`/);
+    },
+  );
 
   test("stops a resync, which does not blame its sources", () => {
     const awaited = [{ node: "n2", what: "a copy of its partitions: no-space" }];

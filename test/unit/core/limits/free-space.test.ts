@@ -93,6 +93,24 @@ describe("free space", () => {
     ]);
   });
 
+  test.each([89, 65])(
+    "on a small disk with %i MiB free, deletes stop while a compaction still fits, and resume after it",
+    (initial) => {
+      const space = new FreeSpace({ diskFreeBytesMin: undefined });
+      const measure = (free: number): void =>
+        space.measured({ ...disk(free * MiB, 256 * MiB), compactionBytes: 60 * MiB });
+      let free = initial;
+      for (measure(free); space.admits("delete"); measure(free)) {
+        space.spent(MiB / 8);
+        free -= 1 / 8;
+      }
+      expect(free).toBeGreaterThan(60);
+      expect(space.urgentGarbageBytes).toBeLessThan((initial - free) * MiB);
+      measure(70);
+      expect([space.admits("delete"), space.urgentGarbageBytes]).toEqual([true, Infinity]);
+    },
+  );
+
   test("between disk measurements, each byte written lowers the estimate by two bytes", () => {
     const space = spaceOf(1_100, { min: 1_000 });
     // The storage writes each byte twice: to its log and to a table.

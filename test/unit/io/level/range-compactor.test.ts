@@ -20,6 +20,7 @@ let compactor: RangeCompactor;
 let compacted: string[];
 let hasSpace: boolean;
 let shortfallBytes: number;
+let urgentGarbageBytes: number;
 let savedGarbage: GarbageCounts;
 
 beforeEach(() => {
@@ -27,6 +28,7 @@ beforeEach(() => {
   compacted = [];
   hasSpace = true;
   shortfallBytes = 0;
+  urgentGarbageBytes = Infinity;
   savedGarbage = [];
   const clock = time.clock();
   compactor = new RangeCompactor({
@@ -36,6 +38,7 @@ beforeEach(() => {
       Promise.resolve((Number(end[2]) - Number(start[2]) + 1) * PARTITION_BYTES),
     canCompact: () => Promise.resolve(hasSpace),
     shortfallBytes: () => shortfallBytes,
+    urgentGarbageBytes: () => urgentGarbageBytes,
     compact({ start, end }) {
       compacted.push(`${start[2]}-${end[2]}`);
       shortfallBytes = Math.max(0, shortfallBytes - 10 * MiB);
@@ -78,6 +81,17 @@ test("on a nearly full disk, the partitions with the most garbage are compacted 
   compactor.checkSoon();
   await time.advance(60_000);
   expect(compacted).toEqual(["10-10", "20-20"]);
+});
+
+test("before deletes stop, a compaction regains the space of tombstones that are as large as their values", async () => {
+  shortfallBytes = 100 * MiB;
+  overwrite([10], 1, VALUE);
+  await time.advance(60_000);
+  expect(compacted).toEqual([]);
+  urgentGarbageBytes = MiB / 2;
+  compactor.checkSoon();
+  await time.advance(60_000);
+  expect(compacted).toEqual(["10-10"]);
 });
 
 test("a compaction waits until there is enough free disk space", async () => {
@@ -152,6 +166,7 @@ test.each([false, true])(
       clock,
       sizeOf: (range) => Promise.resolve(sizeOf(range)),
       shortfallBytes: () => 0,
+      urgentGarbageBytes: () => Infinity,
       canCompact: () => Promise.resolve(true),
       compact(range) {
         sizes.push(sizeOf(range));
