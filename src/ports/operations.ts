@@ -73,7 +73,7 @@ export interface WriteRequest extends Traced {
     | undefined;
   /** Only with a condition: the TTL is an exclusive lease (docs/design/012-leases.md). `wait` implies it. */
   readonly lease?: boolean | undefined;
-  /** Siblings buckets only, set by the quota check: fail with `quota-exceeded` if the key would count for more bytes. */
+  /** Not for `lww` buckets. Set by the quota check: fail with `quota-exceeded` if the key would count for more bytes. */
   readonly mustNotGrow?: boolean | undefined;
   /** 2 or more: an earlier attempt of this write may have reached a node. */
   readonly attempt: number;

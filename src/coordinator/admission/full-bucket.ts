@@ -1,41 +1,26 @@
 import { msOfTimestamp } from "../../core/hlc.ts";
-import { fitsExclusiveLease, isLease, reserveWriteOf } from "../../core/usage/reserve-writes.ts";
+import { addsNothing, reserveWriteOf, type Requested } from "../../core/usage/reserve-writes.ts";
 import { RECENT_MS } from "../../core/version/recent-writes.ts";
-import { kindOfLease } from "../../core/version/strong/lease.ts";
-import type { Version } from "../../core/version/version.ts";
 import type { ReadResult, WriteRequest } from "../../ports/operations.ts";
 
 export type SizedWrite = Omit<WriteRequest, "timeoutMs">;
 
 /** Whether the write acquires or renews a lock, an election or a registration. */
 export function isLeaseWrite(write: SizedWrite): boolean {
-  const lease = write.lease === true || write.wait !== undefined;
-  const condition = write.condition && { ...write.condition, lease };
-  return reserveWriteOf({ ...write, condition }) === "lease";
+  return reserveWriteOf(requestedBy(write)) === "lease";
 }
 
 /**
- * Whether a write to an `lww` or `strong` key adds no bytes to what was just read. An increment counts as none, because
- * a counter has at most 17 characters. Conditions are left to the proposer, because a retry may find its own version.
- *
- * A lease may be stored beyond the quota, so it must not become an ordinary value. That would free the allowance for
- * the next lease, without limit.
+ * Whether a write to an `lww` or `strong` key adds no bytes to what was just read. Conditions are left to the proposer,
+ * because a retry may find its own version.
  */
-export function addsNothing(write: SizedWrite, { version, expired }: ReadResult): boolean {
-  const isTouch = write.update?.kind === "touch";
-  if (version?.content === undefined || expired) return isTouch;
-  if (isLease(version) && !keepsLease(write, version)) return false;
-  return (write.content?.value.length ?? 0) <= version.content.value.length;
+export function fitsStored(write: SizedWrite, { version, expired }: ReadResult): boolean {
+  return addsNothing(requestedBy(write), expired ? undefined : version);
 }
 
-function keepsLease(write: SizedWrite, version: Version): boolean {
-  const { condition, ttlSeconds, update } = write;
-  if (update?.kind === "increment") return false;
-  const isRenewal = update !== undefined || condition !== undefined;
-  if (isRenewal && kindOfLease(version.lease) === "requested" && fitsExclusiveLease(ttlSeconds))
-    return true;
-  // A touch keeps the label in the content type.
-  return update === undefined ? isLeaseWrite(write) : isLease({ ...version, lease: undefined });
+function requestedBy(write: SizedWrite): Requested {
+  const lease = write.lease === true || write.wait !== undefined;
+  return { ...write, condition: write.condition && { ...write.condition, lease } };
 }
 
 /**

@@ -21,7 +21,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "./admission.ts";
 import { BucketQuota } from "./bucket-quota.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
-import { addsNothing, isLeaseWrite, isStored, type SizedWrite } from "./full-bucket.ts";
+import { fitsStored, isLeaseWrite, isStored, type SizedWrite } from "./full-bucket.ts";
 
 /** Limit on the requests that wait for a measurement. */
 const WAITING_MAX = 4_096;
@@ -152,7 +152,11 @@ export class Quotas {
     // What a full bucket accepts need not wait for a new measurement, but a rejection must.
     const isFull = this.#quotas.all.get(bucket)?.isFull(this.#quotaOf(bucket) ?? Infinity);
     const early = isFull === true ? await this.#admitToFull(bucket, writes, check) : undefined;
-    if (early?.every((verdict) => verdict === "admitted") === true) return early;
+    // A `strong` write that is left to its proposer has already passed a read.
+    const isStrong = this.#modules.clusterConfig().buckets.get(bucket)?.mode === "strong";
+    const passes = (verdict: Verdict): boolean =>
+      verdict === "admitted" || (isStrong && verdict === "unless-growing");
+    if (early?.every(passes) === true) return early;
     const verdict = await this.#reserve({ bucket, part: "all", writes }, check);
     if (verdict !== "full") return writes.map(() => verdict);
     return early ?? (await this.#admitToFull(bucket, writes, check));
@@ -166,11 +170,13 @@ export class Quotas {
   ): Promise<readonly Verdict[]> {
     const { clock, clusterConfig } = this.#modules;
     const config = clusterConfig();
-    const isSiblings = config.buckets.get(bucket)?.mode === "siblings";
+    const mode = config.buckets.get(bucket)?.mode;
+    const isSiblings = mode === "siblings";
+    const hasGrowthChecks = mode !== "lww" && isFinal(config, FEATURES["growth-checks"].since);
     // A read would let concurrent writes each replace the same sibling, and all be kept.
-    if (isSiblings && isFinal(config, FEATURES["growth-checks"].since))
-      return writes.map(() => "unless-growing");
-    const leases = new Set(writes.filter(isLeaseWrite));
+    if (isSiblings && hasGrowthChecks) return writes.map(() => "unless-growing");
+    // Without the proposer's check, nothing would keep the leases within their allowance.
+    const leases = new Set(hasGrowthChecks ? writes.filter(isLeaseWrite) : []);
     const leased = new Set([...leases].map(({ key }) => latin1Text(key)));
     const ofLeases =
       leases.size === 0
@@ -185,6 +191,7 @@ export class Quotas {
       if (isSiblings && write.attempt === 1) return "full";
       if (clock.now() > readUntil) return this.#timedOut(bucket);
       const verdict = await this.#compareWithStored(write, isSiblings, check.until);
+      if (verdict === "admitted" && hasGrowthChecks) return "unless-growing";
       return verdict === "full" && leases.has(write) ? ofLeases : verdict;
     };
     const verdicts: Verdict[] = [];
@@ -203,7 +210,7 @@ export class Quotas {
     try {
       const timeoutMs = Math.max(1, until - clock.now());
       const found = await read({ bucket, key, r: undefined, requestId, timeoutMs, user });
-      const fits = isSiblings ? isStored(write, found, clock.wallMs()) : addsNothing(write, found);
+      const fits = isSiblings ? isStored(write, found, clock.wallMs()) : fitsStored(write, found);
       return fits ? "admitted" : "full";
     } catch (error) {
       if (error instanceof KvError) return error;

@@ -3,6 +3,7 @@ import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
+import { addsNothing } from "../../core/usage/reserve-writes.ts";
 import { encodeRecord } from "../../core/version/lww/lww-record.ts";
 import { findRecent, type RecentWrites } from "../../core/version/recent-writes.ts";
 import { isMet } from "../../core/version/strong/condition.ts";
@@ -183,6 +184,8 @@ function evaluate(
   const verdict = lookUp(window, member, history && (() => history(member.plan)));
   if (verdict.kind !== "new") return verdict;
   if (!isMet(member.plan.condition, present)) return UNMET;
+  if (member.plan.mustNotGrow === true && !addsNothing(member.plan, present))
+    return { kind: "bucket-full" };
   const sum = sumOf(value, member.increment);
   return sum.kind === "counted" ? { kind: "new", value: sum.value } : sum;
 }

@@ -1,10 +1,13 @@
 import { KvError } from "../../core/errors.ts";
+import { growthError } from "../../core/usage/quota.ts";
 import type { Sum, WindowVerdict } from "../../core/version/strong/counter.ts";
 import type { Increment } from "../../core/version/strong/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 
 /** Why a proposer did not apply an increment. */
-export type Rejection = Exclude<Sum | WindowVerdict, { kind: "counted" | "known" | "new" }>;
+export type Rejection =
+  | Exclude<Sum | WindowVerdict, { kind: "counted" | "known" | "new" }>
+  | { readonly kind: "bucket-full" };
 
 const NEW_ID_ADVICE =
   "if the id is new, send it as a first attempt (KV-Attempt: 1; in the client, isRetry: false or exclusiveWriteIds)";
@@ -27,6 +30,7 @@ export function incrementError(
       kind === "above-max" ? `more than max=${update.max}` : `less than min=${update.min}`;
     return new KvError("counter-limit", `${sum} gives ${bound}`, data);
   }
+  if (rejection.kind === "bucket-full") return growthError();
   if (rejection.kind === "not-a-counter") {
     const detail = `only decimal text within ±${Number.MAX_SAFE_INTEGER}, such as 42, can be incremented`;
     return new KvError("not-a-counter", detail, { writeId });

@@ -3,7 +3,8 @@ import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
-import { reserveWriteOf } from "../../core/usage/reserve-writes.ts";
+import { growthError } from "../../core/usage/quota.ts";
+import { addsNothing, reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
@@ -98,7 +99,7 @@ export class WriteBatch implements OperationBatch {
         member.outcome = { kind: "unmet", found: held };
         continue;
       }
-      member.outcome = doubtOf(plan, prepared);
+      member.outcome = doubtOf(plan, prepared) ?? growthOf(plan, present);
       if (member.outcome !== undefined) continue;
       const dot = { timestamp, latest: assigned.latest, actor };
       const version = versionOf(planOver(plan, present), dot, prepared.ballot);
@@ -169,6 +170,12 @@ function doubtOf(plan: ForwardPlan, { history }: Prepared): Outcome | undefined 
     kind: "failed",
     error: writeFailure(plan, { outcome, needed: plan.w, acked: 0, detail }),
   };
+}
+
+/** Fails a write to a full bucket if the key has changed since the coordinator found that it adds nothing. */
+function growthOf(plan: ForwardPlan, present: Version | undefined): Outcome | undefined {
+  if (plan.mustNotGrow !== true || addsNothing(plan, present)) return undefined;
+  return { kind: "failed", error: growthError() };
 }
 
 /** The outcome of a member that was applied before. */

@@ -37,6 +37,7 @@ export function forwardPlanOf(operation: WriteOperation, modules: ProtocolModule
     intent,
     context: undefined,
     condition,
+    mustNotGrow: request.mustNotGrow,
   } as const);
 }
 

@@ -53,7 +53,7 @@ export interface SequencerRequest {
   readonly sentAfter?: number | undefined;
   /** Only with `sentAfter`: an earlier attempt may have been applied. */
   readonly isRetry?: boolean | undefined;
-  /** Of `siblings` writes only, with the feature `growth-checks`: the bucket has reached its quota. */
+  /** With the feature `growth-checks`: the bucket has reached its quota. */
   readonly mustNotGrow?: boolean | undefined;
 }
 

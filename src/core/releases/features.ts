@@ -87,7 +87,7 @@ export const FEATURES = {
   "sync-barriers": { since: "0.8.0", sent: "final" },
   /** Requests to start a compaction, and to report its progress: `compaction.ts`. */
   compaction: { since: "0.8.0", sent: "known" },
-  /** A sequencer rejects a `siblings` write that would enlarge its key: `mustNotGrow` in `messages/sequencer.ts`. */
+  /** A sequencer rejects a write that would enlarge its key: `mustNotGrow` in `messages/sequencer.ts`. */
   "growth-checks": { since: "0.8.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },

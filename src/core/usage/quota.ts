@@ -66,7 +66,12 @@ export function checkGrowth(
   const { bytes, expiry } = chargeOf(key, before);
   const replacedBytes = (expiry?.atMs ?? Infinity) > msOfTimestamp(clock) ? bytes : 0;
   if (chargeOf(key, next).bytes <= replacedBytes) return;
-  throw new KvError("quota-exceeded", "the write would enlarge a key of a full bucket");
+  throw growthError();
+}
+
+/** The coordinator replaces it with an error that has the bucket's usage. */
+export function growthError(): KvError {
+  return new KvError("quota-exceeded", "the write would enlarge a key of a full bucket");
 }
 
 /** A full bucket accepts new leases while its leases take less than this. */

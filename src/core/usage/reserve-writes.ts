@@ -9,7 +9,7 @@ import { EXCLUSIVE_MS_MAX, kindOfLease } from "../version/strong/lease.ts";
 import type { Update } from "../version/strong/update.ts";
 import { ttlMsOf, type Content, type Version } from "../version/version.ts";
 
-interface Requested {
+export interface Requested {
   readonly content: Content | undefined;
   readonly update?: Update | undefined;
   readonly condition?: Condition | undefined;
@@ -34,6 +34,34 @@ export function reserveWriteIn(record: KvRecord): ReserveWrite | undefined {
   // A delete that leaves other siblings adds no version, and shows only in the recent writes.
   const lastWrite = record.mode === "siblings" ? newestListed(record.recent) : NO_TIMESTAMP;
   return values.every(({ timestamp }) => timestamp < lastWrite) ? "delete" : undefined;
+}
+
+/**
+ * Whether a write adds no bytes to an `lww` or `strong` key. An increment counts as none, because a counter has at most
+ * 17 characters.
+ *
+ * A lease may be stored beyond the quota, so it must not become an ordinary value. That would free the allowance for
+ * the next lease, without limit. A read cannot ensure this, because a lease may be written just after it, so the
+ * proposer checks again.
+ *
+ * @param present undefined if the key has expired or was never written
+ */
+export function addsNothing(write: Requested, present: Version | undefined): boolean {
+  if (present?.content === undefined) return write.update?.kind === "touch";
+  if (isLease(present) && !keepsLease(write, present)) return false;
+  return (write.content?.value.length ?? 0) <= present.content.value.length;
+}
+
+function keepsLease(write: Requested, version: Version): boolean {
+  const { condition, ttlSeconds, update } = write;
+  if (update?.kind === "increment") return false;
+  const isRenewal = update !== undefined || condition !== undefined;
+  if (isRenewal && kindOfLease(version.lease) === "requested" && fitsExclusiveLease(ttlSeconds))
+    return true;
+  // A touch keeps the label in the content type.
+  return update === undefined
+    ? reserveWriteOf(write) === "lease"
+    : isLabelled(version.content?.contentType);
 }
 
 /** Whether a `strong` version belongs to a lock, an election or a registration. */
