@@ -284,6 +284,7 @@ function createRequestParts(
     onRequest: () => ownership.clientLoad.onRequest(),
     quarantine: store.quarantine,
     soleCopies: resync.soleCopies,
+    staleUpTo: (key) => ownership.staleUpTo(key),
     storage: store.storage,
     stored: store.stored,
     telemetry,

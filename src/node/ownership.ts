@@ -1,3 +1,6 @@
+import type { HlcTimestamp } from "../core/hlc.ts";
+import { keyWatermark } from "../core/mirror/mirror.ts";
+import type { RecordKey } from "../core/record-key.ts";
 import type { RunningOperations } from "../coordinator/admission/running-operations.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
@@ -72,6 +75,14 @@ export class Ownership {
     this.handoffCleanup = parts.handoffCleanup;
     this.tombstoneGc = parts.tombstoneGc;
     this.copying = parts.copying;
+  }
+
+  /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
+  staleUpTo(key: RecordKey): HlcTimestamp | undefined {
+    if (this.resync.isFullyInSync && this.inboundTransfers.isFullyInSync) return undefined;
+    const config = this.#clusterConfig();
+    if (!isFinal(config, FEATURES["siblings-gc"].since)) return undefined;
+    return keyWatermark(config, key, this.tombstoneGc.watermarkOfOthers);
   }
 
   static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {

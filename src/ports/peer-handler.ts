@@ -26,6 +26,8 @@ export interface ReplicaWrite {
   readonly purpose: "client" | "repair";
   /** A value at or below this timestamp is rejected, because it may have been deleted and its tombstone collected. */
   readonly above?: HlcTimestamp | undefined;
+  /** The stored `siblings` record may be from an old disk, and is first corrected with this one up to this watermark. */
+  readonly correctsUpTo?: HlcTimestamp | undefined;
   /** Part of the copy of a whole partition, most of which other replicas logged as changes long ago. */
   readonly isCopy?: true;
   /** A client write from the other site of a mirror. Its sender has checked it against the mirror's fence. */

@@ -119,7 +119,7 @@ export class MemoryDisk {
   }
 
   /** Writes without any process being involved. */
-  overwrite(key: Uint8Array, value: Uint8Array): void {
+  overwrite(key: Uint8Array, value: Uint8Array | undefined): void {
     const entry = this.#image.append([{ key, value }]);
     this.#image.sync(entry);
     this.#image.reveal(entry);

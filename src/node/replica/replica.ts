@@ -61,6 +61,8 @@ interface ReplicaModules extends StoreRecords {
   readonly clockReading: () => HlcTimestamp;
   /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */
   readonly isInSync: (partition: number) => boolean;
+  /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
+  readonly staleUpTo: (key: RecordKey) => HlcTimestamp | undefined;
   /** The buckets that have lost writes which no other replica can supply. */
   readonly soleCopies: { readonly refusesAny: boolean; refuses(bucket: BucketName): boolean };
   /** Called for each key that is read, written or voted on. */
@@ -166,7 +168,14 @@ export class Replica implements PeerHandler {
     span?: Span,
   ): void {
     this.#modules.onRequest();
-    this.#modules.commits.write(write, deadline, onResponse, span);
+    // The peer of a mirror and a coordinator-only node may send a record that lacks values up to the watermark.
+    const isCurrent = write.isMirrored !== true && write.above === undefined;
+    const correctsUpTo =
+      write.record.mode === "siblings" && isCurrent
+        ? this.#modules.staleUpTo(write.key)
+        : undefined;
+    const queued = correctsUpTo === undefined ? write : { ...write, correctsUpTo };
+    this.#modules.commits.write(queued, deadline, onResponse, span);
   }
 
   /** The read queue combines the keys into one storage read. Values that are stored separately are not read. */

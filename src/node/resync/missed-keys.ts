@@ -11,8 +11,11 @@ import { bucketOfBoth, isSourceOf, type Copy } from "../../core/resync/sources.t
 import { hasNoValue } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { dotOf, type Dot } from "../../core/version/dot.ts";
-import { includesDot, staleAfterCopy } from "../../core/version/siblings/stale-siblings.ts";
+import {
+  correctionOf,
+  mergeCorrections,
+  type Correction,
+} from "../../core/version/siblings/stale-siblings.ts";
 import { NO_BALLOT, type Ballot } from "../../core/version/strong/ballot.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Worker } from "../background/worker.ts";
@@ -53,10 +56,10 @@ interface Source {
   readonly watermark: HlcTimestamp | undefined;
 }
 
-/** A local key that a source lacks. Of a `siblings` key, the source may lack only the values in `siblings`. */
+/** A local key that a source lacks. A `siblings` key has a `correction`, and may differ only in some values. */
 interface Lacked {
   readonly key: RecordKey;
-  siblings: readonly Dot[];
+  correction?: Correction | undefined;
 }
 
 /** What is stored locally, but not on any of the sources in `by`. */
@@ -99,7 +102,7 @@ export class MissedKeys {
 
   /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
   async note(page: Page, { peer, watermark }: Source): Promise<boolean> {
-    for await (const { key, siblings } of this.#notIn(page)) {
+    for await (const { key, correction } of this.#notIn(page)) {
       const clusterConfig = this.#modules.clusterConfig();
       if (!isSourceOf(clusterConfig, key, peer)) continue;
       const mode = bucketOfBoth(clusterConfig, key, [this.#self, peer])?.mode;
@@ -107,8 +110,8 @@ export class MissedKeys {
       if (mode === "siblings" && !isFinal(clusterConfig, FEATURES["siblings-gc"].since)) continue;
       if (watermark === undefined) return false;
       const id = latin1Text(key);
-      const known = this.#missed.get(id) ?? { key, siblings, mode, by: new Set(), watermark };
-      known.siblings = known.siblings.filter((sibling) => includesDot(siblings, sibling));
+      const known: Missed = this.#missed.get(id) ?? { key, mode, by: new Set(), watermark };
+      known.correction = correction && mergeCorrections(known.correction ?? correction, correction);
       known.by.add(peer);
       known.watermark = Math.max(known.watermark, watermark) as HlcTimestamp;
       this.#missed.set(id, known);
@@ -119,7 +122,7 @@ export class MissedKeys {
   /**
    * Purges the local records that no source has, if their timestamp is not above the sources' GC watermarks. Such a key
    * was deleted, and its tombstone has been garbage-collected. A register keeps its promise. A `siblings` record
-   * loses each such value, even if the key has been written again.
+   * loses each such value, even if the key has been written again, and gets back what such a value superseded.
    * @param isInbound the copy is an inbound transfer, not a resync
    * @returns false if a purge failed.
    */
@@ -160,14 +163,13 @@ export class MissedKeys {
         const decoded = decodeMetadataRecord(key, value);
         const own = decoded.kind === "metadata" ? decoded.record : undefined;
         if (own?.mode === "siblings") {
-          const siblings = staleAfterCopy(own, theirs, highestFence()).map(dotOf);
-          if (siblings.length > 0) yield { key, siblings };
+          const correction = correctionOf(own, theirs, highestFence());
+          if (correction !== undefined) yield { key, correction };
           continue;
         }
         const isMissed =
           own?.mode === "strong" ? own.accepted > acceptedBy(theirs) : theirs === undefined;
-        if (isMissed && (own === undefined || changedAt(own) <= highestFence()))
-          yield { key, siblings: [] };
+        if (isMissed && (own === undefined || changedAt(own) <= highestFence())) yield { key };
       }
     }
   }
@@ -182,13 +184,10 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
   return record?.mode === "strong" ? record.accepted : NO_BALLOT;
 }
 
-function removalOf({ key, mode, siblings, watermark }: Missed): MaintenanceTask {
-  if (mode === "siblings") {
-    const stale = siblings.filter(({ timestamp }) => timestamp <= watermark);
-    return { kind: "omit", key, stale };
-  }
+function removalOf({ key, mode, correction, watermark }: Missed): MaintenanceTask {
+  if (correction !== undefined) return { kind: "correct", key, correction, watermark };
   const isOld = (record: KvRecord): boolean =>
-    record.mode === mode && changedAt(record) <= watermark;
+    record.mode === mode && mode !== "siblings" && changedAt(record) <= watermark;
   return mode === "strong"
     ? { kind: "discard", key, canDiscard: isOld }
     : { kind: "purge", key, canPurge: isOld };

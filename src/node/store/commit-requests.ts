@@ -3,8 +3,8 @@ import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-spac
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
-import type { Dot } from "../../core/version/dot.ts";
-import { withOmitted } from "../../core/version/siblings/stale-siblings.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import { corrected, type Correction } from "../../core/version/siblings/stale-siblings.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
@@ -32,9 +32,10 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       readonly canDiscard: (stored: StrongRecord) => boolean;
     }
   | {
-      /** Removes these versions from the local `siblings` record only. */
-      readonly kind: "omit";
-      readonly stale: readonly Dot[];
+      /** Gives the local `siblings` record the values that the sources of a copy have up to the watermark. */
+      readonly kind: "correct";
+      readonly correction: Correction;
+      readonly watermark: HlcTimestamp;
     }
   | {
       /** Writes the stored record again, which removes an orphaned separate value or lease index entry. */
@@ -95,7 +96,7 @@ export function queuedWriteOf(
       span,
     };
   }
-  const { above, key, record, durability, purpose, isCopy, isMirrored } = write;
+  const { above, key, record, durability, purpose, isCopy, isMirrored, correctsUpTo } = write;
   return {
     key,
     record,
@@ -103,6 +104,7 @@ export function queuedWriteOf(
     isClientWrite: purpose === "client" && isMirrored !== true,
     isMirrored,
     above,
+    correctsUpTo,
     isCopy,
     proven: false,
     queuedAt,
@@ -145,12 +147,12 @@ export function queuedMaintenanceOf(
               })
             : stored,
       };
-    case "omit":
+    case "correct":
       return {
         ...common,
         next: (stored) => {
           if (stored?.mode !== "siblings") return stored;
-          const left = withOmitted(task.key, stored, task.stale);
+          const left = corrected(task.key, stored, task.correction, task.watermark);
           return left.entries.length === 0 ? undefined : left;
         },
       };

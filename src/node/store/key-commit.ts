@@ -7,7 +7,7 @@ import { partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { isCollectable, isExpiredEverywhere } from "../../core/version/gc-eligibility.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { staleSiblings } from "../../core/version/siblings/stale-siblings.ts";
+import { correctedBy, staleSiblings } from "../../core/version/siblings/stale-siblings.ts";
 import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
@@ -33,6 +33,8 @@ export interface QueuedWrite {
   readonly isClientWrite?: boolean;
   /** As in `ReplicaWrite`. */
   readonly above?: HlcTimestamp | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly correctsUpTo?: HlcTimestamp | undefined;
   /** As in `ReplicaWrite`. */
   readonly isCopy?: boolean | undefined;
   /** As in `ReplicaWrite`. */
@@ -136,7 +138,7 @@ export class KeyCommit {
         this.#late.add(writer);
         continue;
       }
-      this.#advance(merge(this.key, this.merged, record));
+      this.#advance(merge(this.key, this.#baseFor(writer), record));
       // A register that loses a merge may hold an abandoned proposal, whose writes were never applied.
       if (record.mode !== "strong") history.noteArrived(this.key, record, this.merged);
     }
@@ -154,6 +156,14 @@ export class KeyCommit {
       stored.kind === "metadata"
         ? !replaces(this.merged, stored.metadata.record)
         : stored.kind === "quarantined" && stored.isUnread === true;
+  }
+
+  /** The record into which the write is merged. */
+  #baseFor({ correctsUpTo, record }: QueuedWrite): KvRecord | undefined {
+    const { key, merged } = this;
+    return correctsUpTo !== undefined && merged?.mode === "siblings" && record?.mode === "siblings"
+      ? correctedBy(key, merged, record, correctsUpTo)
+      : merged;
   }
 
   /** A lease starts here, because a promise in the same batch already reports what is left of it. */

@@ -111,6 +111,7 @@ export class ReplicaHarness {
     });
     store.start();
     const replica = new Replica(options, {
+      staleUpTo: () => undefined,
       soleCopies: { refusesAny: false, refuses: () => false },
       onRequest: () => {},
       cache: store.cache,

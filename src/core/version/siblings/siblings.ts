@@ -204,7 +204,7 @@ function afterContext(
   return mergeEntries(entries, seen);
 }
 
-function mergeEntries(
+export function mergeEntries(
   ours: readonly ActorEntry[],
   theirs: readonly ActorEntry[],
 ): readonly ActorEntry[] {

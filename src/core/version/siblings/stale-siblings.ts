@@ -1,10 +1,10 @@
-import type { HlcTimestamp } from "../../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
-import type { Dot } from "../dot.ts";
+import { dotOf, type Dot } from "../dot.ts";
 import type { KvRecord } from "../record.ts";
 import type { Sibling } from "./sibling.ts";
-import type { SiblingsRecord } from "./siblings-record.ts";
-import { amended } from "./siblings.ts";
+import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
+import { amended, mergeEntries } from "./siblings.ts";
 
 // Pruning and collection remove the proof that a version was superseded. An old copy of the record, from a disk that
 // was rolled back or in a message that was delayed, would then bring the version back as a sibling. The watermark
@@ -25,22 +25,102 @@ export function staleSiblings(
   );
 }
 
-/**
- * The stale values of a local record into which a resync has merged `source`.
- *
- * Invariant: a value is never removed together with the one that it superseded. If an old record has discarded a value
- * that the source still has, it holds an unacknowledged write that the source never saw. That write must stay.
- */
-export function staleAfterCopy(
+/** How the record of an out-of-sync replica differs from those of in-sync replicas, up to a watermark. */
+export interface Correction {
+  /** The versions that only the out-of-sync replica has. */
+  readonly stale: readonly Dot[];
+  /** The entries of the in-sync replicas. They have their versions only if the other replica lacks one of the values. */
+  readonly entries: readonly ActorEntry[];
+}
+
+/** @returns undefined if both records have the same values up to the watermark */
+export function correctionOf(
   own: SiblingsRecord,
-  source: KvRecord | undefined,
+  current: KvRecord | undefined,
   watermark: HlcTimestamp,
-): readonly Sibling[] {
-  const isOld = source?.mode === "siblings" && own.lastWriteAt <= watermark;
-  const discarded = isOld ? staleSiblings(source, own, watermark) : [];
-  return staleSiblings(own, source, watermark).filter(({ timestamp }) =>
-    discarded.every((value) => timestamp < value.timestamp),
+): Correction | undefined {
+  const theirs = current?.mode === "siblings" ? current : undefined;
+  const lacked = theirs === undefined ? [] : staleSiblings(theirs, own, watermark);
+  // A version that `current` still lists as discarded may have been superseded only just now, and the merge removes it.
+  const isUnknown = (sibling: Sibling): boolean => {
+    const entry = theirs?.entries.find(({ actor }) => actor === sibling.actor);
+    const isDiscarded = sibling.timestamp <= (entry?.discarded ?? NO_TIMESTAMP);
+    return (
+      sibling.timestamp <= watermark && !isDiscarded && !includesDot(entry?.siblings ?? [], sibling)
+    );
+  };
+  // A tombstone matters only as the cause of a discard.
+  const stale = own.siblings
+    .filter((sibling) => lacked.length > 0 || sibling.version.content !== undefined)
+    .filter(isUnknown)
+    .map(dotOf);
+  if (stale.length === 0 && lacked.length === 0) return undefined;
+  const entries = (theirs?.entries ?? []).map((entry) =>
+    lacked.some(({ actor }) => actor === entry.actor) ? entry : { ...entry, siblings: [] },
   );
+  return { stale, entries };
+}
+
+/** The correction by two in-sync replicas together. A value is stale only if both lack it. */
+export function mergeCorrections(a: Correction, b: Correction): Correction {
+  return {
+    stale: a.stale.filter((dot) => includesDot(b.stale, dot)),
+    entries: mergeEntries(a.entries, b.entries),
+  };
+}
+
+/**
+ * Removes the stale values from the record of an out-of-sync replica, and restores those that it has wrongly discarded.
+ *
+ * Invariant: a value is never removed together with one that it superseded. An old disk may hold a write that no other
+ * replica saw before the watermark passed it. Its value looks stale, and its discards would spread and remove the values
+ * that all other replicas still have. So such a write is undone as a whole.
+ *
+ * A discard by a write above the watermark must stay, because that write may have been acknowledged a moment ago. An
+ * entry with versions does not say when it discarded the others, but a stale value shows that the record is still that
+ * of the old disk: the replica corrects it with each new write's record, before it merges the two.
+ */
+export function corrected(
+  key: RecordKey,
+  own: SiblingsRecord,
+  correction: Correction,
+  watermark: HlcTimestamp,
+): SiblingsRecord {
+  const stale = own.siblings.filter(
+    (sibling) => sibling.timestamp <= watermark && includesDot(correction.stale, sibling),
+  );
+  const isUndone = (value: Sibling, { discarded, supersededAt }: ActorEntry): boolean =>
+    value.timestamp <= discarded &&
+    discarded <= watermark &&
+    ((supersededAt ?? own.lastWriteAt) <= watermark ||
+      stale.some(({ timestamp }) => timestamp > value.timestamp));
+  const entries = new Map(entriesWithout(own, stale).map((entry) => [entry.actor, entry]));
+  const added: ActorEntry[] = [];
+  for (const theirs of correction.entries) {
+    const ours = entries.get(theirs.actor);
+    if (ours === undefined) {
+      // The merge has discarded the values, and then pruned the entry that did so.
+      if (theirs.siblings.length > 0) added.push(theirs);
+    } else if (theirs.siblings.some((value) => isUndone(value, ours))) {
+      entries.set(ours.actor, { ...ours, discarded: NO_TIMESTAMP, supersededAt: undefined });
+      added.push(theirs);
+    } else if (theirs.discarded > ours.discarded) added.push(theirs);
+  }
+  if (stale.length === 0 && added.length === 0) return own;
+  return amended(key, own, { entries: mergeEntries([...entries.values()], added) });
+}
+
+/** Corrects the record of an out-of-sync replica with that of a write or a repair, which comes from an in-sync one. */
+export function correctedBy(
+  key: RecordKey,
+  own: SiblingsRecord,
+  incoming: SiblingsRecord,
+  watermark: HlcTimestamp,
+): SiblingsRecord {
+  // An older record may have been read before its replica had everything up to the watermark.
+  if (incoming.lastWriteAt <= watermark) return own;
+  const correction = correctionOf(own, incoming, watermark);
+  return correction === undefined ? own : corrected(key, own, correction, watermark);
 }
 
 /** Leaves these versions out without discarding them, so that a replica that still has one keeps it. */
@@ -50,13 +130,16 @@ export function withOmitted(
   stale: readonly Dot[],
 ): SiblingsRecord {
   if (!record.siblings.some((sibling) => includesDot(stale, sibling))) return record;
-  const entries = record.entries.map((entry) => ({
-    ...entry,
-    siblings: entry.siblings.filter((sibling) => !includesDot(stale, sibling)),
-  }));
-  return amended(key, record, { entries });
+  return amended(key, record, { entries: entriesWithout(record, stale) });
 }
 
-export function includesDot(dots: readonly Dot[], { actor, timestamp }: Dot): boolean {
+function entriesWithout({ entries }: SiblingsRecord, dots: readonly Dot[]): readonly ActorEntry[] {
+  return entries.map((entry) => ({
+    ...entry,
+    siblings: entry.siblings.filter((sibling) => !includesDot(dots, sibling)),
+  }));
+}
+
+function includesDot(dots: readonly Dot[], { actor, timestamp }: Dot): boolean {
   return dots.some((other) => other.timestamp === timestamp && other.actor === actor);
 }

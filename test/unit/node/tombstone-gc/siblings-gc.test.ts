@@ -1,7 +1,7 @@
 // Garbage collection in siblings buckets: the entries of a version vector are pruned, and records without a value are
 // deleted, once the GC watermark has passed the writes that superseded their versions.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
@@ -149,15 +149,17 @@ test("a change feed reports a delete and an expiry for its whole retention, alth
   expect((await cluster.run(node.get("deleted", { session }))).siblings).toEqual([]);
 });
 
-test("a returning disk with an old unacknowledged write does not remove both it and the value that it superseded", async () => {
-  const cluster = await openCluster();
+/** Only the disk that n1 starts with has `write`, which supersedes "v". The watermark has passed it, and n1 resyncs. */
+async function returnOldDisk(
+  write: (cluster: VirtualCluster, context: string | undefined) => Promise<unknown>,
+): Promise<VirtualCluster> {
+  const cluster = await openCluster({ bucket: { blindWrites: "sibling" } });
   const [n1, n2] = [cluster.node(1), cluster.node(2)];
   const { context } = await cluster.run(n2.put("k", "v", { w: 3 }));
   const stored = storageKeyOf("k");
   const before = n2.disk.get(stored) ?? new Uint8Array();
-  await cluster.run(n2.put("k", "unacknowledged", { context, w: 3 }));
+  await cluster.run(write(cluster, context));
   const original = n1.disk.copy();
-  // Only the original disk of n1 has the second write.
   for (const node of cluster.nodes) {
     node.kill();
     node.disk.overwrite(stored, before);
@@ -169,9 +171,74 @@ test("a returning disk with an old unacknowledged write does not remove both it 
   await cluster.time.advance(COLLECTION_MS);
   n1.kill();
   n1.disk = original;
-  await crash(cluster, n1);
+  await cluster.run(n1.start());
+  await cluster.untilConnected();
+  await cluster.time.advance(500);
+  expect(n1.resync).toBeDefined();
+  return cluster;
+}
+
+async function expectEverywhere(cluster: VirtualCluster, values: string): Promise<void> {
+  await cluster.untilInSync();
   await cluster.time.advance(COLLECTION_MS);
-  expect(await valuesAt(cluster, n2)).toBe("unacknowledged");
+  expect(await valuesAt(cluster, cluster.node(2))).toBe(values);
+  expect(cluster.divergentKeys(["k"])).toEqual([]);
+}
+
+describe.each([
+  { what: "put by the same actor", by: 2, value: "unacknowledged" },
+  { what: "put by another actor", by: 1, value: "unacknowledged" },
+  { what: "delete", by: 1, value: undefined },
+])("a disk returns with an unacknowledged $what below the watermark", ({ by, value }) => {
+  const open = (): Promise<VirtualCluster> =>
+    returnOldDisk((cluster, context) =>
+      value === undefined
+        ? cluster.node(by).delete("k", { context, w: 3 })
+        : cluster.node(by).put("k", value, { context, w: 3 }),
+    );
+
+  test("the value that it superseded stays", async () => {
+    await expectEverywhere(await open(), "v");
+  });
+
+  test("the value also stays if a client adds a sibling during the resync", async () => {
+    const cluster = await open();
+    await cluster.run(cluster.node(3).put("k", "new", { w: 3 }));
+    const values = cluster
+      .node(1)
+      .siblings("k")
+      ?.versions.filter(({ content }) => content);
+    expect(values?.map(({ content }) => content && utf8Text(content.value)).toSorted()).toEqual([
+      "new",
+      "v",
+    ]);
+    await expectEverywhere(cluster, "new,v");
+  });
+
+  test("a client can supersede the value during the resync", async () => {
+    const cluster = await open();
+    const { context } = await cluster.run(cluster.node(2).get("k"));
+    await cluster.run(cluster.node(2).put("k", "new", { context, w: 3 }));
+    await expectEverywhere(cluster, "new");
+  });
+});
+
+test("an intact copy survives a resync from the one source that has silently lost the row (N=3 W=3 R=1)", async () => {
+  const cluster = await openCluster({ bucket: { n: 3, w: 3, r: 1 } });
+  const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  await cluster.run(n1.put("k", "v"));
+  const backup = n1.disk.copy();
+  await cluster.run(n1.put("other", "v"));
+  await cluster.time.advance(COLLECTION_MS);
+  for (const node of cluster.nodes) node.kill();
+  n1.disk = backup;
+  n2.disk.overwrite(storageKeyOf("k"), undefined);
+  for (const node of [n2, n1]) await cluster.run(node.start());
+  await cluster.time.advance(COLLECTION_MS);
+  expect([n1.resync, n1.siblings("other")?.siblings.length]).toEqual([undefined, 1]);
+  expect(actorCounts(cluster)).toEqual([0, 0, 1]);
+  await cluster.run(n3.start());
+  await expectEverywhere(cluster, "v");
 });
 
 test.skipIf(!needsPreviousReleases())(

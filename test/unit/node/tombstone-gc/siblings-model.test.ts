@@ -8,7 +8,8 @@ import { RULES, SiblingsModel, type Rule } from "./siblings-model.ts";
 const SEEDS = 300;
 /** Where the search starts for the rules whose counterexamples are rare. About one seed in a thousand has one. */
 const FIRST_SEEDS: ReadonlyMap<Rule | undefined, number> = new Map([
-  ["a record is collected only if no write is above the watermark", 721],
+  ["a record is collected only if no write is above the watermark", 1881],
+  ["a write during a resync corrects the record before it is merged", 422],
   ["a site does so even in a record with a newer write", 978],
   ["a site keeps its entries until the peer has them", 444],
 ]);

@@ -13,8 +13,10 @@ import {
   supersede,
 } from "../../../../src/core/version/siblings/siblings.ts";
 import {
+  corrected,
+  correctedBy,
+  correctionOf,
   staleSiblings,
-  withOmitted,
 } from "../../../../src/core/version/siblings/stale-siblings.ts";
 import { seenBy } from "../../../../src/core/version/siblings/successor.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
@@ -31,6 +33,8 @@ export const RULES = [
   "a replica rejects another copy that adds an old value",
   "a resync removes the old values that its sources lack",
   "a resync does so even if the sources have the key",
+  "a resync restores what those values superseded",
+  "a write during a resync corrects the record before it is merged",
   "a site ignores the values up to its inbound fence",
   "a site does so even in a record with a newer write",
   "a bucket's watermark waits for the settled inbound fence",
@@ -44,8 +48,13 @@ type Stored = SiblingsRecord | undefined;
 interface Replica {
   record: Stored;
   backup: Stored;
+  /** Acknowledges the last write in `backup`, which no other disk has. */
+  unacknowledged?: (() => void) | undefined;
+  isResyncing?: boolean;
   actor: ActorId;
 }
+
+type Order = readonly [Replica, Replica, Replica];
 
 interface Message {
   readonly to: Replica;
@@ -88,14 +97,17 @@ const STEPS = 70;
 
 /**
  * One `siblings` key at one site, or at the two sites of a two-way mirror, with N = 3 and R = W = 2. Nodes crash, disks
- * are rolled back, messages and pages are delayed without limit, and clients keep their contexts for the whole run. The
- * records and their merge are the real ones. The checker knows only which values each client had seen.
+ * are rolled back or return with an unacknowledged write, clients write during resyncs, messages and pages are delayed
+ * without limit, and clients keep their contexts for the whole run. The records and their merge are the real ones. The
+ * checker knows only which values each client had seen.
  */
 export class SiblingsModel {
   readonly #rng: SeededRng;
   readonly #omitted: Rule | undefined;
   readonly #sites: readonly Site[];
   readonly #superseded = new Set<string>();
+  /** Values that an unacknowledged delete has seen. */
+  readonly #mayBeDeleted = new Set<string>();
   #now = 0;
   #violation: string | undefined;
 
@@ -119,7 +131,8 @@ export class SiblingsModel {
       (site) => this.#sweep(site),
       (site) => this.#fault(site),
     ];
-    if (this.#sites.length > 1)
+    if (this.#sites.length === 1) steps.push((site) => this.#writeUnacknowledged(site));
+    else
       steps.push(
         (site) => this.#pull(site),
         (site) => this.#pull(site),
@@ -131,8 +144,41 @@ export class SiblingsModel {
     return this.#violation;
   }
 
-  #write(site: Site, { context, seen }: Held, isDelete = this.#rng.below(3) === 0): void {
-    const [own, second, third] = this.#shuffled(site);
+  #write(
+    site: Site,
+    held: Held,
+    isDelete = this.#rng.below(3) === 0,
+    [own, second, third]: Order = this.#shuffled(site),
+  ): void {
+    const { record, acknowledge } = this.#sequence(site, own, held, isDelete);
+    own.record = record;
+    const corrects =
+      second.isResyncing === true &&
+      this.#has("a write during a resync corrects the record before it is merged");
+    if (corrects) second.record &&= correctedBy(KEY, second.record, record, this.#watermark(site));
+    second.record = merged(second.record, record);
+    site.messages.push({ to: third, record, from: "client" });
+    acknowledge();
+  }
+
+  /** The write reaches only a disk that is then taken out. Its node continues on another one. */
+  #writeUnacknowledged(site: Site): void {
+    const [own] = this.#shuffled(site);
+    const held = this.#read(site);
+    const isDelete = this.#rng.below(3) === 0;
+    const { record, acknowledge } = this.#sequence(site, own, held, isDelete);
+    if (isDelete) for (const id of held.seen) this.#mayBeDeleted.add(id);
+    own.backup = record;
+    own.unacknowledged = acknowledge;
+    own.actor = this.#newActor();
+  }
+
+  #sequence(
+    site: Site,
+    own: Replica,
+    { context, seen }: Held,
+    isDelete: boolean,
+  ): { readonly record: SiblingsRecord; readonly acknowledge: () => void } {
     const timestamp = ++this.#now as HlcTimestamp;
     const writeId = `w${timestamp}` as WriteId;
     const value = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
@@ -154,13 +200,16 @@ export class SiblingsModel {
       const entries = record.entries.map((entry) => ({ ...entry, supersededAt: entry.discarded }));
       record = amended(KEY, record, { entries });
     }
-    own.record = record;
-    second.record = merged(second.record, record);
-    site.messages.push({ to: third, record, from: "client" });
-    if (content !== undefined) site.written.add(writeId);
-    for (const id of seen) for (const set of [this.#superseded, site.gone]) set.add(id);
     const next = seenBy(version, { context, before, record, watermark: this.#watermark(site) });
-    site.contexts.push({ context: next, seen: next.get(own.actor) === timestamp ? [writeId] : [] });
+    const acknowledge = (): void => {
+      if (content !== undefined) site.written.add(writeId);
+      for (const id of seen) for (const set of [this.#superseded, site.gone]) set.add(id);
+      site.contexts.push({
+        context: next,
+        seen: next.get(version.actor) === timestamp ? [writeId] : [],
+      });
+    };
+    return { record, acknowledge };
   }
 
   /** The writers of concurrent values each delete their own, which adds no version. */
@@ -238,23 +287,50 @@ export class SiblingsModel {
 
   /** A crash. The disk is then either copied, or replaced by its copy and resynced. */
   #fault(site: Site): void {
-    const [own, ...sources] = this.#shuffled(site);
+    const [own, first, second] = this.#shuffled(site);
     own.actor = this.#newActor();
-    if (this.#rng.below(2) === 0) return void (own.backup = own.record);
-    const copied = sources.map(({ record }) => record).reduce(merged);
-    own.record = merged(own.backup, copied);
-    if (
-      own.record === undefined ||
-      !this.#has("a resync removes the old values that its sources lack")
-    )
-      return;
+    if (this.#rng.below(2) === 0) own.backup = own.record;
+    else this.#resync(site, [own, first, second]);
+    own.unacknowledged = undefined;
+  }
+
+  /** A client may write before the sources are read, before their record arrives, and before the correction. */
+  #resync(site: Site, [own, first, second]: Order): void {
+    const watermark = this.#watermark(site);
+    const mayWrite = (): void => {
+      if (this.#sites.length > 1 || this.#rng.below(3) > 0) return;
+      const record = merged(first.record, second.record);
+      const read = { context: clientContext(record), seen: valuesOf(record) };
+      this.#write(
+        site,
+        this.#pick([read, this.#pick(site.contexts)]),
+        undefined,
+        this.#pick([
+          [first, own, second],
+          [second, own, first],
+        ]),
+      );
+    };
+    own.record = own.backup;
+    own.isResyncing = true;
+    // Above the watermark, the unacknowledged write takes effect late.
+    const late = (own.backup?.lastWriteAt ?? 0) > watermark ? own.unacknowledged : undefined;
+    mayWrite();
+    const copied = merged(first.record, second.record);
+    mayWrite();
+    own.record = merged(own.record, copied);
+    let correction = own.record && correctionOf(own.record, copied, watermark);
+    mayWrite();
+    own.isResyncing = false;
+    if (!this.#has("a resync removes the old values that its sources lack")) correction = undefined;
     if (copied !== undefined && !this.#has("a resync does so even if the sources have the key"))
-      return;
-    own.record = withOmitted(
-      KEY,
-      own.record,
-      staleSiblings(own.record, copied, this.#watermark(site)),
-    );
+      correction = undefined;
+    if (!this.#has("a resync restores what those values superseded"))
+      correction &&= { ...correction, entries: [] };
+    if (correction !== undefined) own.record &&= corrected(KEY, own.record, correction, watermark);
+    if (late === undefined) return;
+    first.record = merged(first.record, own.record);
+    late();
   }
 
   /** Usually applies the page at once. */
@@ -313,7 +389,9 @@ export class SiblingsModel {
 
   #check(values: readonly string[], written: ReadonlySet<string>, gone: ReadonlySet<string>): void {
     const revived = values.find((id) => gone.has(id));
-    const lost = [...written].find((id) => !values.includes(id) && !this.#superseded.has(id));
+    const lost = [...written].find(
+      (id) => !values.includes(id) && !this.#superseded.has(id) && !this.#mayBeDeleted.has(id),
+    );
     if (revived !== undefined) this.#violation ??= `${revived} is back after it was superseded`;
     if (lost !== undefined) this.#violation ??= `${lost} is lost`;
   }
@@ -350,7 +428,7 @@ export class SiblingsModel {
     return parseActorId((++this.#now).toString(16).padStart(24, "0"));
   }
 
-  #shuffled({ replicas }: Site): readonly [Replica, Replica, Replica] {
+  #shuffled({ replicas }: Site): Order {
     const first = this.#pick(replicas);
     const second = this.#pick(replicas.filter((each) => each !== first));
     return [
