@@ -1,4 +1,5 @@
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
+import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import {
@@ -34,8 +35,11 @@ const ALL_REPLICAS_MS_MAX = 5_000;
 const NO_QUORUM = ["read-unavailable", "read-timeout"] as const;
 
 /** `timeoutMs` applies to each request. */
-export interface DeletePrefixOptions
-  extends CallOptions, Pick<ListOptions, "start" | "end">, Pick<DeleteOptions, "w" | "durability"> {
+export interface DeletePrefixOptions extends CallOptions, Pick<DeleteOptions, "w" | "durability"> {
+  /** The first key, inclusive. Omit it for an open range: `undefined` is an error, like an empty string. */
+  readonly start?: Key;
+  /** The first key that is not deleted. */
+  readonly end?: Key;
   /** Confirms that an empty prefix, without `start` or `end`, is meant to delete every key of the bucket. */
   readonly all?: boolean | undefined;
   /** Deletes nothing, and counts the keys as if it had. */
@@ -83,7 +87,7 @@ const SHARED_OPTIONS = ["bucket", "start", "end", "r", "w", "durability", "timeo
  * Lists the selected keys, and deletes each with an ordinary delete, which the client sends in batches.
  *
  * Only keys within the selection are deleted, so no option that narrows it or disables deleting may be ignored, and an
- * empty string, which is what an unset variable becomes, never widens it to the entire bucket.
+ * empty string or `undefined`, which is what an unset variable becomes, never widens it.
  */
 export async function deletePrefix(
   prefix: Key,
@@ -110,8 +114,14 @@ function checkSelection(prefix: Key, options: DeletePrefixOptions): void {
     throw new TypeError(`a prefix must be a string or bytes, not ${shown(prefix)}`);
   }
   const { start, end, all = false } = options;
-  if (start?.length === 0 || end?.length === 0) {
-    throw new TypeError("the options start and end must not be empty: omit the one that is open");
+  for (const bound of ["start", "end"] as const) {
+    if (!(bound in options) || (options[bound]?.length ?? 0) > 0) continue;
+    throw new TypeError(
+      `the option ${bound} must not be empty or undefined: omit it for an open range`,
+    );
+  }
+  if (start !== undefined && end !== undefined && compareBytes(bytesOf(start), bytesOf(end)) > 0) {
+    throw new TypeError("the option start must not be after end");
   }
   const isEverything = prefix.length === 0 && start === undefined && end === undefined;
   if (isEverything === all) return;
@@ -120,6 +130,10 @@ function checkSelection(prefix: Key, options: DeletePrefixOptions): void {
       ? "the option all takes an empty prefix, and neither start nor end"
       : "an empty prefix would delete every key of the bucket: to do that, pass { all: true }",
   );
+}
+
+function bytesOf(key: Key): Uint8Array {
+  return typeof key === "string" ? utf8(key) : key;
 }
 
 /** One page, without its values. */

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../../client/calls/call-options.ts";
 import type { DeletePrefixProgress } from "../../../client/client.ts";
+import { compareBytes } from "../../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../../core/errors.ts";
 import { CliError, EXIT, exitCodeOf } from "../../exit-code.ts";
 import { keyOf, type WriteFlags } from "../../key-options.ts";
@@ -48,7 +49,8 @@ export async function deleteMany(
   };
   const { prefix = "", start, end } = selection;
   const limits = { timeoutMs: explicitTimeout(command) ?? ROW_TIMEOUT_MS, signal: shell.signal };
-  const options = { bucket, start, end, all, dryRun, r, w, durability, onProgress, ...limits };
+  const range = { ...(start && { start }), ...(end && { end }) };
+  const options = { bucket, ...range, all, dryRun, r, w, durability, onProgress, ...limits };
   const stopped = await client.deletePrefix(prefix, options).then(
     () => undefined,
     (error: unknown) => error,
@@ -68,6 +70,8 @@ export async function deleteMany(
     await output.data(`deleted ${deleted}${failures}, ${keysPerSecond} keys/s\n`);
   }
   await explain(totals, output);
+  if (complete && deleted === 0 && /[*?]/.test(flags.prefix ?? ""))
+    await output.note("a prefix has no wildcards: * and ? match only themselves");
   if (complete) return EXIT.ok;
   // The totals above say what happened to the keys, so the error need only name the cause.
   const cause = stopped instanceof KvError && !dryRun ? withoutWriteId(stopped.cause) : stopped;
@@ -89,13 +93,26 @@ function selectionOf(command: Command): Selection {
       throw new CliError(EXIT.usage, `--${name} is empty`, advice);
     }
     // With an empty variable, `--start $FROM --dry-run --yes` would delete from the key '--dry-run' on.
-    if (command.options.some(({ long, short }) => text === long || text === short)) {
+    if (isOption(text, command)) {
       const advice = `If ${text} is meant as a key, write it with --key-encoding base64url.`;
       throw new CliError(EXIT.usage, `--${name} has no value: ${text} is an option`, advice);
     }
     return keyOf(text, flags.keyEncoding);
   });
+  if (start !== undefined && end !== undefined && compareBytes(start, end) > 0) {
+    throw new CliError(EXIT.usage, `--start ${keyName(start)} is after --end ${keyName(end)}`);
+  }
   return { prefix, start, end };
+}
+
+/** Also with its value attached, as in `--bucket=logs` and `-blogs`. */
+function isOption(text: string, command: Command | null): boolean {
+  if (command === null) return false;
+  const [name] = text.split("=");
+  return (
+    command.options.some(({ long, short }) => name === long || (short && text.startsWith(short))) ||
+    isOption(text, command.parent)
+  );
 }
 
 function describe({ prefix, start, end }: Selection): string {

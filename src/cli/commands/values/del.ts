@@ -1,4 +1,4 @@
-import { Option, type Command } from "commander";
+import { InvalidArgumentError, Option, type Command } from "commander";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
@@ -32,6 +32,7 @@ export function addDel(program: KvCommand, shell: Shell): void {
     new Option("--end <KEY>", "delete all keys below this one"),
     new Option("--all", "delete all keys of the bucket").conflicts(["prefix", "start", "end"]),
   ]) {
+    if (option.required) option.argParser(givenOnce);
     command.addOption(option.conflicts(OF_ONE_KEY));
   }
   command
@@ -63,6 +64,12 @@ export function addDel(program: KvCommand, shell: Shell): void {
     await reportWritten(output, { bucket, key, written, note, fields: { removed } });
     return EXIT.ok;
   });
+}
+
+/** Otherwise the last would silently win, and the keys that the others select would stay. */
+function givenOnce(text: string, earlier: string | undefined): string {
+  if (earlier === undefined) return text;
+  throw new InvalidArgumentError("The option can be given only once.");
 }
 
 /** @throws CliError unless the command line names either one key or many */

@@ -66,6 +66,8 @@ test.each<[unknown, object, string]>([
   ["p", { all: true }, "takes an empty prefix"],
   ["p", { dryRun: "true" }, "dryRun takes a boolean"],
   ["p", { dryrun: true }, "did you mean dryRun?"],
+  ["", { start: "b", end: undefined }, "end must not be empty or undefined"],
+  ["", { start: "z", end: "a" }, "must not be after end"],
   ["p", { limit: 1 }, "no option 'limit'"],
   ["", { all: true, prefix: "p" }, "no option 'prefix'"],
 ])("the prefix %j with %j is rejected before any request", async (prefix, options, message) => {
