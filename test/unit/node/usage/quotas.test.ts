@@ -181,20 +181,23 @@ test.each([
   ["increment", "lock"],
   ["put", "delete"],
   ["increment", "delete"],
-] as const)("a full bucket rejects a write (%s) if a %s overtakes its check", async (kind, rival) => {
-  const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
-  await cluster.run(setQuota(n1, 10));
-  await cluster.run(kind === "touch" ? n1.delete("k10") : n1.put("k10", "1"));
-  // The node measures the bucket and its leases, so that neither write waits for that.
-  await cluster.run(n1.put("lock", "1", LOCK));
-  const raced = RACED_WRITES[kind](n1);
-  const lock = { ...LOCK, condition: { ifNoneMatch: ['"other"'] } };
-  const overtaking = rival === "lock" ? n1.put("k10", "1", lock) : n1.delete("k10");
-  expect(await cluster.run(Promise.allSettled([raced, overtaking]))).toMatchObject([
-    { reason: QUOTA_EXCEEDED },
-    { status: "fulfilled" },
-  ]);
-});
+] as const)(
+  "a full bucket rejects a write (%s) if a %s overtakes its check",
+  async (kind, rival) => {
+    const { cluster, n1 } = await openWithFullBucket({ bucket: { mode: "strong" } });
+    await cluster.run(setQuota(n1, 10));
+    await cluster.run(kind === "touch" ? n1.delete("k10") : n1.put("k10", "1"));
+    // The node measures the bucket and its leases, so that neither write waits for that.
+    await cluster.run(n1.put("lock", "1", LOCK));
+    const raced = RACED_WRITES[kind](n1);
+    const lock = { ...LOCK, condition: { ifNoneMatch: ['"other"'] } };
+    const overtaking = rival === "lock" ? n1.put("k10", "1", lock) : n1.delete("k10");
+    expect(await cluster.run(Promise.allSettled([raced, overtaking]))).toMatchObject([
+      { reason: QUOTA_EXCEEDED },
+      { status: "fulfilled" },
+    ]);
+  },
+);
 
 test("concurrent puts exceed a quota by at most 1/16 of it plus one value, per coordinating node", async () => {
   const { cluster } = await open(3_200);
