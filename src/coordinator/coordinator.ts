@@ -2,6 +2,7 @@ import type { BucketProperties } from "../core/buckets/bucket.ts";
 import { KvError, type Outcome } from "../core/errors.ts";
 import type { BucketName, Key } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import { newerBucketError } from "../core/layout/bucket-change.ts";
 import { dependsOnConfig } from "../core/layout/replica-set.ts";
 import type { CursorTokens } from "../core/listing/cursor-tokens.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../core/record-key.ts";
@@ -22,6 +23,7 @@ import type {
   ReadRequest,
   ReadResult,
   Received,
+  SentRequest,
   ValueLimits,
   WriteRequest,
   WriteResult,
@@ -209,6 +211,8 @@ export class Coordinator implements Operations {
     const wanted = { op, bucket: request.bucket } as const;
     const configWait = this.#admission.caughtUp(refused, until, wanted);
     if (configWait !== undefined) await configWait;
+    const closeWait = this.#modules.reusedNames.settled(request);
+    if (closeWait !== undefined) await closeWait;
     let resolved = this.#resolve(request, "w", request.w);
     const leaseWait = this.#leaseFor(resolved, refused, until, wanted);
     if (leaseWait !== undefined) {
@@ -292,7 +296,19 @@ export class Coordinator implements Operations {
     for (const item of request.items) {
       if (item.kind === "write" && item.content !== undefined) this.#leadingSlashes.observe(item);
     }
-    return this.#quotas.batch(request, (admitted) => this.#batches.run(admitted));
+    const run = (): Promise<readonly BatchResult[]> =>
+      this.#quotas.batch(request, (admitted) => this.#batches.run(admitted));
+    for (const item of request.items) {
+      const closeWait = item.kind === "write" ? this.#modules.reusedNames.settled(item) : undefined;
+      if (closeWait !== undefined) return closeWait.then(run);
+    }
+    return run();
+  }
+
+  async checkNotDelayed(request: SentRequest): Promise<void> {
+    const { reusedNames } = this.#modules;
+    await reusedNames.settled(request);
+    if (reusedNames.isDelayed(request)) throw newerBucketError(request.bucket);
   }
 
   caughtUp(outcome: Outcome, timeoutMs?: number): Promise<void> | undefined {

@@ -7,6 +7,8 @@ import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
 import { writeIdentity } from "../core/version/write-identity.ts";
 import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../ports/operations.ts";
+import { KvError } from "../core/errors.ts";
+import type { ReusedNames } from "./admission/reused-names.ts";
 import type { Deadline } from "./rounds/deadline.ts";
 import type { Ended, ForwardModules, ForwardPlan } from "./rounds/forward.ts";
 import type { WriteModules } from "./rounds/assign-timestamp.ts";
@@ -81,15 +83,22 @@ export interface WriteOperation {
 export interface ProtocolModules extends ReadModules, WriteModules, ForwardModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly generateWriteId: () => WriteId;
+  readonly reusedNames: Pick<ReusedNames, "isDelayed" | "settled">;
   readonly sessions: SessionTokens;
   readonly tokens: ContextTokens;
 }
 
+/** @throws KvError `starting-or-draining` if the attempt may belong to an earlier bucket of this name */
 export function writePlanOf(
   { request, content, target, w, deadline }: WriteOperation,
-  modules: Pick<ProtocolModules, "clock" | "clusterConfig" | "generateWriteId">,
+  modules: Pick<ProtocolModules, "clock" | "clusterConfig" | "generateWriteId" | "reusedNames">,
 ): WritePlan {
   const { ttlSeconds, attempt, update } = request;
+  if (modules.reusedNames.isDelayed(request)) {
+    const detail = `this request may have been sent before the bucket '${request.bucket}' was created, and meant for a removed one; retry`;
+    const outcome = attempt === 1 ? "not-applied" : "unknown";
+    throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
+  }
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
   const isChecked = isFinal(modules.clusterConfig(), FEATURES.attempts.since);

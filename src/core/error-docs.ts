@@ -85,7 +85,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-exists": {
     title: "The bucket exists with different properties",
-    doc: "`mode` cannot change after a bucket is created, and `n` cannot change until the upgrade to release 0.3.0 is finalised. Choose another name, or omit these two properties.",
+    doc: "`mode` cannot change after a bucket is created, and `n` cannot change until the upgrade to release 0.3.0 is finalised. Choose another name, or omit these two properties. A delayed change also gets this error if its bucket may have been removed and created again since it was sent; repeat it only if it is meant for the new bucket.",
   },
   "bucket-removed": {
     title: "The bucket was removed",

@@ -1,4 +1,5 @@
 import type { NodeId } from "../core/ids.ts";
+import { stamped } from "../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { MemberView } from "../ports/node-view.ts";
@@ -72,12 +73,16 @@ export abstract class BaseNode {
 
   async change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
     const { changes, cluster, environment, purger } = this.#parts;
+    const send = (leftMs: number | undefined): Promise<ClusterConfig> => {
+      const isOfBucket = change.kind === "put" || change.kind === "remove";
+      const sent = isOfBucket ? stamped(change, this.clusterConfig, this.clock.wallMs()) : change;
+      return changes.change(sent, leftMs);
+    };
     if (change.kind === "put" && change.expect !== "present") {
       const modules = { ...environment, purger, transport: cluster.membership.transport };
-      const create = (leftMs: number): Promise<ClusterConfig> => changes.change(change, leftMs);
-      return createWhenReleased(create, { name: change.name, timeoutMs }, modules);
+      return createWhenReleased(send, { name: change.name, timeoutMs }, modules);
     }
-    const changed = await changes.change(change, timeoutMs);
+    const changed = await send(timeoutMs);
     await this.#joinCheck.check(change, changed);
     return changed;
   }

@@ -1,3 +1,4 @@
+import { ReusedNames } from "../coordinator/admission/reused-names.ts";
 import { RunningOperations } from "../coordinator/admission/running-operations.ts";
 import type { Hedging } from "../coordinator/rounds/hedging.ts";
 import type { CoordinatorModules } from "../coordinator/coordinator.ts";
@@ -85,7 +86,10 @@ export interface ClusterParts {
   readonly reports: Reports;
   readonly running: RunningOperations;
   /** The checks that a request must pass before this node coordinates it. */
-  readonly guards: Pick<CoordinatorModules, "caughtUp" | "checkClock" | "awaitLease">;
+  readonly guards: Pick<
+    CoordinatorModules,
+    "caughtUp" | "checkClock" | "awaitLease" | "reusedNames"
+  >;
 }
 
 /** How the two kinds of node differ in their relation to the cluster. */
@@ -124,7 +128,10 @@ export function createClusterParts(
     telemetry,
   });
   const reports = new Reports({ self, clock, coordinators, clusterConfig, membership });
+  const reusedNames = new ReusedNames(clusterConfig(), clock);
+  configManager.watch(() => reusedNames.onConfig(clusterConfig()));
   const guards = {
+    reusedNames,
     caughtUp: configManager.caughtUp.bind(configManager),
     checkClock: (): void => membership.clockGuard.check(),
     awaitLease: membership.configLease.whenValid.bind(membership.configLease),
@@ -150,7 +157,7 @@ export function createCoordination(
   { guards, membership, running }: ClusterParts,
   { tombstoneGc, sequencers, replicas, hedging, timestamps, quotaCounter }: CoordinationRole,
 ): Coordination {
-  const { caughtUp, checkClock, awaitLease } = guards;
+  const { caughtUp, checkClock, awaitLease, reusedNames } = guards;
   return new Coordination(options, {
     buggify,
     caughtUp,
@@ -163,6 +170,7 @@ export function createCoordination(
     sequencers,
     replicas,
     awaitLease,
+    reusedNames,
     rng,
     running,
     secret,

@@ -227,10 +227,18 @@ function createSweeper(options: MaintenanceOptions, modules: MaintenanceModules)
 function createPurger(modules: MaintenanceModules): BucketPurger {
   const { configManager, ownership, store } = modules;
   const { clientLoad, resync } = ownership;
-  const isSalvaged = (bucket: BucketName): boolean =>
-    (!store.hadConfig && !(configManager.hasClusterConfig && resync.isFullyInSync)) ||
+  const hasClusterConfig = (): boolean => configManager.hasClusterConfig;
+  const isUndefined = (bucket: BucketName): boolean =>
     resync.soleCopies.loss?.undefinedBuckets.some(({ name }) => name === bucket) === true;
-  const purger = new BucketPurger({ ...modules, clientLoad, isSalvaged });
+  const isSalvaged = (bucket: BucketName): boolean =>
+    (!store.hadConfig && !(hasClusterConfig() && resync.isFullyInSync)) || isUndefined(bucket);
+  const purger = new BucketPurger({
+    ...modules,
+    clientLoad,
+    hasClusterConfig,
+    isSalvaged,
+    isUndefined,
+  });
   store.commits.admits = (key) => purger.admits(key);
   configManager.prepare = (next) => purger.prepareFor(next);
   configManager.watch(() => purger.wake());

@@ -79,9 +79,19 @@ export interface WriteRequest extends Traced {
   readonly attempt: number;
   /** The client had not sent this attempt yet at this instant of the node's clock. undefined: it sends it just now. */
   readonly sentAfter?: Instant | undefined;
+  readonly arrival?: RequestArrival | undefined;
   /** As in {@link ReadRequest}. The write supersedes what the session has seen of the key. */
   readonly session?: string | undefined;
 }
+
+/** How a request reached this node. */
+export interface RequestArrival {
+  readonly receivedAt: Instant;
+  /** Its client has closed the connection, or it may have waited in a socket while this process was paused. */
+  readonly showsDelay: boolean;
+}
+
+export type SentRequest = Pick<WriteRequest, "arrival" | "bucket" | "sentAfter">;
 
 /** The limits on a value that the client has yet to send. */
 export interface ValueLimits {
@@ -259,6 +269,11 @@ export interface ExplainResult extends Explanation {
  * (`overloaded`).
  */
 export interface Operations {
+  /**
+   * Call this just before an operator's change of a bucket or its mirror.
+   * @throws KvError `bucket-exists` if the request may have been meant for an earlier bucket of that name
+   */
+  checkNotDelayed(request: SentRequest): Promise<void>;
   read(request: ReadRequest): Promise<ReadResult>;
   /**
    * Reads until `isChanged` accepts the result, or the request times out.

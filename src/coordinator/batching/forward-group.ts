@@ -40,7 +40,8 @@ export async function forwardGroup(
   for (const key of keys) {
     const { item, target } = key;
     const [proposer] = proposingOrder(replicas, target.preferenceList);
-    if (proposer === undefined || mayReturnValue(item)) {
+    // A dropped item runs as a single write, which reports its own error.
+    if (proposer === undefined || mayReturnValue(item) || modules.reusedNames.isDelayed(item)) {
       run.drop(key);
       continue;
     }

@@ -101,8 +101,11 @@ export async function writeGroup(
     const writes: KeyWrite[] = [];
     for (const grouped of keys) {
       const { item: request, target } = grouped;
-      const plan = writePlanOf({ request, content: request.content, target, w, deadline }, modules);
       try {
+        const plan = writePlanOf(
+          { request, content: request.content, target, w, deadline },
+          modules,
+        );
         const assigning = assignPromptly(plan, modules.timestamps);
         const assigned = assigning instanceof Promise ? await assigning : assigning;
         const attempt = announcedAttempt(plan, assigned.timestamp, modules);

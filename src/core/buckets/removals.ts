@@ -14,6 +14,8 @@ export interface Removals {
   readonly reserved: ReadonlyMap<BucketName, number>;
   /** For each bucket, `released` at its creation, unless that was 0. Two buckets of one name never have the same. */
   readonly generations: ReadonlyMap<BucketName, number>;
+  /** For the same buckets, the wall clock time just before the creation. */
+  readonly createdAtMs: ReadonlyMap<BucketName, number>;
   /** The last names that were released, oldest first, so that a retry of their removal still succeeds. */
   readonly recent: readonly BucketName[];
 }
@@ -56,30 +58,39 @@ export function isCurrentFor(config: BucketNames, name: BucketName, drained: num
 }
 
 /** Numbers the removals of a changed configuration, and gives its new buckets their generation. */
-export function numberedRemovals(before: BucketNames, after: BucketNames): Removals | undefined {
+export function numberedRemovals(
+  before: BucketNames,
+  after: BucketNames,
+  wallMs = 0,
+): Removals | undefined {
   if (after.removals === undefined && after.removed.size === 0) return undefined;
   const { last = 0, released = 0, reserved: known, recent = [] } = after.removals ?? {};
   const reserved = new Map([...after.removed].map((name) => [name, known?.get(name) ?? last + 1]));
-  const generations = [...after.buckets.keys()].map(
-    (name) => [name, generationOf(before, name) ?? released] as const,
-  );
+  const generations = [...after.buckets.keys()]
+    .map((name) => [name, generationOf(before, name) ?? released] as const)
+    .filter(([, generation]) => generation > 0);
   return {
     last: [...reserved.values()].includes(last + 1) ? last + 1 : last,
     released,
     reserved,
-    generations: new Map(generations.filter(([, generation]) => generation > 0)),
+    generations: new Map(generations),
+    createdAtMs: new Map(
+      generations.map(([name]) => [name, before.removals?.createdAtMs.get(name) ?? wallMs]),
+    ),
     recent: [...recent, ...before.removed]
       .filter((name) => !after.removed.has(name) && !after.buckets.has(name))
       .slice(-RECENT_MAX),
   };
 }
 
-export function removalsJson({ last, released, reserved, generations, recent }: Removals): unknown {
+export function removalsJson(removals: Removals): unknown {
+  const { last, released, reserved, generations, createdAtMs, recent } = removals;
   return {
     last,
     released,
     reserved: Object.fromEntries(reserved),
     generations: Object.fromEntries(generations),
+    createdAtMs: Object.fromEntries(createdAtMs),
     recent,
   };
 }
@@ -90,11 +101,12 @@ export function parseRemovals(json: unknown): Removals | undefined {
   const [last, released] = [fields?.get("last"), fields?.get("released")];
   const reserved = parseNumbers(fields?.get("reserved"));
   const generations = parseNumbers(fields?.get("generations"));
+  const createdAtMs = parseNumbers(fields?.get("createdAtMs")) ?? new Map<BucketName, number>();
   const names: unknown = fields?.get("recent");
   if (typeof last !== "number" || typeof released !== "number" || !Array.isArray(names))
     return undefined;
   const recent = names.map((name) => parseBucketName(String(name)));
-  return reserved && generations && { last, released, reserved, generations, recent };
+  return reserved && generations && { last, released, reserved, generations, createdAtMs, recent };
 }
 
 function parseNumbers(json: unknown): ReadonlyMap<BucketName, number> | undefined {

@@ -1,5 +1,7 @@
 import { changedBucket, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
 import { bucketNotFound, DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
+import { generationOf } from "../buckets/removals.ts";
+import { fieldsOf } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
 import { parseBucketName, type BucketName } from "../ids.ts";
 import { FEATURES } from "../releases/features.ts";
@@ -15,22 +17,35 @@ const REMOVED_MAX = 4 * BUCKETS_MAX;
 /** Each mirror polls its peer, and reports to every member. */
 const MIRRORS_MAX = 64;
 
+/** Set by the first node that gets a change, which may then be delayed. Releases up to 0.7.0 ignore it. */
+interface Stamped {
+  readonly stamp?:
+    | {
+        /** The change is not meant for a bucket of a later generation. */
+        readonly generation: number;
+        readonly wallMs: number;
+      }
+    | undefined;
+}
+
 /** A change to one bucket, requested by an operator. */
-export type BucketChange =
-  | {
-      readonly kind: "put";
-      readonly name: BucketName;
-      readonly properties: Partial<BucketProperties>;
-      /**
-       * `absent`: create the bucket; if it exists, it must already have these properties. `present`: modify an existing
-       * bucket.
-       */
-      readonly expect: "any" | "absent" | "present";
-    }
-  | { readonly kind: "remove"; readonly name: BucketName };
+export type BucketChange = Stamped &
+  (
+    | {
+        readonly kind: "put";
+        readonly name: BucketName;
+        readonly properties: Partial<BucketProperties>;
+        /**
+         * `absent`: create the bucket; if it exists, it must already have these properties. `present`: modify an existing
+         * bucket.
+         */
+        readonly expect: "any" | "absent" | "present";
+      }
+    | { readonly kind: "remove"; readonly name: BucketName }
+  );
 
 /** A compare-and-set of a bucket's mirror. Only nodes create it. */
-export interface MirrorChange {
+export interface MirrorChange extends Stamped {
   readonly kind: "mirror";
   readonly name: BucketName;
   readonly expected: Mirror | undefined;
@@ -48,6 +63,39 @@ export interface NamesChange {
 /** Ends the message about a reserved name. */
 export const NEXT_TIME =
   "To empty a bucket and keep its name, use 'kv del --all' instead of removing it";
+
+/** Ties the change to the bucket that has its name in this configuration. */
+export function stamped<Change extends BucketChange | MirrorChange>(
+  change: Change,
+  config: ClusterConfig,
+  wallMs: number,
+): Change {
+  // Another attempt of a creation may create the bucket first.
+  const ifAbsent = change.kind === "remove" ? 0 : (config.removals?.last ?? 0);
+  const generation = generationOf(config, change.name) ?? ifAbsent;
+  return { ...change, stamp: { generation, wallMs: Math.floor(wallMs) } };
+}
+
+/**
+ * Invariant: a change never applies to a bucket that was created after the one that it was meant for was removed. A
+ * delayed removal would otherwise delete all keys of the new bucket.
+ * @throws KvError `bucket-exists`
+ */
+export function checkGeneration(
+  config: ClusterConfig,
+  { name, stamp }: BucketChange | MirrorChange,
+): void {
+  if (stamp !== undefined && (generationOf(config, name) ?? 0) > stamp.generation)
+    throw newerBucketError(name);
+}
+
+/** Clients do not retry this error, because only the operator knows which bucket is meant. */
+export function newerBucketError(name: BucketName): KvError {
+  return new KvError(
+    "bucket-exists",
+    `bucket '${name}' may have been created after this change was sent, so nothing was changed; repeat the change if it is meant for the new bucket`,
+  );
+}
 
 /**
  * The configuration after the change, with the next version number; the same object if nothing changes.
@@ -240,10 +288,17 @@ function sameProperties(a: BucketProperties, b: BucketProperties): boolean {
  */
 export function parseBucketChange(json: unknown): BucketChange | undefined {
   if (typeof json !== "object" || json === null) return undefined;
-  const { kind, name, given, expect } = json as Readonly<Record<string, unknown>>;
-  if (typeof name !== "string") return undefined;
-  if (kind === "remove") return { kind, name: parseBucketName(name) };
-  if (kind !== "put") return undefined;
+  const { kind, name, given, expect, stamp } = json as Readonly<Record<string, unknown>>;
+  if (typeof name !== "string" || (kind !== "remove" && kind !== "put")) return undefined;
+  const common = { name: parseBucketName(name), ...parseStamp(stamp) };
+  if (kind === "remove") return { kind, ...common };
   if (expect !== "any" && expect !== "absent" && expect !== "present") return undefined;
-  return { kind, name: parseBucketName(name), properties: parseProperties(given), expect };
+  return { kind, ...common, properties: parseProperties(given), expect };
+}
+
+function parseStamp(json: unknown): Stamped {
+  const fields = fieldsOf(json);
+  const [generation, wallMs] = [fields?.get("generation"), fields?.get("wallMs")];
+  const isValid = typeof generation === "number" && typeof wallMs === "number";
+  return isValid ? { stamp: { generation, wallMs } } : {};
 }

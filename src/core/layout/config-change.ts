@@ -4,6 +4,7 @@ import { transferLimitChange, type TransferLimitChange } from "../limits/transfe
 import { FEATURES } from "../releases/features.ts";
 import {
   changedBuckets,
+  checkGeneration,
   parseBucketChange,
   withoutNames,
   changedMirror,
@@ -66,7 +67,9 @@ export function changedConfig(
 ): ClusterConfig {
   const next = changedOnce(config, change, away);
   if (next === config || !isFinal(next, FEATURES.removals.since)) return next;
-  const removals = numberedRemovals(config, next);
+  const isOfBucket = change.kind === "put" || change.kind === "remove" || change.kind === "mirror";
+  if (isOfBucket) checkGeneration(config, change);
+  const removals = numberedRemovals(config, next, isOfBucket ? change.stamp?.wallMs : undefined);
   return removals === undefined ? next : { ...next, removals };
 }
 
@@ -152,8 +155,8 @@ function putBucket(
 
 export function changeJson(change: ConfigChange): unknown {
   if (change.kind === "put") {
-    const { kind, name, properties, expect } = change;
-    return { kind, name, given: propertiesJson(properties), expect };
+    const { kind, name, properties, expect, stamp } = change;
+    return { kind, name, given: propertiesJson(properties), expect, ...(stamp && { stamp }) };
   }
   if (change.kind === "add-member") return { ...change, member: memberJson(change.member) };
   if (change.kind === "plan") return planJson(change);

@@ -38,6 +38,10 @@ interface BucketPurgerModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
+  /** False while the configuration may be a salvaged one, in which a name is reserved that has since been reused. */
+  readonly hasClusterConfig: () => boolean;
+  /** A single node has found these records after a salvage, and only its operator knows whose they are. */
+  readonly isUndefined: (name: BucketName) => boolean;
   /** A salvage may have kept records of this bucket while it lost the configuration that describes them. */
   readonly isSalvaged: (name: BucketName) => boolean;
   readonly running: Pick<RunningOperations, "drainedRemovals">;
@@ -128,12 +132,13 @@ export class BucketPurger extends Worker {
   }
 
   async #purgeRemoved(): Promise<void> {
-    const { clusterConfig, store } = this.#modules;
+    const { clusterConfig, hasClusterConfig, isUndefined, store } = this.#modules;
+    if (!hasClusterConfig()) return;
     const { removals } = clusterConfig();
     if (removals === undefined || removals.last <= this.#purgedUpTo) return;
     await store.commits.expelRefused();
     for (const [name, number] of removals.reserved) {
-      if (number > this.#purgedUpTo)
+      if (number > this.#purgedUpTo && !isUndefined(name))
         await this.#purge(name, () => clusterConfig().removed.has(name));
     }
     this.#purgedUpTo = removals.last;

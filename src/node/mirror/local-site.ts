@@ -2,7 +2,7 @@ import { majority } from "../../core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { MirrorChange } from "../../core/layout/bucket-change.ts";
+import { stamped, type MirrorChange } from "../../core/layout/bucket-change.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { decodeReportResponse } from "../../core/messages/response.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
@@ -57,11 +57,12 @@ export class LocalSite {
     next: Mirror | undefined,
     create?: MirrorChange["create"],
   ): Promise<void> {
-    const { changes, clock } = this.#modules;
+    const { changes, clock, clusterConfig } = this.#modules;
     const isPromotion = !isWritable(expected) && expected?.role === "target" && isWritable(next);
     const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
     const dated = next && promotedAtMs !== undefined ? { ...next, promotedAtMs } : next;
-    await changes.change({ kind: "mirror", name, expected, next: dated, create });
+    const change = { kind: "mirror", name, expected, next: dated, create } as const;
+    await changes.change(stamped(change, clusterConfig(), clock.wallMs()));
   }
 
   /** What this member knows without a request; undefined on a coordinator-only node. */

@@ -189,8 +189,9 @@ async function findUndefinedBuckets(
   }
 }
 
-function isKnown({ buckets, removed }: ClusterConfig, name: BucketName): boolean {
-  return buckets.has(name) || removed.has(name);
+/** A reserved name may have been released and reused in a configuration that the salvage lost. */
+function isKnown({ buckets, removals, removed }: ClusterConfig, name: BucketName): boolean {
+  return buckets.has(name) || (removals === undefined && removed.has(name));
 }
 
 function sizeOf({ refusedBuckets, undefinedBuckets }: SalvageLoss): number {

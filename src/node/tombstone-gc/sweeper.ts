@@ -258,7 +258,8 @@ export class Sweeper extends Worker {
   ): boolean {
     const { buckets, removed } = this.#modules.clusterConfig();
     const bucket = bucketOfRecordKey(key);
-    if (removed.has(bucket)) return true;
+    // In a salvaged configuration, a name may be reserved that has since been reused.
+    if (removed.has(bucket)) return !this.#modules.isBehind();
     const properties = buckets.get(bucket);
     if ((properties !== undefined && isPlacedBy(key, properties)) || this.#modules.isBehind())
       return false;

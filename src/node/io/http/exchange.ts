@@ -35,6 +35,7 @@ export class Exchange {
   readonly requestId: string;
   /** The client sent the request later than this. */
   readonly sentAfter: Instant;
+  readonly receivedAt: Instant;
   /** The request's trace context, if it is valid. */
   readonly traceparent: string | undefined;
   /** Set if the request is sampled. It ends when the response starts. */
@@ -54,6 +55,7 @@ export class Exchange {
   readonly #lastOnConnection: () => boolean;
   readonly #clientBytes: ClientBytes;
   readonly #sendTimes: SendTimes;
+  readonly #isAfterPause: boolean;
   readonly #dates: HttpDates;
   readonly #corsHeaders: readonly string[];
   #bodyBytes = 0;
@@ -94,6 +96,8 @@ export class Exchange {
     this.#clientBytes = opts.clientBytes;
     this.#sendTimes = opts.sendTimes;
     this.sentAfter = opts.sendTimes.sentAfter(request.socket);
+    this.receivedAt = opts.sendTimes.now();
+    this.#isAfterPause = opts.sendTimes.isAfterPause(this.receivedAt);
     this.#dates = opts.dates;
     this.#corsHeaders = opts.corsHeaders;
   }
@@ -154,6 +158,11 @@ export class Exchange {
   get hasClientClosed(): boolean {
     const { socket } = this.request;
     return socket.readableEnded || socket.destroyed;
+  }
+
+  /** As in `RequestArrival`. */
+  get showsDelay(): boolean {
+    return this.#isAfterPause || this.hasClientClosed;
   }
 
   onceSent(then: () => void): void {

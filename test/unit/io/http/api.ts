@@ -128,6 +128,7 @@ export function startApi(overrides: {
         list: () => Promise.reject(new Error("list is not stubbed")),
         changes: () => Promise.reject(new Error("changes is not stubbed")),
         batch: () => Promise.reject(new Error("batch is not stubbed")),
+        checkNotDelayed: async () => {},
         caughtUp: () => undefined,
         locate: () => {
           throw new Error("locate is not stubbed");

@@ -19,6 +19,7 @@ async function running() {
     },
     respondOn: (socket: PassThrough) => times.responding(socket),
     ageOn: (socket: PassThrough) => clock.now() - times.sentAfter(socket),
+    isAfterPause: () => times.isAfterPause(clock.now()),
     freeze: async (ms: number): Promise<void> => {
       clock.pause();
       await time.advance(ms);
@@ -30,6 +31,17 @@ async function running() {
 test("a request on a new connection is at most 2 s old", async () => {
   const { ageOn, connect } = await running();
   expect(ageOn(connect())).toBeLessThanOrEqual(2_000);
+});
+
+test("a pause shows until the connections that piled up have been read", async () => {
+  const { freeze, isAfterPause, time } = await running();
+  expect(isAfterPause()).toBe(false);
+  await freeze(3_000);
+  expect(isAfterPause()).toBe(true);
+  await time.advance(4_000);
+  expect(isAfterPause()).toBe(true);
+  await time.advance(2_000);
+  expect(isAfterPause()).toBe(false);
 });
 
 test("a request is as old as the previous response on its connection, up to a minute", async () => {

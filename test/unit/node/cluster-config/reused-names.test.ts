@@ -2,8 +2,21 @@
 import { describe, expect, test } from "vitest";
 import type { BucketProperties, Mode } from "../../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
+import { stamped } from "../../../../src/core/layout/bucket-change.ts";
+import {
+  changedConfig,
+  changeJson,
+  parseChange,
+} from "../../../../src/core/layout/config-change.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
+import type { Mirror } from "../../../../src/core/mirror/mirror.ts";
+import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
+import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
+import { metaKey } from "../../../../src/node/store/meta.ts";
+import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { valueOf, VirtualCluster, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 
 const bucket = parseBucketName("b");
@@ -123,6 +136,155 @@ describe("a bucket that reuses a name", () => {
     const { changes } = await cluster.run(n1.changes({ bucket, since: cursor }));
     expect(changes.map(({ key }) => utf8Text(key))).toEqual(["new"]);
   });
+});
+
+describe("a delayed request for the removed bucket", () => {
+  test.for([REMOVE, { ...CREATE, properties: { ttlSeconds: 1 }, expect: "any" }] as const)(
+    "does not change the new one if it was forwarded before ($kind)",
+    async (change) => {
+      const cluster = await openWith();
+      const coordinator = await cluster.coordinator();
+      let isHeld = false;
+      cluster.deliveryPolicy = ({ from, leg, payload }) => {
+        if (isHeld || from !== coordinator.id || leg !== "request") return [1];
+        isHeld = decodeRequest(payload).request.kind === "document";
+        return [isHeld ? 3_000 : 1];
+      };
+      const delayed = coordinator.change(change).then(() => "applied", String);
+      await recreate(cluster);
+      expect(await cluster.run(delayed)).toMatch(/created after this change was sent/);
+      expect(cluster.node(1).clusterConfig.buckets.get(bucket)).toMatchObject({
+        ttlSeconds: undefined,
+      });
+      await cluster.run(coordinator.change(change));
+    },
+  );
+
+  test("does not change the mirror of the new one", async () => {
+    const cluster = await openWith();
+    const n1 = cluster.node(1);
+    const next = { phase: "removed" } as Mirror;
+    const change = { kind: "mirror", name: bucket, expected: undefined, next } as const;
+    const sent = parseChange(changeJson(stamped(change, n1.clusterConfig, 0)));
+    await recreate(cluster);
+    expect(() => sent && changedConfig(n1.clusterConfig, sent)).toThrow(/created after/);
+  });
+
+  test.for(["lww", "siblings", "strong"] as const)(
+    "does not write to the new one (%s)",
+    async (mode) => {
+      const cluster = await openWith({ mode });
+      const n1 = cluster.node(1);
+      const now = (): number => n1.node?.clock.now() ?? 0;
+      const old = { bucket, writeId: writeIdOf("old"), sentAfter: now() };
+      await cluster.run(
+        cluster.node(2).put("k", "old", { bucket, writeId: old.writeId, attempt: 2 }),
+      );
+      await recreate(cluster, { mode });
+      // The first request on an idle connection is as old, for all that `sentAfter` says.
+      const prompt = { receivedAt: now(), showsDelay: false };
+      await cluster.run(n1.put("k", "new", { ...old, writeId: writeIdOf("new"), arrival: prompt }));
+      await cluster.run(n1.operations.checkNotDelayed({ ...old, arrival: prompt }));
+      const queued = { ...prompt, receivedAt: old.sentAfter };
+      for (const arrival of [undefined, queued, { ...prompt, showsDelay: true }]) {
+        const request = { ...old, arrival };
+        expect((await cluster.errorOf(n1.put("k", "old", request))).message).toMatch(/removed one/);
+        expect((await cluster.errorOf(n1.operations.checkNotDelayed(request))).code).toBe(
+          "bucket-exists",
+        );
+        const unset = {
+          content: undefined,
+          w: undefined,
+          durability: undefined,
+          ttlSeconds: undefined,
+        };
+        const items = ["k", "l"].map(
+          (key) =>
+            ({
+              ...request,
+              ...unset,
+              kind: "write",
+              key: parseKey(utf8(key)),
+              attempt: 1,
+            }) as const,
+        );
+        const results = await cluster.run(n1.operations.batch({ items, timeoutMs: undefined }));
+        expect(results.map(({ kind }) => kind)).toEqual(["failed", "failed"]);
+      }
+      expect(await keysOf(cluster)).toEqual(["k"]);
+    },
+  );
+});
+
+/** Salvages a stopped node's disk, on which corruption has left this older entry. */
+async function salvageWith(
+  node: VirtualNode,
+  key: Uint8Array,
+  value: Uint8Array | undefined,
+): Promise<void> {
+  const fresh = new MemoryDisk();
+  const [from, to] = [await node.disk.open(), await fresh.open()];
+  await from.batch([{ key, value }], { sync: true });
+  await salvageDatabase({ from, to, isWhole: false });
+  await Promise.all([from.close(), to.close()]);
+  node.disk = fresh;
+}
+
+describe("a salvage", () => {
+  test.for([1, 3])(
+    "that keeps a configuration with the name reserved keeps the new keys (%i nodes)",
+    async (nodes) => {
+      const cluster = await VirtualCluster.open({ nodes, options: OPTIONS });
+      const node = cluster.node(nodes);
+      const create = { ...CREATE, properties: { n: 1 } };
+      await cluster.run(node.change(create));
+      const removal = node.change(REMOVE);
+      await cluster.time.runUntil(() => node.clusterConfig.removed.has(bucket));
+      const reserved = node.disk.get(metaKey("document"));
+      await cluster.run(removal);
+      await cluster.run(node.change(create));
+      const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`);
+      for (const key of keys) await cluster.run(node.put(key, "v", { bucket }));
+      node.kill();
+      await salvageWith(node, metaKey("document"), reserved);
+      cluster.silence([node]);
+      await cluster.run(node.start({ acceptDataLoss: true }));
+      await cluster.time.advance(3_000);
+      cluster.unsilence([node]);
+      await cluster.time.advance(10_000);
+      await cluster.run(node.change(create));
+      expect((await cluster.run(node.list({ bucket }))).keys).toHaveLength(keys.length);
+    },
+  );
+
+  test.for<readonly [Mode, Mode]>([
+    ["lww", "lww"],
+    ["siblings", "siblings"],
+    ["strong", "strong"],
+    ["lww", "strong"],
+    ["siblings", "lww"],
+  ])(
+    "that lost the purge of a key does not bring it back (%s, then %s)",
+    async ([before, mode]) => {
+      const cluster = await openWith({ mode: before });
+      const n3 = cluster.node(3);
+      const old = fullRecordBytes(n3.disk, OLD_KEY);
+      expect(old).toBeDefined();
+      await recreate(cluster, { mode });
+      const others = [cluster.node(1), cluster.node(2)];
+      const sole = mode === "lww" ? ["sole"] : [];
+      cluster.cut([n3], others);
+      for (const key of sole) await cluster.run(n3.put(key, "v", { bucket, w: 1 }));
+      n3.kill();
+      cluster.heal([n3], others);
+      await salvageWith(n3, OLD_KEY, old);
+      await cluster.run(n3.start());
+      await cluster.time.advance(5_000);
+      await cluster.untilInSync();
+      const { keys } = await cluster.run(n3.list({ bucket, r: mode === "strong" ? undefined : 3 }));
+      expect(keys.map((key) => utf8Text(key))).toEqual(sole);
+    },
+  );
 });
 
 describe("a reserved name", () => {

@@ -50,6 +50,15 @@ export class SendTimes {
     return Math.max(usedAt, this.#readAt - RETRY_HORIZON_MS);
   }
 
+  /** Whether a request that is read now may have waited in its socket during a pause. */
+  isAfterPause(now: Instant): boolean {
+    return this.#ticksToWait > 0 || now - this.#tickedAt >= PAUSE_MS_MIN;
+  }
+
+  now(): Instant {
+    return this.#clock.now();
+  }
+
   #tick(): void {
     const now = this.#clock.now();
     if (now - this.#tickedAt >= PAUSE_MS_MIN) this.#ticksToWait = TICKS_AFTER_PAUSE;

@@ -11,7 +11,7 @@ import {
 } from "../../../../core/ids.ts";
 import { BATCH_ITEMS_MAX } from "../../../../core/limits/batch-limits.ts";
 import type { Content } from "../../../../core/version/version.ts";
-import type { BatchItem, Traced } from "../../../../ports/operations.ts";
+import type { BatchItem, RequestArrival, Traced } from "../../../../ports/operations.ts";
 import { checkLeaseCondition, parseCondition } from "../request/conditions.ts";
 import {
   checkContentHeader,
@@ -72,6 +72,7 @@ export interface BatchHeaders {
   readonly attempt: number | undefined;
   /** As in `WriteRequest`. */
   readonly sentAfter?: number | undefined;
+  readonly arrival?: RequestArrival | undefined;
 }
 
 /**
@@ -82,14 +83,16 @@ export class BatchItemParser {
   readonly #traced: Traced;
   readonly #attempt: number | undefined;
   readonly #sentAfter: number | undefined;
+  readonly #arrival: RequestArrival | undefined;
   readonly #idPrefix: string | undefined;
   /** The previous operation's options, which the next one usually repeats. */
   #last: { op: KeyOperation; query: string; parameters: Parameters } | undefined;
 
-  constructor({ writeId, attempt, sentAfter }: BatchHeaders, traced: Traced) {
+  constructor({ writeId, attempt, sentAfter, arrival }: BatchHeaders, traced: Traced) {
     this.#traced = traced;
     this.#attempt = attempt;
     this.#sentAfter = sentAfter;
+    this.#arrival = arrival;
     const isLong = writeId !== undefined && writeId.length > ID_PREFIX_LENGTH_MAX;
     this.#idPrefix = isLong ? hash64(writeId) : writeId;
   }
@@ -132,6 +135,7 @@ export class BatchItemParser {
       writeId: writeId === undefined ? undefined : parseWriteId(writeId),
       attempt: attempt ?? 1,
       sentAfter: this.#sentAfter,
+      arrival: this.#arrival,
       context: textOf("context", operation.context),
       condition,
       lease: parameters.lease,

@@ -50,7 +50,7 @@ export async function handleBatch(
   charge(exchange, requested, attempt);
   const { sentAfter } = exchange;
   const parser = new BatchItemParser(
-    { writeId, attempt, sentAfter },
+    { writeId, attempt, sentAfter, arrival: exchange },
     { requestId, traceparent, span, user },
   );
   const yields = body.length > ONE_TURN_BYTES_MAX;

@@ -17,7 +17,7 @@ const BODY_BYTES_MAX = 16 * 1024;
 
 /** What the bucket and member routes need to read and change the cluster configuration. */
 export interface ConfigRouteModules {
-  readonly operations: Pick<Operations, "caughtUp">;
+  readonly operations: Pick<Operations, "caughtUp" | "checkNotDelayed">;
   readonly view: Pick<NodeView, "clusterConfig" | "id" | "member">;
   /** @throws KvError why the change was not made, or may not have been */
   readonly change: (change: ConfigChange, timeoutMs: number | undefined) => Promise<ClusterConfig>;
@@ -26,14 +26,17 @@ export interface ConfigRouteModules {
 
 /** Changes the cluster configuration, and logs which user requested it. */
 export async function changeConfig(
-  { requestId, traceparent, span, access }: Exchange,
-  { change, telemetry, view }: ConfigRouteModules,
+  exchange: Exchange,
+  { change, operations, telemetry, view }: ConfigRouteModules,
   {
     requested,
     timeoutMs,
   }: { readonly requested: ConfigChange; readonly timeoutMs: number | undefined },
 ): Promise<ClusterConfig> {
   if (requested.kind === "plan") checkDead(requested, view);
+  const { requestId, sentAfter, traceparent, span, access } = exchange;
+  if (requested.kind === "put" || requested.kind === "remove")
+    await operations.checkNotDelayed({ bucket: requested.name, sentAfter, arrival: exchange });
   const clusterConfig = await change(requested, timeoutMs);
   const made = {
     audit: "config-changed",

@@ -302,6 +302,7 @@ function writeRequestOf(
     writeId: writeIdOf(request),
     attempt: attemptOf(request),
     sentAfter: exchange.sentAfter,
+    arrival: exchange,
     context: contextOf(request),
     condition: conditionOf(request),
     lease,

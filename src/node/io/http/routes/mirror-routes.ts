@@ -11,6 +11,7 @@ import {
   type MirrorDifference,
   type Mirrors,
 } from "../../../../ports/mirrors.ts";
+import type { Operations } from "../../../../ports/operations.ts";
 import type { LogFields, Telemetry } from "../../../../ports/telemetry.ts";
 import type { Exchange } from "../exchange.ts";
 import { readBody } from "../request/body.ts";
@@ -27,6 +28,7 @@ const PREFIX = "/v1/mirrors/";
 
 export interface MirrorRouteModules {
   readonly mirrors: Omit<Mirrors, "latest">;
+  readonly operations: Pick<Operations, "checkNotDelayed">;
   readonly telemetry: Pick<Telemetry, "log">;
 }
 
@@ -54,13 +56,16 @@ export async function handleMirror(exchange: Exchange, modules: MirrorRouteModul
   parseQuery(query, "document");
   if (isRead) return respondJson(exchange, await mirrors.status(bucket));
   checkConditionals(exchange.request, "write");
+  const sent = { bucket, sentAfter: exchange.sentAfter, arrival: exchange };
   if (method === "DELETE") {
+    await modules.operations.checkNotDelayed(sent);
     await mirrors.remove(bucket);
     logChange(exchange, modules, { bucket, change: { action: "remove" } });
     return exchange.respond(204, []);
   }
   const action = await readJson(exchange, "request-invalid");
   checkMirrorAction(action);
+  await modules.operations.checkNotDelayed(sent);
   const status = await mirrors.apply(bucket, action);
   // Only the stored URLs are certain to contain no credentials.
   logChange(exchange, modules, { bucket, change: { ...action, peerUrls: status.peerUrls } });

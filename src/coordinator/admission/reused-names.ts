@@ -1,0 +1,55 @@
+import { generationOf, type BucketNames } from "../../core/buckets/removals.ts";
+import type { BucketName } from "../../core/ids.ts";
+import { sleep, type Clock, type Instant } from "../../ports/clock.ts";
+import type { SentRequest } from "../../ports/operations.ts";
+
+/** The close of an abandoned connection follows its request, and is read in a later turn of the event loop. */
+const CLOSE_WAIT_MS = 20;
+
+/**
+ * Recognises a client's request that may have been meant for an earlier bucket of the same name
+ * (docs/design/002-buckets.md). The write ids of that bucket are gone, so nothing else would stop a delayed attempt.
+ */
+export class ReusedNames {
+  readonly #clock: Clock;
+  #config: BucketNames;
+  /** When this process learned of each bucket whose generation is above 0. No connection outlives a restart. */
+  readonly #adoptedAt = new Map<BucketName, Instant>();
+
+  constructor(config: BucketNames, clock: Clock) {
+    this.#config = config;
+    this.#clock = clock;
+  }
+
+  /** Call this in the synchronous step in which the configuration becomes current. */
+  onConfig(config: BucketNames): void {
+    for (const name of this.#adoptedAt.keys())
+      if (!config.buckets.has(name)) this.#adoptedAt.delete(name);
+    for (const [name, generation] of config.removals?.generations ?? [])
+      if (generationOf(this.#config, name) !== generation)
+        this.#adoptedAt.set(name, this.#clock.now());
+    this.#config = config;
+  }
+
+  /** Waits until `isDelayed` can tell. @returns undefined if it can already */
+  settled(request: SentRequest): Promise<void> | undefined {
+    const isOpen = this.#mayPredate(request) && request.arrival !== undefined;
+    return isOpen ? sleep(this.#clock, CLOSE_WAIT_MS) : undefined;
+  }
+
+  /** `sentAfter` alone would also refuse the first request on each connection after a creation. */
+  isDelayed(request: SentRequest): boolean {
+    if (!this.#mayPredate(request)) return false;
+    const { arrival, bucket } = request;
+    if (arrival === undefined || arrival.showsDelay) return true;
+    return this.#isBefore(arrival.receivedAt, bucket);
+  }
+
+  #mayPredate({ bucket, sentAfter }: SentRequest): boolean {
+    return this.#adoptedAt.size > 0 && sentAfter !== undefined && this.#isBefore(sentAfter, bucket);
+  }
+
+  #isBefore(instant: Instant, bucket: BucketName): boolean {
+    return instant < (this.#adoptedAt.get(bucket) ?? Number.NEGATIVE_INFINITY);
+  }
+}
