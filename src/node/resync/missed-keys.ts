@@ -1,12 +1,17 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import type { Mode } from "../../core/buckets/bucket.ts";
 import type { ScanPage } from "../../core/messages/scan.ts";
-import { parseRecordKey, recordKeyPrefix, type RecordKey } from "../../core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  parseRecordKey,
+  recordKeyPrefix,
+  type RecordKey,
+} from "../../core/record-key.ts";
 import { bucketOfBoth, isSourceOf, type Copy } from "../../core/resync/sources.ts";
 import { hasNoValue } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
@@ -71,13 +76,15 @@ interface Missed extends Lacked {
 }
 
 /**
- * Whether the partition may have keys that others have garbage-collected. False if it is empty, or GC has never run.
+ * Whether the partition may have keys that others have garbage-collected. False if it is empty, or GC has never run
+ * and no name was reused.
  */
 export async function mayHoldCollected(
   partition: number,
-  { highestFence, storage }: MissedKeysModules,
+  { clusterConfig, highestFence, storage }: MissedKeysModules,
 ): Promise<boolean> {
-  if (highestFence() === NO_TIMESTAMP) return false;
+  const mayHaveReusedName = (clusterConfig().removals?.generations.size ?? 0) > 0;
+  if (highestFence() === NO_TIMESTAMP && !mayHaveReusedName) return false;
   const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
   const { entries } = await storage.scanMetadata(range, { entriesMax: 1, bytesMax: 1 });
   return entries.length > 0;
@@ -137,7 +144,14 @@ export class MissedKeys {
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => by.has(peer))) continue;
-      const watermark = keyWatermark(clusterConfig(), key, missed.watermark);
+      const createdAt = isInbound ? NO_TIMESTAMP : creationOf(clusterConfig(), key);
+      const collected = keyWatermark(clusterConfig(), key, missed.watermark);
+      const watermark = Math.max(collected, createdAt) as HlcTimestamp;
+      if (createdAt > NO_TIMESTAMP) {
+        const canPurge = (record: KvRecord): boolean => record.mode !== mode;
+        const purged = await commits.maintain({ kind: "purge", key, canPurge });
+        if (purged.kind !== "ok" && !STAYS.has(purged.reason)) return false;
+      }
       const response = await commits.maintain(removalOf({ ...missed, watermark }));
       if (response.kind !== "ok" && !STAYS.has(response.reason)) return false;
     }
@@ -146,7 +160,7 @@ export class MissedKeys {
 
   /** The local keys in the page's range that the page lacks, and that are old enough to have been garbage-collected. */
   async *#notIn({ partition, bucket, after, through, entries }: Page): AsyncIterable<Lacked> {
-    const { highestFence, storage } = this.#modules;
+    const { clusterConfig, highestFence, storage } = this.#modules;
     const stored = new Map(entries.map(({ key, record }) => [latin1Text(key), record]));
     const whole = rangeOf(partition, bucket);
     // The page's last key is included, because it may be an empty register.
@@ -158,21 +172,33 @@ export class MissedKeys {
         const key = parseRecordKey(bytes);
         if (key === undefined) continue;
         const theirs = stored.get(latin1Text(key));
+        const fence = Math.max(highestFence(), creationOf(clusterConfig(), key)) as HlcTimestamp;
         const hasKey = theirs !== undefined && theirs.mode !== "siblings";
         if (hasKey && !isEmptyRegister(theirs, highestFence())) continue;
         const decoded = decodeMetadataRecord(key, value);
         const own = decoded.kind === "metadata" ? decoded.record : undefined;
         if (own?.mode === "siblings") {
-          const correction = correctionOf(own, theirs, highestFence());
+          const correction = correctionOf(own, theirs, fence);
           if (correction !== undefined) yield { key, correction };
           continue;
         }
         const isMissed =
           own?.mode === "strong" ? own.accepted > acceptedBy(theirs) : theirs === undefined;
-        if (isMissed && (own === undefined || changedAt(own) <= highestFence())) yield { key };
+        if (isMissed && (own === undefined || changedAt(own) <= fence)) yield { key };
       }
     }
   }
+}
+
+/**
+ * A record up to this timestamp that no source has belongs to an earlier bucket of the same name: a salvage has lost
+ * its purge. A mirror's records may be older than their bucket.
+ */
+function creationOf({ mirrors, removals }: ClusterConfig, key: RecordKey): HlcTimestamp {
+  if (removals === undefined) return NO_TIMESTAMP;
+  const name = bucketOfRecordKey(key);
+  const wallMs = mirrors?.has(name) === true ? undefined : removals.createdAtMs.get(name);
+  return wallMs === undefined ? NO_TIMESTAMP : timestampOfMs(wallMs);
 }
 
 /** A source that has collected a register has the key again after one prepare request, but still lacks the value. */
