@@ -47,7 +47,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     breaks: "a rolled-back data directory resurrects deleted keys",
     checkers: TOMBSTONE_CHECKERS,
     file: "src/node/resync/missed-keys",
-    find: "if (highestFence() === NO_TIMESTAMP)",
+    find: "if (highestFence() === NO_TIMESTAMP && !mayHaveReusedName)",
     replace: "if (true)",
   },
   "copied-directory-without-watermark": {
