@@ -142,7 +142,8 @@ export class SiblingsSequencer {
       actor: modules.timestamps.actor,
     });
     const recent = recentOf(timestamp, plan.identity);
-    const watermark = modules.highestWatermark();
+    // Marks cross a mirror, so they stay until both sites have them.
+    const watermark = prunableUpTo(plan.mirror, modules.highestWatermark());
     const write = { version, context, recent, clock, watermark, pruneUpTo };
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });

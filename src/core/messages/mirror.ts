@@ -62,8 +62,8 @@ export function encodeSiteResponse(
 }
 
 /**
- * Marks of retried writes concern this site's replicas only, and the other site may run a release without them. The
- * watermark of a pruned record is local too: a replica of the other site may still lack the entries below it.
+ * The watermark of a pruned record is local: a replica of the other site may still lack the entries below it. Marks of
+ * retried writes go to every site that can store them, so that both sites discard the same duplicates.
  */
 function portableBytes(
   { key, record }: KeyedRecord,
@@ -72,8 +72,9 @@ function portableBytes(
   if (record.mode !== "siblings") return record.bytes;
   const isPrunable = record.prunedUpTo !== undefined;
   if (record.retried === NO_RETRIES && !isPrunable) return record.bytes;
-  const prunedUpTo = isPrunable && prunes === true ? NO_TIMESTAMP : undefined;
-  return encodeSiblings(key, record.entries, record.recent, NO_RETRIES, prunedUpTo).bytes;
+  if (prunes !== true) return encodeSiblings(key, record.entries, record.recent).bytes;
+  if (!isPrunable) return record.bytes;
+  return encodeSiblings(key, record.entries, record.recent, record.retried, NO_TIMESTAMP).bytes;
 }
 
 /** Copies each record, so that a cached one does not pin the entire response. @throws DecodeError */

@@ -14,7 +14,7 @@ export interface SiteRequest {
    */
   readonly kind: "state" | "changes" | "drain" | "scan";
   readonly after?: string | undefined;
-  /** The requesting site may store prunable `siblings` records. Releases up to 0.7.0 ignore this, and have none. */
+  /** The requesting site may store prunable and marked `siblings` records. Releases up to 0.7.0 have neither. */
   readonly prunes?: boolean | undefined;
 }
 

@@ -194,7 +194,7 @@ export class KeyCommit {
     return this.writers.every((writer) => writer.isCopy === true);
   }
 
-  /** The peer of a mirror already has the result. It lacks the marks of retried writes, and so what they discard. */
+  /** The peer of a mirror already has the result. It may lack a mark of a retried write, and so what that discards. */
   get isMirrored(): boolean {
     if (this.merged?.mode === "siblings" && this.merged.retried.marks.length > 0) return false;
     return this.writers.every((writer) => writer.isMirrored === true);

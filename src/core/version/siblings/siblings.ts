@@ -107,7 +107,7 @@ export interface SupersedingWrite {
   /** Versions that have expired by then are dropped, so it must not be ahead of a correct clock. */
   readonly clock: HlcTimestamp;
   /** A local GC watermark of any member. Marks of retried writes up to it are dropped. */
-  readonly watermark?: HlcTimestamp;
+  readonly watermark?: HlcTimestamp | undefined;
   /** The bucket's GC watermark, up to which the version vector is pruned; undefined until the upgrade is finalised. */
   readonly pruneUpTo?: HlcTimestamp | undefined;
 }

@@ -1,10 +1,19 @@
-// A write of a `strong` key is applied at a mirror's source, and retried at the target once that accepts writes.
+// Retried writes across a mirror. A write of a `strong` key is applied at the source, and retried at the target once that
+// accepts writes. The mark of a retried `siblings` write follows it to the other site.
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { parseWriteId } from "../../../../src/core/ids.ts";
+import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import { RECENT_MAX } from "../../../../src/core/version/recent-writes.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { valuesAt, writeAt } from "./support.ts";
+import { hash64 } from "../../../../src/core/encoding/hash.ts";
+import { withMark } from "../../../../src/core/version/siblings/retried-writes.ts";
+import { Sibling } from "../../../../src/core/version/siblings/sibling.ts";
+import { amended } from "../../../../src/core/version/siblings/siblings.ts";
+import type { WriteIdHash } from "../../../../src/core/version/write-identity.ts";
+import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
+import { assert } from "../../../../src/core/assert.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 const writeId = parseWriteId("retried");
 const RETRY = { writeId, attempt: 2 };
@@ -50,4 +59,43 @@ test("a retry is not applied again after the mirror's removal, and a new one suc
   await expectNotAppliedAgain(sites);
   await sites.time.advance(66_000);
   await b.run(b.node(1).put("busy", "later", { ...RETRY, writeId: parseWriteId("later") }));
+});
+
+test("a delete at the other site also removes the duplicate of a retried siblings write, while the link is down", async () => {
+  const sites = await TwoSites.open({
+    nodes: 1,
+    bucket: { mode: "siblings", blindWrites: "sibling" },
+  });
+  const [a, b, key] = [sites.a.node(1), sites.b.node(1), storageKeyOf("k")];
+  await sites.mirror({ twoWay: true });
+  await sites.a.run(a.put("k", "v", { writeId }));
+  await sites.caughtUp("b");
+  const { context } = await sites.b.run(b.get("k"));
+  // Another actor has stored an attempt too, and the retry has marked the first version.
+  const record = a.siblings("k");
+  const [version] = record?.versions ?? [];
+  assert(record !== undefined && version !== undefined, "the write is stored");
+  const actor = parseActorId("d".repeat(24));
+  const duplicate = {
+    actor,
+    discarded: NO_TIMESTAMP,
+    siblings: [Sibling.of({ ...version, actor })],
+  };
+  const retried = withMark(record.retried, record.siblings, {
+    ...version,
+    idHash: hash64(writeId) as WriteIdHash,
+  });
+  a.kill();
+  a.disk.overwrite(
+    key,
+    amended(key, record, { entries: [...record.entries, duplicate], retried }).bytes,
+  );
+  await sites.a.run(a.start());
+  await sites.a.run(a.put("k", "other"));
+  await sites.caughtUp("b");
+  expect(b.siblings("k")?.siblings).toHaveLength(3);
+  sites.network.cut(["a", "b"]);
+  await sites.b.run(b.delete("k", { context }));
+  expect(b.siblings("k")?.versions.filter(({ content }) => content)).toHaveLength(1);
+  expect(await valuesAt(sites, "b", "k")).toEqual(["other"]);
 });
