@@ -146,7 +146,10 @@ interface CoordinationRole extends Pick<
   "sequencers" | "replicas" | "timestamps"
 > {
   /** The source of the GC watermarks: the node's own tombstone GC, or the members' heartbeats. */
-  readonly tombstoneGc: Pick<TombstoneGc, "highestWatermark" | "clusterWatermark">;
+  readonly tombstoneGc: Pick<
+    TombstoneGc,
+    "highestWatermark" | "clusterWatermark" | "siblingsLimit"
+  >;
   readonly hedging: Hedging;
   readonly quotaCounter: MeasureModules["quotaCounter"];
 }

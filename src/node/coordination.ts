@@ -30,7 +30,10 @@ interface CoordinationModules extends Omit<
   | "tokens"
   | "watches"
 > {
-  readonly tombstoneGc: Pick<TombstoneGc, "highestWatermark" | "clusterWatermark">;
+  readonly tombstoneGc: Pick<
+    TombstoneGc,
+    "highestWatermark" | "clusterWatermark" | "siblingsLimit"
+  >;
   /** Signs causal contexts and other tokens. Without a cluster secret, signatures detect mistakes but not forgery. */
   readonly secret: ClusterSecret;
 }
@@ -48,8 +51,11 @@ export class Coordination {
     const identity = (): TokenIdentity => tokenIdentityOf(clusterConfig());
     this.coordinator = new Coordinator(options, {
       ...modules,
-      clusterWatermark: (key) =>
-        bucketWatermark(key && mirrorOfKey(clusterConfig(), key), tombstoneGc.clusterWatermark),
+      clusterWatermark: (key, mode) => {
+        const { clusterWatermark: all, siblingsLimit } = tombstoneGc;
+        const watermark = mode === "siblings" ? siblingsLimit.applied(all) : all;
+        return bucketWatermark(key && mirrorOfKey(clusterConfig(), key), watermark);
+      },
       highestWatermark: (key) => keyWatermark(clusterConfig(), key, tombstoneGc.highestWatermark),
       tokens: new ContextTokens(secrets, signer, identity),
       cursors: new CursorTokens(secrets, signer, identity),

@@ -80,9 +80,8 @@ export class Ownership {
   /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
   staleUpTo(key: RecordKey): HlcTimestamp | undefined {
     if (this.resync.isFullyInSync && this.inboundTransfers.isFullyInSync) return undefined;
-    const config = this.#clusterConfig();
-    if (!isFinal(config, FEATURES["siblings-gc"].since)) return undefined;
-    return keyWatermark(config, key, this.tombstoneGc.watermarkOfOthers);
+    const { siblingsLimit, watermarkOfOthers } = this.tombstoneGc;
+    return keyWatermark(this.#clusterConfig(), key, siblingsLimit.applied(watermarkOfOthers));
   }
 
   static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {
@@ -146,6 +145,7 @@ export class Ownership {
       },
       watermarkOf: (peer) => tombstoneGc.watermarkOf(peer),
       highestFence: () => tombstoneGc.highestFence,
+      siblingsLimit: tombstoneGc.siblingsLimit,
       nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
       isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,

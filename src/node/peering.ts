@@ -90,7 +90,7 @@ export class Peering {
       onUsage: () => modules.usage.respond(),
       onPeerReport: (report) => reports.receive(report),
       isVouchedFor: () => resync.isVouchedFor,
-      highestWatermark: () => tombstoneGc.highestWatermark,
+      highestWatermark: (mode) => tombstoneGc.highestWatermarkFor(mode),
       onConfig: (query, deadline) => configServer.respond(query, deadline),
       onScan: (scan, deadline) => resync.scan(scan, deadline),
       onTree: (request) => maintenance.treeExchange.respond(request),

@@ -10,6 +10,7 @@ import type { BackgroundRepairs } from "./background-repairs.ts";
 import { queryOrder, Round, type RoundEnd, type RoundModules } from "./round.ts";
 import { writeBack, type WriteBackPlan } from "./write-back.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import type { Mode } from "../../core/buckets/bucket.ts";
 
 export interface ReadPlan extends WriteBackPlan {
   readonly readRepair: ReadRepair;
@@ -20,7 +21,7 @@ export interface ReadModules extends RoundModules {
    * The cluster GC watermark: replicas are removing tombstones and expired values up to this timestamp.
    * With a key, it is capped for the mirror of that key's bucket.
    */
-  readonly clusterWatermark: (key?: RecordKey) => HlcTimestamp;
+  readonly clusterWatermark: (key?: RecordKey, mode?: Mode) => HlcTimestamp;
   /** An upper bound on every cluster GC watermark that any replica has used. */
   readonly highestWatermark: (key: RecordKey) => HlcTimestamp;
   readonly backgroundRepairs: BackgroundRepairs;
@@ -77,7 +78,12 @@ async function requestDigests(
 ): Promise<ReadQuorum> {
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
-  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark(key));
+  const quorum = new ReadQuorum(
+    key,
+    { replicas: order, needed: r },
+    modules.clusterWatermark(key),
+    modules.clusterWatermark(key, "siblings"),
+  );
   let queried = 0;
   const round = new Round<ReadResponse | DigestResponse>(
     {
@@ -108,7 +114,12 @@ async function fetchRecords(
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
   const { from, order } = at;
-  const quorum = new ReadQuorum(key, { replicas: order, needed: r }, modules.clusterWatermark(key));
+  const quorum = new ReadQuorum(
+    key,
+    { replicas: order, needed: r },
+    modules.clusterWatermark(key),
+    modules.clusterWatermark(key, "siblings"),
+  );
   const known = quorum.adopt(at.quorum);
   const hedging = order.filter((node) => !from.includes(node) && !known.has(node));
   const round = new Round<ReadResponse>(

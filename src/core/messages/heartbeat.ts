@@ -45,6 +45,8 @@ export interface WatermarkState {
   readonly local: HlcTimestamp;
   /** The highest write fence that the node has seen from any node, in any run. */
   readonly highestFence: HlcTimestamp;
+  /** Only a watermark above this applies to `siblings` records; undefined until the upgrade is finalised. Follows `now`. */
+  readonly siblingsAbove?: HlcTimestamp | undefined;
 }
 
 /**
@@ -153,11 +155,13 @@ export function encodeHeartbeatResponse(writer: ByteWriter, response: HeartbeatR
   writer.u32(response.configVersion);
   writer.u64(response.wallMs);
   writer.u8(flagsOf(response));
-  const { fence, compared, local, highestFence } = response.watermark;
+  const { fence, compared, local, highestFence, siblingsAbove } = response.watermark;
   for (const timestamp of [fence, compared, local, highestFence]) writer.u64(timestamp);
   if (response.drain === undefined) return;
   encodeDrainReport(writer, response.drain);
-  if (response.now !== undefined) writer.u64(Math.floor(response.now));
+  if (response.now === undefined) return;
+  writer.u64(Math.floor(response.now));
+  if (siblingsAbove !== undefined) writer.u64(siblingsAbove);
 }
 
 function encodeDrainReport(writer: ByteWriter, report: DrainReport): void {
@@ -205,6 +209,7 @@ export function isSameStatus(a: HeartbeatResponse, b: HeartbeatResponse): boolea
     a.watermark.fence === b.watermark.fence &&
     a.watermark.compared === b.watermark.compared &&
     a.watermark.local === b.watermark.local &&
+    a.watermark.siblingsAbove === b.watermark.siblingsAbove &&
     a.watermark.highestFence === b.watermark.highestFence
   );
 }
@@ -221,6 +226,7 @@ export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse 
   const watermark = { fence: read(), compared: read(), local: read(), highestFence: read() };
   const drain = reader.ended ? undefined : decodeDrainReport(reader);
   const now = reader.ended ? undefined : reader.u64();
+  const siblingsAbove = reader.ended ? undefined : read();
   reader.finish();
   return {
     directory,
@@ -234,7 +240,7 @@ export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse 
     ...((flags & FLAG_COUNTS) !== 0 && { counts: true }),
     ...((flags & FLAG_LAGGING) !== 0 && { lagging: true }),
     ...((flags & FLAG_WANTS_REPORT) !== 0 && { wantsReport: true }),
-    watermark,
+    watermark: siblingsAbove === undefined ? watermark : { ...watermark, siblingsAbove },
     ...(drain !== undefined && { drain }),
     ...(now !== undefined && { now }),
   };

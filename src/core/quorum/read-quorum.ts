@@ -50,6 +50,8 @@ export class ReadQuorum {
   readonly #key: RecordKey;
   readonly #tally: Tally;
   readonly #clusterWatermark: HlcTimestamp;
+  /** The cluster GC watermark if it applies to `siblings` records. */
+  readonly #siblingsWatermark: HlcTimestamp;
   readonly #records: ReplicaRecord[] = [];
   readonly #known: Known[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
@@ -57,7 +59,13 @@ export class ReadQuorum {
   /**
    * @param clusterWatermark replicas remove tombstones up to this timestamp, each at its own pace
    */
-  constructor(key: RecordKey, size: QuorumSize, clusterWatermark = NO_TIMESTAMP) {
+  constructor(
+    key: RecordKey,
+    size: QuorumSize,
+    clusterWatermark = NO_TIMESTAMP,
+    siblingsWatermark = clusterWatermark,
+  ) {
+    this.#siblingsWatermark = siblingsWatermark;
     this.#clusterWatermark = clusterWatermark;
     this.#key = key;
     this.#tally = new Tally(size);
@@ -126,8 +134,9 @@ export class ReadQuorum {
       if (record !== undefined) merged = merge(this.#key, merged, record);
     }
     assert(merged !== undefined, "replicas that disagree do not all hold nothing");
+    const watermark = merged.mode === "siblings" ? this.#siblingsWatermark : this.#clusterWatermark;
     const isGone = ({ record }: Known): boolean =>
-      record === undefined || isCollectable(record, this.#clusterWatermark);
+      record === undefined || isCollectable(record, watermark);
     if (this.#known.every(isGone)) return { kind: "respond", record: merged };
     const digest = digestOf(merged);
     const holders = this.#records.filter((records) => records.digest === digest);

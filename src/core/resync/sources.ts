@@ -2,8 +2,6 @@ import { othersThatHoldAll } from "../buckets/bucket.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
-import { isFinal } from "../layout/finalisation.ts";
-import { FEATURES } from "../releases/features.ts";
 import type { Bucket } from "../layout/replica-set.ts";
 import { changedAt } from "../merkle/record-hash.ts";
 import { keyWatermark } from "../mirror/mirror.ts";
@@ -115,15 +113,13 @@ export function isSourceOf(
  * local GC watermark, or a newer one, unless the key was deleted and its tombstone collected. So such a record adds
  * nothing, or resurrects a deleted key.
  *
- * @param watermarks the local GC watermarks of the in-sync replicas that were copied
+ * @param watermarks the local GC watermarks of the in-sync replicas that were copied, as they apply to the record's mode
  */
 export function mayBeCollected(
   clusterConfig: ClusterConfig,
   { key, record }: { readonly key: RecordKey; readonly record: KvRecord },
   watermarks: ReadonlyMap<NodeId, HlcTimestamp>,
 ): boolean {
-  if (record.mode === "siblings" && !isFinal(clusterConfig, FEATURES["siblings-gc"].since))
-    return false;
   const changed = record.mode === "siblings" ? record.lastWriteAt : changedAt(record);
   // A register that has only a promise has nothing to resurrect.
   if (changed === NO_TIMESTAMP) return false;

@@ -59,6 +59,7 @@ import type { ConvergenceAction } from "../../core/convergence.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { isFencedByRemoval } from "./removal-fence.ts";
 import { keyWatermark } from "../../core/mirror/mirror.ts";
+import type { Mode } from "../../core/buckets/bucket.ts";
 
 interface PeerServerModules {
   readonly clock: Clock;
@@ -84,7 +85,7 @@ interface PeerServerModules {
    */
   readonly isVouchedFor: () => boolean;
   /** No replica has garbage-collected anything with a timestamp above this. */
-  readonly highestWatermark: () => HlcTimestamp;
+  readonly highestWatermark: (mode: Mode) => HlcTimestamp;
   /** Never rejects. */
   readonly onScan: (scan: ScanRequest, deadline: Instant) => Promise<ReplicaResponse<ScanResponse>>;
   /** Never rejects. */
@@ -235,7 +236,11 @@ export class PeerServer {
       case "repair": {
         // The value may have been deleted since it was read. Tombstone GC does not wait for coordinator-only nodes.
         const above = to.isCoordinator
-          ? keyWatermark(this.#modules.clusterConfig(), request.key, highestWatermark())
+          ? keyWatermark(
+              this.#modules.clusterConfig(),
+              request.key,
+              highestWatermark(request.record.mode),
+            )
           : undefined;
         const write = { ...request, durability: "sync", purpose: "repair", above } as const;
         return replica.write(write, deadline, encodedBy(encodeWriteResponse, to), to.span);

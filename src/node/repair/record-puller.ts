@@ -131,14 +131,14 @@ export class RecordPuller {
       );
       if (response.kind !== "ok" || !isStillShared) return undefined;
       // The tombstone of an older value may have been collected while the value was in flight.
-      const { highestWatermark } = tombstoneGc;
       const merge = (key: RecordKey, i: number): Promise<boolean> =>
         new Promise((resolve) => {
           const read = response.value[i];
           const record =
             read?.kind === "ok" && "record" in read.value ? read.value.record : undefined;
           if (record === undefined || record.mode === "strong") return resolve(false);
-          const above = keyWatermark(this.#modules.clusterConfig(), key, highestWatermark);
+          const highest = tombstoneGc.highestWatermarkFor(record.mode);
+          const above = keyWatermark(this.#modules.clusterConfig(), key, highest);
           const write = { key, record, durability: "sync", purpose: "repair", above } as const;
           store.commits.write(write, deadline, ({ kind }) => resolve(kind === "ok"));
         });

@@ -36,7 +36,10 @@ export interface TreeReaderModules {
   readonly isInSync: (partition: number) => boolean;
   readonly store: Store;
   readonly telemetry: Telemetry;
-  readonly tombstoneGc: Pick<TombstoneGc, "highestWatermark" | "watermarkFor">;
+  readonly tombstoneGc: Pick<
+    TombstoneGc,
+    "highestWatermark" | "highestWatermarkFor" | "watermarkFor"
+  >;
 }
 
 type Response = ReplicaResponse<TreeResponse>;

@@ -310,6 +310,10 @@ export class Copier extends Worker {
     { clusterConfig, partition }: Copy,
     watermarks: ReadonlyMap<NodeId, HlcTimestamp>,
   ): Promise<string | undefined> {
+    const { siblingsLimit } = this.#modules;
+    const ofSiblings = new Map(
+      [...watermarks].map(([node, local]) => [node, siblingsLimit.applied(local)]),
+    );
     let after: RecordKey | undefined;
     do {
       const response = await this.#pages.copy({
@@ -319,7 +323,12 @@ export class Copier extends Worker {
         through: undefined,
         expected: undefined,
         isPartial: true,
-        isWanted: (entry) => !mayBeCollected(clusterConfig, entry, watermarks),
+        isWanted: (entry) =>
+          !mayBeCollected(
+            clusterConfig,
+            entry,
+            entry.record.mode === "siblings" ? ofSiblings : watermarks,
+          ),
       });
       if (response.kind !== "ok") {
         // Releases up to 0.7.0 reject partial scans like any others. They do so in their first seconds too.

@@ -42,6 +42,7 @@ export interface MissedKeysModules {
   readonly commits: Pick<CommitQueue, "maintain">;
   /** The highest write fence of any member. No record with a higher timestamp has ever been garbage-collected. */
   readonly highestFence: () => HlcTimestamp;
+  readonly siblingsLimit: { applied(watermark: HlcTimestamp): HlcTimestamp };
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
 
@@ -137,7 +138,7 @@ export class MissedKeys {
     copied: ReadonlySet<NodeId>,
     { isInbound }: Pick<Copy, "isInbound">,
   ): Promise<boolean> {
-    const { commits, clusterConfig } = this.#modules;
+    const { commits, clusterConfig, siblingsLimit } = this.#modules;
     for (const missed of this.#missed.values()) {
       const { key, mode, by } = missed;
       // While N is lowered, this node counts as one of its own sources, so the others need not have a decided value.
@@ -145,7 +146,9 @@ export class MissedKeys {
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => by.has(peer))) continue;
       const createdAt = isInbound ? NO_TIMESTAMP : creationOf(clusterConfig(), key);
-      const collected = keyWatermark(clusterConfig(), key, missed.watermark);
+      const applied =
+        mode === "siblings" ? siblingsLimit.applied(missed.watermark) : missed.watermark;
+      const collected = keyWatermark(clusterConfig(), key, applied);
       const watermark = Math.max(collected, createdAt) as HlcTimestamp;
       if (createdAt > NO_TIMESTAMP) {
         const canPurge = (record: KvRecord): boolean => record.mode !== mode;

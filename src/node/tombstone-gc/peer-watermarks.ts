@@ -1,9 +1,11 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
+import { SiblingsLimit } from "./siblings-limit.ts";
 
 /** The GC watermarks as a coordinator-only node sees them, taken from the members' heartbeat responses. */
 export class PeerWatermarks {
+  readonly siblingsLimit = new SiblingsLimit();
   readonly #members: () => readonly NodeId[];
   readonly #watermarks = new Map<NodeId, HlcTimestamp>();
   #highest = NO_TIMESTAMP;
@@ -23,7 +25,11 @@ export class PeerWatermarks {
     return this.#clusterWatermark;
   }
 
-  onHeartbeatResponse(member: NodeId, { watermark: { local } }: HeartbeatResponse): void {
+  onHeartbeatResponse(
+    member: NodeId,
+    { watermark: { local, siblingsAbove } }: HeartbeatResponse,
+  ): void {
+    this.siblingsLimit.note(siblingsAbove);
     this.#watermarks.set(member, local);
     this.#highest = Math.max(this.#highest, local) as HlcTimestamp;
     const all = this.#members().map((one) => this.#watermarks.get(one) ?? NO_TIMESTAMP);

@@ -9,6 +9,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { GcWatermark } from "../store/gc-watermark.ts";
+import { SiblingsLimit } from "./siblings-limit.ts";
 
 /** The fence rises in this many steps per `forgetAfterMs`. Each costs every member an fsync, and ends idle mode. */
 const FENCE_STEPS = 12;
@@ -77,7 +78,7 @@ export class TombstoneGc extends Worker {
   readonly #options: TombstoneGcOptions;
   readonly #modules: TombstoneGcModules;
   readonly #peerStates = new Map<NodeId, ReceivedHeartbeat>();
-  #announced: Omit<WatermarkState, "highestFence"> = NOTHING;
+  #announced: Omit<WatermarkState, "highestFence" | "siblingsAbove"> = NOTHING;
   #clusterWatermark = NO_TIMESTAMP;
   #highestFence: HlcTimestamp;
   /** Readings of the slowest member clock during this run, oldest first. */
@@ -93,6 +94,7 @@ export class TombstoneGc extends Worker {
   #step: Promise<void> | undefined;
   /** The last fence that `adoptFence` has stored. One that is raised in memory may not be on disk. */
   #adoptedFence = NO_TIMESTAMP;
+  readonly siblingsLimit = new SiblingsLimit();
 
   constructor(options: TombstoneGcOptions, modules: TombstoneGcModules) {
     super(modules.clock, {
@@ -104,6 +106,7 @@ export class TombstoneGc extends Worker {
     this.#modules = modules;
     this.#generation = modules.generation();
     this.#highestFence = modules.watermark.fence;
+    this.siblingsLimit.note(modules.watermark.siblingsAbove);
     const { fence, flushed, local } = modules.watermark;
     // Without sync barriers, a pass up to a fence of an earlier run would not count.
     this.#announce({ ...NOTHING, local, ...(flushed && { fence }) });
@@ -114,7 +117,7 @@ export class TombstoneGc extends Worker {
     const isStale = generation() !== this.#generation;
     const known = isStale ? { ...NOTHING, local: this.#announced.local } : this.#announced;
     const state = isFullyInSync() ? known : NOTHING;
-    return { ...state, highestFence: this.#highestFence };
+    return { ...state, highestFence: this.#highestFence, siblingsAbove: this.siblingsLimit.above };
   }
 
   /** Why the watermark cannot advance now; undefined if it can. */
@@ -162,6 +165,7 @@ export class TombstoneGc extends Worker {
   ): void {
     const aheadMs = wallMs - this.#modules.clock.wallMs();
     this.#peerStates.set(peer, { state, isResyncing: resynchronising, aheadMs });
+    this.siblingsLimit.note(state.siblingsAbove);
     this.#recompute();
   }
 
@@ -234,11 +238,17 @@ export class TombstoneGc extends Worker {
     return this.watermarkFor("siblings", this.lowestWatermark);
   }
 
+  /** A repair that may have been delayed must not add a value up to this timestamp to a record of this mode. */
+  highestWatermarkFor(mode: Mode): HlcTimestamp {
+    const highest = this.highestWatermark;
+    return mode === "siblings" ? this.siblingsLimit.applied(highest) : highest;
+  }
+
   /** The watermark if it applies to records of this mode, otherwise {@link NO_TIMESTAMP}. */
   watermarkFor(mode: Mode, watermark: HlcTimestamp): HlcTimestamp {
     if (mode === "lww") return watermark;
-    const { registersAbove, siblingsAbove } = this.#modules.watermark;
-    const above = mode === "strong" ? registersAbove : siblingsAbove;
+    if (mode === "siblings") return this.siblingsLimit.applied(watermark);
+    const above = this.#modules.watermark.registersAbove;
     return above !== undefined && watermark > above ? watermark : NO_TIMESTAMP;
   }
 
@@ -327,8 +337,10 @@ export class TombstoneGc extends Worker {
     const { watermark, isFinal, put } = this.#modules;
     if (!this.collectsRegisters && isFinal("register-gc"))
       await put(watermark.raise({ registersAbove: this.highestFence }));
-    if (!this.collectsSiblings && this.collectsRegisters && isFinal("siblings-gc"))
-      await put(watermark.raise({ siblingsAbove: this.highestFence }));
+    if (!this.collectsRegisters || !isFinal("siblings-gc")) return;
+    this.siblingsLimit.note(this.highestFence);
+    const siblingsAbove = this.siblingsLimit.above;
+    if (siblingsAbove !== watermark.siblingsAbove) await put(watermark.raise({ siblingsAbove }));
   }
 
   /**

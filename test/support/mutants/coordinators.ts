@@ -6,7 +6,7 @@ export const COORDINATORS: Readonly<Record<string, Mutant>> = {
     breaks: "a coordinator resurrects a value that it had read before the delete",
     checkers: ["no-resurrection", "regular"],
     file: "src/node/peers/peer-server",
-    find: "keyWatermark(this.#modules.clusterConfig(), request.key, highestWatermark())",
+    find: "keyWatermark(this.#modules.clusterConfig(), request.key, highestWatermark(request.record.mode))",
     replace: "undefined",
   },
   "coordinators-not-waited-for": {

@@ -107,7 +107,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a read uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/quorum-read",
-    find: "needed: r }, modules.clusterWatermark(key));\n    let queried = 0;",
+    find: 'needed: r }, modules.clusterWatermark(key), modules.clusterWatermark(key, "siblings"));\n    let queried = 0;',
     replace: "needed: plan.r }, modules.clusterWatermark(key));\n    let queried = 0;",
   },
   "unknown-as-not-applied": {

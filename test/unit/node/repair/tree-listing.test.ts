@@ -39,7 +39,11 @@ test("listing a Merkle tree segment returns all of its keys, whether it has none
     self: parseNodeId("n1"),
     clusterConfig: () => CONFIG,
     isInSync: () => true,
-    tombstoneGc: { highestWatermark: NO_TIMESTAMP, watermarkFor: () => NO_TIMESTAMP },
+    tombstoneGc: {
+      highestWatermark: NO_TIMESTAMP,
+      highestWatermarkFor: () => NO_TIMESTAMP,
+      watermarkFor: () => NO_TIMESTAMP,
+    },
   });
   const slots = KEYS.map((key) => slotOf(storageKeyOf(key)));
   const request = { kind: "keys", partition: 0, bucket: DEFAULT_BUCKET, after: undefined } as const;

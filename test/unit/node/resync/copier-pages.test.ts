@@ -102,6 +102,7 @@ async function startCopy({
     watermarkOf: () => NO_TIMESTAMP,
     beforeInSync: () => Promise.resolve(),
     highestFence: () => NO_TIMESTAMP,
+    siblingsLimit: { applied: () => NO_TIMESTAMP },
     scan: async (peer, scan, deadline) => {
       state.fetches += 1;
       await exclusively(`a fetch from ${peer}`);

@@ -59,6 +59,7 @@ test("a resync that starts over waits again for in-flight writes to time out bef
       watermarkOf: () => NO_TIMESTAMP,
       beforeInSync: () => Promise.resolve(),
       highestFence: () => NO_TIMESTAMP,
+      siblingsLimit: { applied: () => NO_TIMESTAMP },
       scan: () => Promise.resolve({ kind: "ok", value: EMPTY_PAGE }),
       storage: new ValueSeparatingStorage(await new MemoryDisk().open(), { isFinal: () => true }),
       telemetry: new RecordingTelemetry(),
@@ -116,6 +117,7 @@ async function startCopier(
       watermarkOf: () => NO_TIMESTAMP,
       beforeInSync: () => Promise.resolve(),
       highestFence: () => NO_TIMESTAMP,
+      siblingsLimit: { applied: () => NO_TIMESTAMP },
       scan: (peer) => {
         scanned.add(peer);
         return Promise.resolve({ kind: "ok", value: EMPTY_PAGE });

@@ -266,3 +266,54 @@ test.skipIf(!needsPreviousReleases())(
     expect([actorCounts(cluster), actorCounts(cluster, "deleted")]).toEqual([[1], [0]]);
   },
 );
+
+describe.skipIf(!needsPreviousReleases())("a disk from before finalisation returns", () => {
+  /** The watermark has passed the key's value, and the upgrade is not finalised. */
+  async function openWithBackup(): Promise<{
+    cluster: VirtualCluster;
+    restore: () => Promise<void>;
+  }> {
+    const programs = { 3: await previousReleaseNode() };
+    const cluster = await openCluster({ programs, options: { finaliseAfterMs: 0 } });
+    const n1 = cluster.node(1);
+    await cluster.run(n1.put("k", "v", { w: 3 }));
+    const backup = n1.disk.copy();
+    await cluster.run(n1.put("other", "v", { w: 3 }));
+    await cluster.time.advance(COLLECTION_MS);
+    cluster.node(3).program = Node;
+    const restore = async (): Promise<void> => {
+      n1.kill();
+      n1.disk = backup;
+      await cluster.run(n1.start({ antiEntropyKeysPerSecond: 0 }));
+      await cluster.time.advance(1_000);
+      expect(n1.resync).toBeDefined();
+      await cluster.untilInSync();
+    };
+    return { cluster, restore };
+  }
+
+  test("it keeps the only copy of a value that a pass from before finalisation has skipped", async () => {
+    const { cluster, restore } = await openWithBackup();
+    for (const node of cluster.nodes) {
+      node.kill();
+      node.disk.overwrite(storageKeyOf("k"), undefined);
+    }
+    for (const node of cluster.nodes)
+      await cluster.run(node.start({ antiEntropyKeysPerSecond: 0 }));
+    await cluster.time.advance(2_000);
+    await cluster.run(cluster.node(2).change(finaliseChange(new Uint8Array(8))));
+    await restore();
+    expect(actorCounts(cluster)).toEqual([1, 0, 0]);
+  });
+
+  test("it does not bring back a key that was collected since", async () => {
+    const { cluster, restore } = await openWithBackup();
+    await crash(cluster, cluster.node(3));
+    await cluster.run(cluster.node(2).change(finaliseChange(new Uint8Array(8))));
+    await cluster.run(cluster.node(2).delete("k"));
+    await cluster.time.advance(2 * COLLECTION_MS);
+    expect(actorCounts(cluster)).toEqual([0, 0, 0]);
+    await restore();
+    expect(actorCounts(cluster)).toEqual([0, 0, 0]);
+  });
+});
