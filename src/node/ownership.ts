@@ -120,15 +120,7 @@ export class Ownership {
       confirmedDirectory: () => confirmedDirectory(modules, resync),
     });
     changeLog.watchOthers(() => tombstoneGc.watermarkOfOthers);
-    const changes = new LogKeeper({
-      changeLog,
-      clock,
-      commits,
-      clusterConfig,
-      storage,
-      stored,
-      telemetry,
-    });
+    const changes = new LogKeeper({ ...modules, changeLog, commits, storage, stored });
     const copying = new Copying(options, {
       clientLoad,
       clock,

@@ -1,5 +1,5 @@
 import { assert } from "../../core/assert.ts";
-import type { ReadRepair } from "../../core/buckets/bucket.ts";
+import type { Mode, ReadRepair } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
@@ -10,7 +10,6 @@ import type { BackgroundRepairs } from "./background-repairs.ts";
 import { queryOrder, Round, type RoundEnd, type RoundModules } from "./round.ts";
 import { writeBack, type WriteBackPlan } from "./write-back.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Mode } from "../../core/buckets/bucket.ts";
 
 export interface ReadPlan extends WriteBackPlan {
   readonly readRepair: ReadRepair;
