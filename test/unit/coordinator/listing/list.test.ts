@@ -112,6 +112,7 @@ describe("a listing (N=3 R=W=2)", () => {
     expect(await cluster.run(cluster.node(1).list())).toEqual({
       keys: [],
       cursor: undefined,
+      work: 256,
       quorum: { needed: 2, acked: 2, epoch: 1 },
     });
   });

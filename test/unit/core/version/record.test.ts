@@ -341,7 +341,7 @@ describe("corruption detection", () => {
     // the timestamp and the actor id.
     const head = fc.tuple(
       fc.constantFrom(1, 1, 1, 2, 2, 2, 3),
-      fc.constantFrom(1, 1, 1, 1, 1, 1, 6),
+      fc.constantFrom(1, 1, 1, 1, 1, 1, 200),
       fc.nat(16),
       fc.constantFrom(0, 0, 0, 0x1f, 0x1f, 0x20),
       bytes({ minLength: 18, maxLength: 18 }),
@@ -381,7 +381,7 @@ describe("corruption detection", () => {
   test.each([
     // The second column overwrites the first bytes of a valid tombstone. Undefined appends a byte instead.
     ["an unknown format is attributed to a newer release", [3, 1, 0], newer],
-    ["an unknown mode is attributed to a newer release", [2, 6, 0], newer],
+    ["an unknown mode is attributed to a newer release", [2, 200, 0], newer],
     ["an unknown flag is attributed to a newer release", [2, 1, 16], newer],
     ["a timestamp of 2^53 is malformed", [2, 1, 0, 0, 0x20, 0, 0, 0, 0, 0, 0], damaged],
     ["a tombstone with bytes after it is malformed", undefined, damaged],

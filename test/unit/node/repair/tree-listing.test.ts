@@ -77,6 +77,6 @@ test("a periodic Merkle tree exchange lists keys at no more than 10 times antiEn
   const before = exchanges();
   await cluster.time.runUntil(() => exchanges() > before);
   const listing = cluster.requests.findLast(({ kind }) => kind === "tree");
-  // 20 keys at 10 keys per second take 2 s.
-  expect((cluster.time.now() - (listing?.at ?? NaN)) / 1_000).toBeCloseTo(2, 1);
+  // 20 keys at 10 keys per second take 2 s, less the pacer's burst of 50 ms.
+  expect((cluster.time.now() - (listing?.at ?? NaN)) / 1_000).toBeCloseTo(1.95, 1);
 });
