@@ -3616,6 +3616,18 @@ components:
         diskLacks:
           description: Why this node is read-only.
           enum: [space, files, null]
+        diskShortfall:
+          description: How much must be freed on the disk. Null unless `diskLacks` is `space`.
+          type: [object, "null"]
+          required: [writeBytes, deleteBytes]
+          additionalProperties: false
+          properties:
+            writeBytes:
+              description: Before the node accepts all writes again.
+              type: integer
+            deleteBytes:
+              description: Before it has room for deletes and for their compaction; 0 if it has.
+              type: integer
         diskRefusesCopies:
           description: The disk is too full even for repairs, a resync or an inbound transfer.
           type: boolean

@@ -377,7 +377,8 @@ export class KvClient implements AsyncDisposable {
     prefix: string | Uint8Array,
     options: DeletePrefixOptions = {},
   ): Promise<DeletePrefixResult> {
-    return deletePrefix(prefix, options, { client: this, sleep: this.#modules.sleep });
+    const { now, sleep } = this.#modules;
+    return deletePrefix(prefix, options, { client: this, now, sleep });
   }
 
   /**
@@ -793,7 +794,7 @@ export class KvClient implements AsyncDisposable {
     return {
       runInOrder: (key, access, task) => queue.run(key, { access, timeoutMs }, task),
       deletePrefix: (prefix, options, inOrder) =>
-        deletePrefix(prefix, options, { client, sleep: MODULES.sleep, inOrder }),
+        deletePrefix(prefix, options, { client, now: MODULES.now, sleep: MODULES.sleep, inOrder }),
       operations: isOwn ? client.#adapterOperations : new Set(),
     };
   }

@@ -1,3 +1,4 @@
+import { reasonText } from "../core/response.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { KvError } from "../core/errors.ts";
 import type { ForwardPlan } from "./rounds/forward.ts";
@@ -12,6 +13,13 @@ export interface SequencerPlan extends ForwardPlan {
 }
 
 export function notSequenced(plan: ForwardPlan, why: string): KvError {
+  const isOutOfSpace = why === reasonText("no-space");
   const detail = `the replica that sequences the write ${why}; nothing was written`;
-  return writeFailure(plan, { outcome: "not-applied", needed: plan.w, acked: 0, detail });
+  return writeFailure(plan, {
+    outcome: "not-applied",
+    needed: plan.w,
+    acked: 0,
+    detail,
+    isOutOfSpace,
+  });
 }

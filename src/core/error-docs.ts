@@ -221,7 +221,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unavailable": {
     title: "Too few replicas for this write",
-    doc: "Every replica rejected the write or was never sent it, so this attempt will never become visible. Retry after a pause, or with a lower `w` if the data allows it.",
+    doc: "Every replica rejected the write or was never sent it, so this attempt will never become visible. Retry after a pause, and check the members with `kv status`. Unless the bucket is `strong`, a lower `w` may succeed.",
   },
   "read-unavailable": {
     title: "Too few replicas for this read",
@@ -237,7 +237,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "members-missing": {
     title: "The change cannot be completed yet",
-    doc: "Changing buckets or members requires a majority of the members; it requires all of them in a two-node cluster and until the upgrade to release 0.3.0 is finalised. The detail names the members that did not respond, or says that the previous change is not yet in effect. Nothing was changed. Start those members, or wait, then retry. Replace a permanently lost member with a node that has the same id and an empty data directory.",
+    doc: "Changing buckets or members requires a majority of the members; it requires all of them in a two-node cluster and until the upgrade to release 0.3.0 is finalised. The detail names the members that did not respond or have no disk space, or says that the previous change is not yet in effect. Nothing was changed. Start the members that are down, free space on full disks, or wait; then retry. `kv status` shows which applies. Replace a permanently lost member with a node that has the same id and an empty data directory.",
   },
   "change-unknown": {
     title: "The change is not confirmed yet",
@@ -261,7 +261,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "no-space": {
     title: "Too few replicas have space for this write",
-    doc: "No replica applied the write, and at least one rejected it because its disk is full or nearly full. Reads still work, and so do deletes until less than an eighth of `--disk-free-bytes-min` is free. Find the node with `kv status`, and delete keys or free other space on its disk; it then accepts writes again automatically. If a delete gets this error, free other space first.",
+    doc: "No replica applied the write, and at least one rejected it because its disk is full or nearly full. Reads still work, and so do deletes while the disk has room for a compaction. `kv status` names the node and says how much to free. Delete keys or free other space on its disk; it then accepts writes again automatically. If a delete still gets this error after earlier deletes have been compacted, free other space first.",
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",

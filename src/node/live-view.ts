@@ -41,6 +41,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get diskLacks() {
       return status?.diskLacks;
     },
+    get diskShortfall() {
+      return status?.diskShortfall;
+    },
     get diskRefusesCopies() {
       return status?.diskRefusesCopies ?? false;
     },

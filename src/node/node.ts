@@ -485,6 +485,9 @@ function memberStatusOf(
     get diskLacks() {
       return store.space.lacks;
     },
+    get diskShortfall() {
+      return store.space.shortfall;
+    },
     get diskRefusesCopies() {
       return !store.space.admits("repair");
     },

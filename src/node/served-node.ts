@@ -1,4 +1,4 @@
-import type { DiskLack } from "../core/limits/free-space.ts";
+import type { DiskLack, DiskShortfall } from "../core/limits/free-space.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
@@ -83,6 +83,7 @@ export interface MemberStatus {
   /** Why the node is read-only. */
   readonly diskLacks: DiskLack | undefined;
   readonly diskRefusesCopies: boolean;
+  readonly diskShortfall: DiskShortfall | undefined;
   readonly arrivingBlockers: readonly CopyBlocker[];
   readonly tombstoneGc: TombstoneGcView;
   /** Why this replica does not serve some partitions; undefined if it is in sync. */

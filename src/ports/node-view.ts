@@ -1,6 +1,6 @@
 import type { MirrorStatus } from "../core/mirror/status.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
-import type { DiskLack } from "../core/limits/free-space.ts";
+import type { DiskLack, DiskShortfall } from "../core/limits/free-space.ts";
 import type { BucketName, NodeId } from "../core/ids.ts";
 import type { Report } from "../core/messages/report.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
@@ -115,6 +115,7 @@ export interface NodeView {
   readonly diskLacks: DiskLack | undefined;
   /** The disk is too full even for repairs and copies. */
   readonly diskRefusesCopies: boolean;
+  readonly diskShortfall: DiskShortfall | undefined;
   /** undefined on a coordinator-only node. */
   readonly tombstoneGc?: TombstoneGcView | undefined;
   /** The sources from which the partitions in `arriving` could not be copied. */

@@ -5,7 +5,7 @@ import { isTemporary } from "../../client/leases/lease-errors.ts";
 import { LEASE_SECONDS } from "../../client/leases/lease-options.ts";
 import type { Lease } from "../../client/leases/lease.ts";
 import { utf8Text } from "../../core/encoding/bytes.ts";
-import { excerpt, hasCode } from "../../core/errors.ts";
+import { excerpt, hasCode, type KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { addBucketOptions, wordBytes, type KeyFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
@@ -49,7 +49,10 @@ export function addLeaseOptions(command: KvCommand): KvCommand {
 }
 
 export function addHoldOptions(command: KvCommand): KvCommand {
-  return addLeaseOptions(command)
+  const timeout = addLeaseOptions(command).options.find(({ long }) => long === "--timeout");
+  if (timeout !== undefined)
+    timeout.description = "timeout of each request; --wait limits the total";
+  return command
     .option(
       "--wait <SECONDS>",
       "wait this long, also through an outage; then exit with 4 if there is another holder (default: no limit)",
@@ -133,16 +136,23 @@ async function acquire(
     const end = current.expiresAt === undefined ? " and has no TTL" : "";
     await output.note(`${held}${end}; waiting`);
   }
+  const limit = wait === undefined ? " (--wait sets a limit)" : "";
+  const reported = new Set<string>();
+  const onRetry = ({ code, message }: KvError): void => {
+    if (reported.has(code)) return;
+    reported.add(code);
+    void output.note(`cannot acquire '${name}' (${message}); waiting${limit}`);
+  };
   try {
     const timeoutMs = wait && Math.max(1, Math.ceil(startedAt + wait * 1000 - performance.now()));
-    return await client.lock(name, { ...options, timeoutMs });
+    return await client.lock(name, { ...options, timeoutMs, onRetry });
   } catch (error) {
     if (!hasCode(error, "lock-held")) throw error;
     throw new CliError(EXIT.conflict, `'${name}' is still held after ${wait} s`);
   }
 }
 
-/** Reads the key first, because `lock` does not report why it waits. */
+/** Reads the key first, because `lock` does not report who holds it. */
 async function readHolder(
   name: string,
   { bucket, wait }: HoldFlags,

@@ -15,6 +15,8 @@ export interface ClusterStatus {
   readonly diskLacks?: string | null;
   /** The disk is too full even for repairs, a resync or an inbound transfer. Older nodes omit it. */
   readonly diskRefusesCopies?: boolean;
+  /** How much a read-only node needs freed for all writes, and for deletes and their compaction. Older nodes omit it. */
+  readonly diskShortfall?: { readonly writeBytes: number; readonly deleteBytes: number } | null;
   /** The node's authentication settings. Older nodes omit it. */
   readonly access?: AccessStatus;
   readonly epoch: number;

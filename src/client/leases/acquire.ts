@@ -14,6 +14,7 @@ export interface Attempt {
   readonly signal: AbortSignal;
   /** A lost lease to renew if the key still has its version, instead of waiting for that to expire. */
   readonly resumes?: LastGrant;
+  readonly onRetry?: ((error: KvError) => void) | undefined;
 }
 
 interface Modules extends LeaseModules {
@@ -98,6 +99,7 @@ class Acquisition {
         this.#handle(error);
         if (now() >= this.#deadline) throw hasCode(error, "condition-unmet") ? this.#held() : error;
         if ((gatewayWaitMs(error) ?? -Infinity) >= this.remainingMs()) throw error;
+        if (isTemporary(error)) this.#attempt.onRetry?.(error);
         const nextAt = Math.min(startedAt + INTERVAL_MS, this.#deadline);
         await sleep(loopPauseMs(error, Math.max(0, nextAt - now())), signal);
       }

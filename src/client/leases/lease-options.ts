@@ -1,4 +1,5 @@
 import { checkNames, checkOptions, shown } from "../arguments.ts";
+import type { KvError } from "../../core/errors.ts";
 import type { Value } from "../calls/content.ts";
 
 export interface ObserveOptions {
@@ -22,6 +23,8 @@ export interface LeaseOptions {
 export interface LockOptions extends LeaseOptions {
   /** Describes the holder to those who read the key, for example by its host name. Default: empty. */
   readonly value?: Value | undefined;
+  /** Receives each error after which the call tries again, such as an outage or a full disk. Another holder is none. */
+  readonly onRetry?: ((error: KvError) => void) | undefined;
 }
 
 export const LEASE_SECONDS = { min: 1, usual: 10, max: 86_400 } as const;
@@ -32,7 +35,10 @@ export const LEASE_OPTIONS = [...OBSERVE_OPTIONS, "ttlSeconds", "timeoutMs"];
 /** @throws TypeError for an option that is not among `names` or has the wrong type; RangeError for the lease length */
 export function checkLeaseOptions(options: LockOptions, names: readonly string[]): void {
   checkNames(options, names);
-  checkOptions({ ...options, value: undefined });
+  const { onRetry, ...others } = options;
+  checkOptions({ ...others, value: undefined });
+  if (onRetry !== undefined && typeof onRetry !== "function")
+    throw new TypeError(`the option onRetry takes a function, not ${shown(onRetry)}`);
   const { min, usual, max } = LEASE_SECONDS;
   const { ttlSeconds = usual } = options;
   if (ttlSeconds >= min && ttlSeconds <= max) return;

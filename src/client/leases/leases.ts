@@ -105,7 +105,7 @@ export class Leases {
 
   #lockKey(name: string, options: LockOptions): LeaseKey {
     checkName("a lock's name", name);
-    checkLeaseOptions(options, [...LEASE_OPTIONS, "value"]);
+    checkLeaseOptions(options, [...LEASE_OPTIONS, "value", "onRetry"]);
     const { value = "" } = options;
     return new LeaseKey({ ...options, name, value }, this.#modules);
   }
@@ -146,8 +146,8 @@ export class Leases {
 type Signalled = Pick<LeaseOptions, "signal">;
 
 function limitsOf(
-  { timeoutMs, signal }: LeaseOptions,
+  { timeoutMs, signal, onRetry }: LockOptions,
   usualMs: number,
-): Signalled & { readonly timeoutMs: number } {
-  return { timeoutMs: timeoutMs ?? usualMs, signal };
+): Signalled & Pick<Attempt, "timeoutMs" | "onRetry"> {
+  return { timeoutMs: timeoutMs ?? usualMs, signal, onRetry };
 }

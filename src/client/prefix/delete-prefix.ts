@@ -18,7 +18,9 @@ import type {
   QuorumChoice,
   RequestOptions,
 } from "../calls/call-options.ts";
+import type { ClientModules } from "../options.ts";
 import { failedWith, isKvError, paced, type Page, type ScanModules } from "./scan.ts";
+import { SpaceWait } from "./space-wait.ts";
 
 type Key = string | Uint8Array;
 
@@ -72,7 +74,7 @@ export interface DeletePrefixProgress extends DeletePrefixResult {
 /** Lets an adapter order a key's delete with its other operations on that key. */
 export type InOrder = (key: Key, remove: () => Promise<unknown>) => Promise<unknown>;
 
-interface DeletePrefixModules extends ScanModules {
+interface DeletePrefixModules extends ScanModules, Pick<ClientModules, "now"> {
   readonly client: ScanModules["client"] & {
     bucket(name: string, options: RequestOptions): Promise<Bucket>;
     delete(key: Key, options: DeleteOptions): Promise<unknown>;
@@ -229,11 +231,13 @@ class Deletion {
   readonly #options: DeletePrefixOptions;
   readonly #modules: DeletePrefixModules;
   readonly #totals = { deleted: 0, leasesKept: 0, degraded: false, failed: 0, unknown: 0 };
+  readonly #spaceWait: SpaceWait;
   #firstError: unknown;
 
   constructor(options: DeletePrefixOptions, modules: DeletePrefixModules) {
     this.#options = options;
     this.#modules = modules;
+    this.#spaceWait = new SpaceWait(options.signal, modules);
   }
 
   /** Returns or throws only when no delete is running any more. */
@@ -289,7 +293,10 @@ class Deletion {
       const options = { bucket, w, durability, context, writeId, isRetry, timeoutMs, signal };
       return client.delete(key, options);
     };
-    const remove = (): Promise<unknown> => paced(send, signal, this.#modules);
+    const remove = (): Promise<unknown> =>
+      this.#spaceWait.run((refused) =>
+        paced((limited) => send(limited ?? refused), signal, this.#modules),
+      );
     try {
       await (inOrder === undefined ? remove() : inOrder(key, remove));
       this.#totals.deleted += 1;

@@ -1,4 +1,4 @@
-import type { OnGroupResponse, OnResponse } from "../../core/response.ts";
+import { reasonText, type OnGroupResponse, type OnResponse } from "../../core/response.ts";
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
@@ -219,7 +219,7 @@ export class LocalSequencer implements Sequencer {
       throw notSequenced(plan, "no longer owns the key's partition");
     }
     if (plan.intent === "write" && !this.#hasSpaceFor(plan)) {
-      throw notSequenced(plan, "has no disk space");
+      throw notSequenced(plan, reasonText("no-space"));
     }
     if (!isWritable(plan.mirror) && plan.intent === "write") {
       throw notSequenced(plan, "has the bucket as a read-only mirror");

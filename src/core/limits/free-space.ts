@@ -23,6 +23,8 @@ const DELETE_FRACTION = 1 / 8;
 const DELETE_COMPACTIONS = 9 / 8;
 /** Something else may have filled the disk that far. So deletes may then still write this fraction of a compaction. */
 const OVERDRAFT_COMPACTIONS = 1 / 32;
+/** Large records leave this multiple of a compaction free, so that the overdraft still fits after them. */
+const LARGE_COMPACTIONS = 1 + 2 * OVERDRAFT_COMPACTIONS;
 /** Below this fraction of the watermark, it writes nothing at all. */
 const LAST_FRACTION = 1 / 16;
 /** A read-only node accepts client writes again only when this multiple of the watermark is free. */
@@ -51,6 +53,14 @@ export type WriteClass = WritePurpose | MaintenanceWrite | ReserveWrite;
 /** The resource that a disk is short of. */
 export type DiskLack = "space" | "files";
 
+/** How much must be freed on a disk. */
+export interface DiskShortfall {
+  /** Before the node accepts all writes again. */
+  readonly writeBytes: number;
+  /** Before it has room for deletes and for their compaction; 0 if it has. */
+  readonly deleteBytes: number;
+}
+
 interface Measured {
   readonly freeBytes: number;
   readonly totalBytes: number;
@@ -78,6 +88,8 @@ export class FreeSpace {
   #readOnly = false;
   /** What was written since the free space fell below the floor for deletes. */
   #overdraftBytes = 0;
+  /** The free space at the last reopening of the storage; 0 if the disk has had enough since. */
+  #reopenedAtBytes = 0;
 
   constructor({ diskFreeBytesMin }: { diskFreeBytesMin: number | undefined }) {
     this.#bytesMin = diskFreeBytesMin;
@@ -86,13 +98,15 @@ export class FreeSpace {
   measured(disk: Measured): void {
     this.#disk = disk;
     if (!this.#isBelowDeleteFloor) this.#overdraftBytes = 0;
-    if (this.hasFreeSpace) this.#readOnly = false;
+    if (this.hasFreeSpace) [this.#readOnly, this.#reopenedAtBytes] = [false, 0];
     this.#updateReadOnly();
   }
 
-  spent(bytes: number): void {
+  /** @param largeBytes the part that was taken from {@link largeBytesMax}, and so is no overdraft */
+  spent(bytes: number, largeBytes = 0): void {
     this.#disk = { ...this.#disk, freeBytes: this.#disk.freeBytes - bytes * BYTES_ON_DISK };
-    if (this.#isBelowDeleteFloor) this.#overdraftBytes += bytes * BYTES_ON_DISK;
+    if (this.#isBelowDeleteFloor)
+      this.#overdraftBytes += Math.max(0, bytes - largeBytes) * BYTES_ON_DISK;
     this.#updateReadOnly();
   }
 
@@ -109,6 +123,38 @@ export class FreeSpace {
     const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
     return this.#share >= min && (keptBytes === 0 || freeBytes >= keptBytes);
+  }
+
+  /** The most that the next batch may write in large records, whatever their class. */
+  get largeBytesMax(): number {
+    if (this.#watermarkBytes === 0) return Infinity;
+    const { compactionBytes = 0, freeBytes } = this.#disk;
+    const keptBytes = Math.max(
+      this.#watermarkBytes * DELETE_FRACTION,
+      Math.min(compactionBytes * LARGE_COMPACTIONS, this.#deleteFloorBytes),
+    );
+    return (freeBytes - keptBytes) / BYTES_ON_DISK;
+  }
+
+  /** Whether a storage that has run out of space should be reopened. */
+  get mayReopen(): boolean {
+    return this.#disk.freeBytes >= this.#reopenBytes && this.#shareOfFiles >= RESUME_FACTOR;
+  }
+
+  reopened(): void {
+    this.#reopenedAtBytes = this.hasFreeSpace ? 0 : this.#disk.freeBytes;
+  }
+
+  shortfall({ mustReopen }: { readonly mustReopen: boolean }): DiskShortfall {
+    const neededBytes = Math.max(
+      this.#watermarkBytes * DELETE_FRACTION,
+      this.#deleteFloorBytes,
+      mustReopen ? this.#reopenBytes : 0,
+    );
+    return {
+      writeBytes: Math.ceil(this.shortfallBytes),
+      deleteBytes: Math.ceil(Math.max(0, neededBytes - this.#disk.freeBytes)),
+    };
   }
 
   /** How much must be freed before a read-only node accepts client writes again. */
@@ -131,13 +177,31 @@ export class FreeSpace {
     return this.#share >= RESUME_FACTOR;
   }
 
+  /**
+   * LevelDB repeats the failed compaction as soon as it is open, so that must fit. Each reopening costs a new actor id,
+   * so if the disk fills again, the next one waits for more space than the last one had.
+   */
+  get #reopenBytes(): number {
+    const neededBytes = Math.max(
+      this.#watermarkBytes * DELETE_FRACTION,
+      this.#disk.compactionBytes ?? 0,
+      this.#reopenedAtBytes * RESUME_FACTOR,
+    );
+    return Math.min(neededBytes, this.#watermarkBytes * RESUME_FACTOR);
+  }
+
   get #isBelowDeleteFloor(): boolean {
-    const { compactionBytes = 0, freeBytes } = this.#disk;
+    return this.#deleteFloorBytes > 0 && this.#disk.freeBytes < this.#deleteFloorBytes;
+  }
+
+  /** 0 if the watermark has no room for a compaction. */
+  get #deleteFloorBytes(): number {
+    const { compactionBytes = 0 } = this.#disk;
     const floorBytes = Math.min(
       compactionBytes * DELETE_COMPACTIONS,
       this.#watermarkBytes * REPAIR_FRACTION.max,
     );
-    return floorBytes > compactionBytes && freeBytes < floorBytes;
+    return floorBytes > compactionBytes ? floorBytes : 0;
   }
 
   get #overdraftBytesMax(): number {

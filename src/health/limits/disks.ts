@@ -28,7 +28,7 @@ export function fullParticipants(
  */
 export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): Problem[] {
   if (!isDiskFull(status)) return [];
-  const { node, diskLacks, resync, mirrors = [] } = status;
+  const { node, diskLacks, diskShortfall, resync, mirrors = [] } = status;
   const stopped = [
     ...(blocksRebalance ? ["the rebalance"] : []),
     ...(resync?.cause === "lost" && refusesCopies(status) ? ["its resync"] : []),
@@ -46,7 +46,7 @@ export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): P
         ]
       : [
           "is nearly full: the node stores no client writes",
-          `Free some space on the disk that holds the data of ${node}`,
+          `Free ${amountOf(diskShortfall?.writeBytes)} on the disk that holds the data of ${node}`,
         ];
   const what = `the disk of ${node} ${state}`;
   const targets = mirrors
@@ -58,11 +58,7 @@ export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): P
       ? ""
       : ` Deletes at the source do not free space in ${listed(targets)}. To give up such a copy, run \`kv mirror rm\` at both sites and \`kv bucket rm\` at this one.`;
   if (stopped.length === 0) {
-    const deletes =
-      diskLacks === "files" || refusesCopies(status)
-        ? ""
-        : " It also accepts deletes; `kv compact` then frees their space.";
-    const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.${deletes}${mirrored}`;
+    const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.${aboutDeletes(status)}${mirrored}`;
     return [{ what, advice }];
   }
   const cancel = blocksRebalance ? " To give up the rebalance instead, run `kv plan cancel`." : "";
@@ -72,4 +68,17 @@ export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): P
       advice: `${remedy}; the copy and writes then resume automatically. If the disk has space, check the node's --disk-free-bytes-min.${cancel}${mirrored}`,
     },
   ];
+}
+
+function aboutDeletes(status: ClusterStatus): string {
+  const bytes = status.diskShortfall?.deleteBytes;
+  if (bytes !== undefined && bytes > 0)
+    return ` To make room by deleting keys, first free ${amountOf(bytes)}, or wait if a compaction is running.`;
+  const mayRefuse = bytes === undefined && (status.diskLacks === "files" || refusesCopies(status));
+  return mayRefuse ? "" : " It also accepts deletes; `kv compact` then frees their space.";
+}
+
+/** Rounded up, so that freeing this much is enough. */
+function amountOf(bytes = 0): string {
+  return bytes > 0 ? `${Math.ceil(bytes / 2 ** 20)} MiB` : "some space";
 }

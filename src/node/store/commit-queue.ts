@@ -19,6 +19,7 @@ import {
 } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
+import { BatchBudget } from "./batch-budget.ts";
 import { bufferedAfter, planBatch, type BufferedWrites } from "./batch-durability.ts";
 import type { ChangeLog } from "./change-log.ts";
 import {
@@ -367,7 +368,8 @@ export class CommitQueue {
   async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
     const { cache, changeLog, clock, journal, space, storage, telemetry } = this.#modules;
     const takenAt = clock.now();
-    const commits = await this.#merge(KeyCommit.group(writers, this.#modules));
+    const budget = new BatchBudget(space.largeBytesMax, telemetry);
+    const commits = await this.#merge(KeyCommit.group(writers, this.#modules), budget);
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
     const copied = flatten(puts.map((put) => put.copied));
     const announced = changeLog.announce(copied.length > 0 ? copied : commits, expired, puts);
@@ -396,7 +398,7 @@ export class CommitQueue {
     this.#modules.trees.stored();
     this.#modules.history.stored();
     if (writes.length > 0) this.#buffered = bufferedAfter(this.#buffered, durability);
-    space.spent(sizeOfBatch(writes));
+    space.spent(sizeOfBatch(writes), budget.spentBytes);
     // A batch of metadata alone would distort the histogram of batch sizes.
     if (writers.length > 0) telemetry.metrics.commitBatch.with().observe(writers.length);
     telemetry.metrics.commitDuration
@@ -453,8 +455,8 @@ export class CommitQueue {
     );
   }
 
-  /** Merges each key with its stored record. Keys whose record cannot be read fail here, and are not returned. */
-  async #merge(commits: readonly KeyCommit[]): Promise<readonly KeyCommit[]> {
+  /** Merges each key with its stored record. Keys that cannot be read or exceed the budget fail here, and are omitted. */
+  async #merge(commits: readonly KeyCommit[], budget: BatchBudget): Promise<readonly KeyCommit[]> {
     const { cache, watermark, stored } = this.#modules;
     const merged: KeyCommit[] = [];
     const uncached: KeyCommit[] = [];
@@ -463,7 +465,7 @@ export class CommitQueue {
     for (const commit of commits) {
       const cached = cache.lookUpMetadata(commit.key, commit.id);
       if (cached === undefined) uncached.push(commit);
-      else {
+      else if (budget.charge(commit, cached)) {
         commit.merge(cached, watermark.fence, this.sizes);
         (commit.needsValues ? needingValues : merged).push(commit);
       }
@@ -471,7 +473,7 @@ export class CommitQueue {
     for (let at = 0; at < uncached.length; at += KEYS_AT_A_TIME) {
       const chunk = uncached.slice(at, at + KEYS_AT_A_TIME);
       const olds = await stored.getMetadata(chunk.map(({ key }) => key));
-      for (const commit of this.#mergeWith(chunk, olds)) {
+      for (const commit of this.#mergeWith(chunk, olds, budget)) {
         (commit.needsValues ? needingValues : merged).push(commit);
       }
     }
@@ -482,7 +484,12 @@ export class CommitQueue {
     return merged;
   }
 
-  #mergeWith(commits: readonly KeyCommit[], olds: readonly StoredMetadata[]): readonly KeyCommit[] {
+  /** @param budget undefined if the commits have been charged */
+  #mergeWith(
+    commits: readonly KeyCommit[],
+    olds: readonly StoredMetadata[],
+    budget?: BatchBudget,
+  ): readonly KeyCommit[] {
     const { watermark } = this.#modules;
     return commits.filter((commit, i) => {
       const old = olds[i];
@@ -491,6 +498,7 @@ export class CommitQueue {
           onResponse(old?.kind === "newer" ? NEWER : OUTCOME_UNKNOWN);
         return false;
       }
+      if (budget?.charge(commit, old) === false) return false;
       commit.merge(old, watermark.fence, this.sizes);
       return true;
     });

@@ -53,7 +53,7 @@ const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-
 const TOO_LATE: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
 /** A stored state that a write can be merged with. */
-type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
+export type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 interface KeyCommitModules {
   readonly leases: LeaseTimers;
@@ -112,7 +112,7 @@ export class KeyCommit {
     const { history } = this.#modules;
     const before = stored.kind === "metadata" ? stored.metadata.record : stored.record;
     this.#before = stored.kind === "quarantined" ? "quarantined" : "intact";
-    this.#replacedBytes = sizeOf(stored);
+    this.#replacedBytes = storedBytesOf(stored);
     this.replacedHash =
       stored.kind === "quarantined"
         ? undefined
@@ -237,7 +237,7 @@ function revives(stored: KvRecord | undefined, merged: KvRecord, watermark: HlcT
 }
 
 /** @returns undefined if it is not known. */
-function sizeOf(stored: Mergeable): number | undefined {
+export function storedBytesOf(stored: Mergeable): number | undefined {
   if (stored.kind === "metadata") return stored.metadata.recordBytes;
   return stored.kind === "full" ? (stored.record?.bytes.length ?? 0) : undefined;
 }

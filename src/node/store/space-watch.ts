@@ -1,4 +1,9 @@
-import { FreeSpace, type DiskLack, type WriteClass } from "../../core/limits/free-space.ts";
+import {
+  FreeSpace,
+  type DiskLack,
+  type DiskShortfall,
+  type WriteClass,
+} from "../../core/limits/free-space.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { storageErrorKind, type Storage, type StorageSpace } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -19,7 +24,7 @@ interface SpaceWatchModules {
 
 /**
  * Decides whether this node's disk can accept writes. It measures the free space every `diskPollMs`. After a batch has
- * failed for lack of space, it waits until space is free and then reopens the storage.
+ * failed for lack of space, it waits until a compaction fits and then reopens the storage.
  */
 export class SpaceWatch {
   readonly #pollMs: number;
@@ -77,8 +82,18 @@ export class SpaceWatch {
     return !this.#full && this.#space.admits(write);
   }
 
-  spent(bytes: number): void {
-    this.#space.spent(bytes);
+  /** undefined if the disk accepts writes, or lacks inodes. */
+  get shortfall(): DiskShortfall | undefined {
+    return this.lacks === "space" ? this.#space.shortfall({ mustReopen: this.#full }) : undefined;
+  }
+
+  get largeBytesMax(): number {
+    return this.#space.largeBytesMax;
+  }
+
+  /** As `FreeSpace.spent`. */
+  spent(bytes: number, largeBytes: number): void {
+    this.#space.spent(bytes, largeBytes);
     this.#reportState();
   }
 
@@ -98,7 +113,7 @@ export class SpaceWatch {
 
   async #poll(): Promise<void> {
     await this.#measure();
-    if (this.#full && this.#space.hasFreeSpace && !this.#stopped) await this.#recover();
+    if (this.#full && this.#space.mayReopen && !this.#stopped) await this.#recover();
     this.start();
   }
 
@@ -122,6 +137,7 @@ export class SpaceWatch {
     const { recover, telemetry, onStorageError } = this.#modules;
     try {
       await recover();
+      this.#space.reopened();
       this.#full = false;
       this.#reportState();
     } catch (error) {

@@ -141,6 +141,20 @@ describe("kv lock", () => {
     expect([(await run.ended).exitCode, run.stdout]).toEqual([0, "ran\n"]);
   });
 
+  test("says that it waits for disk space", async () => {
+    let isFull = true;
+    await using node = await FakeNode.open(({ method }) => {
+      if (method === "GET") return problem("key-not-found");
+      return isFull
+        ? problem("no-space")
+        : { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } };
+    });
+    const run = lock("j", "echo ran", "--endpoints", node.url);
+    await run.waitForOutput(/cannot acquire 'j' .*; waiting \(--wait sets a limit\)/);
+    isFull = false;
+    expect([(await run.ended).exitCode, run.stdout]).toEqual([0, "ran\n"]);
+  });
+
   test("kills the command and its children when the lock is lost, and exits with 10", async () => {
     const run = lock("d", IGNORES_SIGTERM, "--ttl", "6");
     const child = await childPidOf(run);

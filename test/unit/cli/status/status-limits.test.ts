@@ -32,6 +32,18 @@ function usageOf(usedBytes: number): ClusterUsage {
   return { partial: false, nodes: [], buckets: [{ name: "orders", ...figures, quota }] };
 }
 
+test.each([
+  [0, "It also accepts deletes"],
+  [2.5 * 2 ** 20, "To make room by deleting keys, first free 3 MiB"],
+])("a full disk's advice says how much to free (%i bytes for deletes)", (deleteBytes, advice) => {
+  const diskShortfall = { writeBytes: 40 * 2 ** 20, deleteBytes };
+  const health = JSON.stringify(
+    assessHealth([report({ ...clusterOf(3), ...FULL, diskShortfall })], []),
+  );
+  expect(health).toContain("Free 40 MiB on the disk");
+  expect(health).toContain(advice);
+});
+
 describe("a quota", () => {
   const reports = [report(clusterOf(3, { buckets: WITH_QUOTA }))];
 

@@ -47,7 +47,8 @@ function scripted({ keys = 35, bucket = {}, onList, onDelete }: Script = {}) {
       seen.deleted.push(Number(key));
     },
   };
-  const modules = { client, sleep: async (ms: number) => void seen.slept.push(ms) };
+  const now = (): number => seen.slept.reduce((sum, ms) => sum + ms, 0);
+  const modules = { client, now, sleep: async (ms: number) => void seen.slept.push(ms) };
   const onProgress = (progress: DeletePrefixProgress): void => void seen.progress.push(progress);
   const run = (options: DeletePrefixOptions = {}, prefix = "p") =>
     deletePrefix(prefix, { onProgress, ...options }, modules);
@@ -154,6 +155,29 @@ test("it waits out a rate limit, and resends a delete of unknown outcome under i
   expect(await run()).toMatchObject({ deleted: 1 });
   expect(slept).toEqual([1_000, 70]);
   expect(sent[1]).toMatchObject({ writeId: "w", isRetry: true });
+});
+
+test.each([
+  new KvError("no-space", ""),
+  new KvError("write-unknown", "n2 has no disk space", { writeId: "w" }),
+])("it waits out a full disk for as long as some delete succeeds ($code)", async (error) => {
+  // Each compaction takes 20 s, and makes room for ten deletes.
+  const { run, modules, deleted } = scripted({
+    onDelete: (key) => {
+      if (key >= Math.floor(modules.now() / 20_000) * 10) fail(error);
+    },
+  });
+  await run();
+  expect(deleted).toHaveLength(35);
+});
+
+test("it gives up on a disk that stays full for 30 s", async () => {
+  const { run, modules } = scripted({
+    keys: 10,
+    onDelete: () => fail(new KvError("no-space", "")),
+  });
+  await expect(run()).rejects.toMatchObject({ code: "no-space", outcome: "not-applied" });
+  expect(modules.now()).toBe(30_000);
 });
 
 test("an abort rejects with its reason, and counts the deletes in flight as unknown", async () => {

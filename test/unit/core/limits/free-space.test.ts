@@ -111,6 +111,24 @@ describe("free space", () => {
     },
   );
 
+  test("large records leave room for a compaction, and for the tombstones that follow them", () => {
+    const space = new FreeSpace({ diskFreeBytesMin: undefined });
+    space.measured({ ...disk(89 * MiB, 256 * MiB), compactionBytes: 60 * MiB });
+    const bytes = space.largeBytesMax;
+    expect(89 * MiB - 2 * bytes).toBe(63.75 * MiB);
+    space.spent(bytes, bytes);
+    expect([space.largeBytesMax, space.admits("delete")]).toEqual([0, true]);
+  });
+
+  test("a storage is reopened once a compaction fits", () => {
+    const space = new FreeSpace({ diskFreeBytesMin: undefined });
+    const mayReopen = (free: number): boolean => {
+      space.measured({ ...disk(free * MiB, 256 * MiB), compactionBytes: 60 * MiB });
+      return space.mayReopen;
+    };
+    expect([59, 60].map(mayReopen)).toEqual([false, true]);
+  });
+
   test("between disk measurements, each byte written lowers the estimate by two bytes", () => {
     const space = spaceOf(1_100, { min: 1_000 });
     // The storage writes each byte twice: to its log and to a table.

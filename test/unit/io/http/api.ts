@@ -149,6 +149,7 @@ export function startApi(overrides: {
         clockProblem: undefined,
         cutOff: undefined,
         diskLacks: undefined,
+        diskShortfall: undefined,
         diskRefusesCopies: false,
         mirrors: [],
         arrivingProgress: undefined,

@@ -4,6 +4,7 @@
 // second) that finds enough space.
 
 import { describe, expect, test } from "vitest";
+import type { KvError } from "../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
@@ -152,7 +153,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     async (mode) => {
       const cluster = await openWithFullDisks(mode, MiB / 5);
       const n1 = cluster.node(1);
-      expect(await cluster.errorOf(n1.put("k0", "w"))).toMatchObject({ outcome: "not-applied" });
+      expect(await cluster.errorOf(n1.put("k0", "w"))).toMatchObject({ code: "no-space" });
       // Each node coordinates one, so some are forwarded.
       for (const [at, node] of cluster.nodes.entries()) await cluster.run(node.delete(`k${at}`));
       const items = ["k3", "k4"].map((key) => ({ ...put(key, "", key), content: undefined }));
@@ -165,6 +166,27 @@ describe("full disks (N=3 R=2 W=2)", () => {
       expect(await cluster.errorOf(n1.delete("k5"))).toMatchObject({ outcome: "not-applied" });
     },
   );
+
+  test("concurrent deletes of large strong values never fill the disks with their promises", async () => {
+    const cluster = await VirtualCluster.open({ options: OPTIONS, bucket: { mode: "strong" } });
+    const n1 = cluster.node(1);
+    const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
+    for (const key of keys) await cluster.run(n1.put(key, "v".repeat(50_000)));
+    for (const node of cluster.nodes) fillDisk(node, MiB / 2);
+    // Without its cached ballots, the proposer needs promises.
+    await cluster.time.advance(61_000);
+    const ends = await cluster.run(Promise.allSettled(keys.map((key) => n1.delete(key))));
+    const codes = ends.map((end) =>
+      end.status === "rejected" ? (end.reason as KvError).code : "ok",
+    );
+    expect(new Set(codes)).toEqual(new Set(["ok", "no-space"]));
+    const lines = cluster.nodes.flatMap(({ telemetry }) => telemetry.lines);
+    expect(lines.map(({ message }) => message)).not.toContain("the disk is full");
+    for (const key of keys) {
+      await cluster.time.advance(1_100);
+      await cluster.run(n1.delete(key));
+    }
+  });
 
   test("nearly full disks accept a delete that leaves a sibling", async () => {
     const bucket = { mode: "siblings", blindWrites: "sibling" } as const;

@@ -184,16 +184,26 @@ describe("after a batch fails for lack of space", () => {
     ]);
   });
 
-  test("the storage is reopened only when free space is well above the watermark", async () => {
+  test("the storage is reopened as soon as deletes fit, and needs more space if it then fills again", async () => {
     const harness = await harnessWithFullDisk();
-    for (const capacity of [0, 500, WATERMARK, 1.2 * WATERMARK]) {
+    for (const capacity of [0, 500, WATERMARK / 8]) {
       harness.disk.capacityBytes = capacity;
       await harness.time.advance(60 * DISK_POLL_MS);
       expect([capacity, harness.recoveries]).toEqual([capacity, 0]);
     }
-    harness.disk.capacityBytes = 2 * WATERMARK;
-    await harness.time.advance(DISK_POLL_MS);
+    const { disk, store, time } = harness;
+    disk.capacityBytes += store.space.shortfall?.deleteBytes ?? 0;
+    await time.advance(DISK_POLL_MS);
     expect(harness.recoveries).toBe(1);
+    disk.capacityBytes += WATERMARK / 8 - disk.freeBytes;
+    await time.advance(DISK_POLL_MS);
+    expect([store.space.admits("delete"), store.space.readOnly]).toEqual([true, true]);
+    store.space.filled(new Error("full again"));
+    await time.advance(60 * DISK_POLL_MS);
+    expect(harness.recoveries).toBe(1);
+    disk.capacityBytes += store.space.shortfall?.deleteBytes ?? 0;
+    await time.advance(DISK_POLL_MS);
+    expect(harness.recoveries).toBe(2);
   });
 
   test("the node recovers from repeated failures in the same way", async () => {

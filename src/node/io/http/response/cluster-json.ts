@@ -37,6 +37,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     clockOffsetMaxMs: view.clockOffsetMaxMs,
     cutOff: view.cutOff ?? null,
     diskLacks: view.diskLacks ?? null,
+    diskShortfall: view.diskShortfall ?? null,
     diskRefusesCopies: view.diskRefusesCopies,
     tombstoneGc: view.tombstoneGc,
     resync: view.resync ?? null,
