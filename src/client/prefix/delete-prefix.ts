@@ -34,6 +34,11 @@ const FAILURES_MAX = 100;
 const BURST_PAGES_MAX = 32;
 /** How long a page may wait for all replicas, if a majority is the alternative. */
 const ALL_REPLICAS_MS_MAX = 5_000;
+/**
+ * A delete in a `strong` bucket first rewrites the value on each replica, so only this many bytes of a page's values are
+ * deleted at a time. On a nearly full disk, more would use up the space before any of them had been deleted.
+ */
+const STRONG_BYTES_MAX = 1024 * 1024;
 const NO_QUORUM = ["read-unavailable", "read-timeout"] as const;
 
 /** `timeoutMs` applies to each request. */
@@ -149,6 +154,8 @@ interface Listed {
 interface Target {
   readonly key: Key;
   readonly context: string | undefined;
+  /** The size of the value, if the bucket may be `strong`; otherwise 0. */
+  readonly bytes: number;
 }
 
 /** Lists with what each mode needs: causal contexts, which come only with the values, or the labels of leases. */
@@ -203,7 +210,7 @@ function targetsOf({ keys, entries, metadata }: Page): readonly Target[] {
     const entry = entries?.[at];
     const { contentType, expiresAt } = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
     const isLease = expiresAt !== undefined && isLabelled(contentType);
-    return isLease ? [] : { key, context: entry?.context };
+    return isLease ? [] : { key, context: entry?.context, bytes: metadata?.[at]?.size ?? 0 };
   });
 }
 
@@ -280,8 +287,24 @@ class Deletion {
     totals.leasesKept += leases;
     totals.degraded = degraded;
     if (dryRun === true) totals.deleted += targets.length;
-    else await Promise.all(targets.map((target) => this.#deleteKey(target)));
+    else await this.#deleteTargets(targets);
     onProgress?.({ ...totals });
+  }
+
+  /** After a failure the rest go at once, so that an outage does not cost one timeout for each of them. */
+  async #deleteTargets(targets: readonly Target[]): Promise<void> {
+    let running: Promise<void>[] = [];
+    let bytes = 0;
+    for (const target of targets) {
+      if (bytes + target.bytes > STRONG_BYTES_MAX && this.#firstError === undefined) {
+        await Promise.all(running);
+        if (this.#mustStop) return;
+        [running, bytes] = [[], 0];
+      }
+      running.push(this.#deleteKey(target));
+      bytes += target.bytes;
+    }
+    await Promise.all(running);
   }
 
   async #deleteKey({ key, context }: Target): Promise<void> {

@@ -15,13 +15,14 @@ const PAGE = 10;
 
 interface Script {
   readonly keys?: number;
+  readonly size?: number;
   readonly bucket?: Partial<Bucket> | KvError;
   readonly onList?: (options: ListOptions) => void;
   readonly onDelete?: (key: number, options: DeleteOptions) => unknown;
 }
 
 /** A bucket with the keys "0", "1", …, in pages of ten. */
-function scripted({ keys = 35, bucket = {}, onList, onDelete }: Script = {}) {
+function scripted({ keys = 35, size, bucket = {}, onList, onDelete }: Script = {}) {
   const seen = {
     lists: [] as ListOptions[],
     deleted: [] as number[],
@@ -40,7 +41,8 @@ function scripted({ keys = 35, bucket = {}, onList, onDelete }: Script = {}) {
       const to = Math.min(from + Math.min(PAGE, options.limit ?? PAGE), keys);
       const page = Array.from({ length: to - from }, (_, at) => `${from + at}`);
       const quorum = { needed: 2, acked: 2, epoch: 1 };
-      return { keys: page, cursor: to < keys ? `${to}` : undefined, quorum };
+      const sized = size !== undefined && { metadata: page.map(() => ({ size })) };
+      return { ...sized, keys: page, cursor: to < keys ? `${to}` : undefined, quorum };
     },
     async delete(key: string | Uint8Array, options: DeleteOptions): Promise<void> {
       await onDelete?.(Number(key), options);
@@ -169,6 +171,17 @@ test.each([
   });
   await run();
   expect(deleted).toHaveLength(35);
+});
+
+test("it deletes at most 1 MiB of a page's strong values at a time", async () => {
+  let [running, most] = [0, 0];
+  const onDelete = async (): Promise<void> => {
+    most = Math.max(most, ++running);
+    await nextTurn();
+    running -= 1;
+  };
+  const { run } = scripted({ keys: 10, size: 300_000, bucket: { mode: "strong" }, onDelete });
+  expect([(await run()).deleted, most]).toEqual([10, 3]);
 });
 
 test("it gives up on a disk that stays full for 30 s", async () => {
