@@ -133,12 +133,12 @@ class Acquisition {
   }
 
   #send(isRetry: boolean): Promise<Version> {
-    const { ifHeld, signal } = this.#attempt;
+    const { ifHeld, onRetry: onNoSpace, signal } = this.#attempt;
     const remainingMs = this.remainingMs();
     const usualMs = Math.max(this.#modules.limits.timeoutMs, REQUEST_MS_MIN);
     const limitMs = remainingMs + OVERRUN_MS;
     const timeoutMs = Math.min(usualMs, limitMs);
-    const sending: Sending = { writeId: this.#writeId, isRetry, timeoutMs, signal };
+    const sending: Sending = { writeId: this.#writeId, isRetry, timeoutMs, signal, onNoSpace };
     if (this.#granted !== undefined) return this.#key.renew(sending, this.#granted);
     if (this.#replaces !== undefined) return this.#key.replace(sending, this.#replaces);
     if (ifHeld !== "wait" || !this.#canQueue) return this.#key.create(sending, 0);

@@ -26,6 +26,7 @@ export interface Sending {
   readonly isRetry: boolean;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  readonly onNoSpace?: Call<unknown>["onNoSpace"];
 }
 
 /** The lease's version of the key. */
@@ -139,14 +140,14 @@ export class LeaseKey {
   }
 
   #putCall(
-    { writeId, timeoutMs, ...sending }: Sending,
+    { writeId, timeoutMs, onNoSpace, ...sending }: Sending,
     condition: PutOptions,
     token?: number,
   ): ReturnType<typeof putCall> {
     const ttlSeconds = this.ttlMs / 1000;
     const contentType = labelled(this.#contentType, { ttlSeconds, token });
     const options = { ...sending, ...condition, bucket: this.bucket, ttlSeconds, contentType };
-    return putCall(this.name, this.#body, { options, writeId, timeoutMs });
+    return { ...putCall(this.name, this.#body, { options, writeId, timeoutMs }), onNoSpace };
   }
 
   async #write(call: Call<{ readonly etag: string | undefined }>): Promise<Version> {

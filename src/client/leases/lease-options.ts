@@ -23,7 +23,7 @@ export interface LeaseOptions {
 export interface LockOptions extends LeaseOptions {
   /** Describes the holder to those who read the key, for example by its host name. Default: empty. */
   readonly value?: Value | undefined;
-  /** Receives each error after which the call tries again, such as an outage or a full disk. Another holder is none. */
+  /** Receives the errors that the call waits out, such as an outage or a full disk, but not that the lock is held. */
   readonly onRetry?: ((error: KvError) => void) | undefined;
 }
 

@@ -1,3 +1,4 @@
+import type { KvError } from "../../core/errors.ts";
 import type { HttpResponse, JsonObject, Refusal } from "../responses/response.ts";
 import type { Session } from "../session.ts";
 import type { HttpRequest } from "../endpoints/exchange.ts";
@@ -28,6 +29,8 @@ export interface Call<T> {
   readonly timeoutMs: number;
   /** A long poll: neither `attemptsMax` nor the retry budget ends the call. */
   readonly isLongPoll?: boolean;
+  /** Receives each `no-space` after which the call is retried, because that rarely ends by itself. */
+  readonly onNoSpace?: ((error: KvError) => void) | undefined;
   /** With `isLongPoll`: the node responds without waiting, and the request must not queue behind those that wait. */
   readonly hasPriority?: boolean;
   /** Replaces the client's timeout for one attempt. */

@@ -95,6 +95,7 @@ export class Retries {
     if (pauseMs >= this.#leftMs(isOutage) || !this.#spend(failed, isOutage)) {
       throw this.failure(error);
     }
+    if (failed.error.code === "no-space") this.#call.onNoSpace?.(failed.error);
     this.attempt += 1;
     if (!hasUntried && (isOutage || this.#heldUntil !== undefined)) this.#startRound(pauseMs);
     // A long poll is no probe, because it gets its response only after its wait.

@@ -149,7 +149,8 @@ describe("kv lock", () => {
         ? problem("no-space")
         : { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } };
     });
-    const run = lock("j", "echo ran", "--endpoints", node.url);
+    // The note must not wait for the request's timeout.
+    const run = lock("j", "echo ran", "--timeout", "600000", "--endpoints", node.url);
     await run.waitForOutput(/cannot acquire 'j' .*; waiting \(--wait sets a limit\)/);
     isFull = false;
     expect([(await run.ended).exitCode, run.stdout]).toEqual([0, "ran\n"]);
