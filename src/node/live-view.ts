@@ -26,10 +26,7 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
       return node.clusterConfig;
     },
     get state() {
-      if (isDraining()) return "draining";
-      if (status?.isMember === false) return "left";
-      if (!node.hasClusterConfig) return "starting";
-      return status?.readOnly === true ? "read-only" : "ready";
+      return isDraining() ? "draining" : stateOf(node);
     },
     clockOffsetMaxMs: config.clockOffsetMaxMs,
     get clockProblem() {
@@ -93,4 +90,10 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     usage: (timeoutMs) => node.usage(timeoutMs),
     bucket: (name) => node.clusterConfig.buckets.get(name),
   };
+}
+
+function stateOf({ hasClusterConfig, memberStatus }: ServedNode): NodeView["state"] {
+  if (memberStatus?.isMember === false) return "left";
+  if (!hasClusterConfig) return "starting";
+  return memberStatus?.readOnly === true ? "read-only" : "ready";
 }
