@@ -69,6 +69,7 @@ paths:
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Reverse"
+        - $ref: "#/components/parameters/Segment"
         - $ref: "#/components/parameters/Limit"
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Values"
@@ -100,6 +101,7 @@ paths:
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Reverse"
+        - $ref: "#/components/parameters/Segment"
         - $ref: "#/components/parameters/Limit"
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Values"
@@ -1840,6 +1842,14 @@ components:
       description: List the same keys in descending order. `start` remains the lower bound.
       schema: { enum: ["", "true", "false"] }
       example: ""
+    Segment:
+      name: segment
+      in: query
+      description: >-
+        `INDEX/COUNT`: list only one of up to 256 disjoint parts of the keys, numbered from 0, for a parallel scan. Needs a
+        finalised release 0.8.0.
+      schema: { type: string, pattern: '^\d{1,3}/\d{1,3}$' }
+      example: 0/1
     Limit:
       name: limit
       in: query

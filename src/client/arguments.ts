@@ -41,6 +41,14 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["end", KEY],
   ["reverse", FLAG],
   [
+    "segment",
+    {
+      takes: "an index and a count",
+      fits: (value) =>
+        ["index", "count"].every((name) => isNumber(Reflect.get(Object(value), name))),
+    },
+  ],
+  [
     "limit",
     { takes: "a positive integer", fits: (value) => Number.isInteger(value) && Number(value) > 0 },
   ],
@@ -77,7 +85,7 @@ const NONE: readonly string[] = [];
 export const INCREMENT_ONLY: readonly string[] = ["by", "min", "max"];
 
 /** A change feed that ignored one of these would return more than its caller expects. */
-export const LIST_ONLY: readonly string[] = ["start", "end", "reverse", "limit"];
+export const LIST_ONLY: readonly string[] = ["start", "end", "reverse", "segment", "limit"];
 
 export const PUT_ONLY: readonly string[] = ["ifAbsent", "wait", "lease"];
 export const UNFIT_FOR_DELETE: readonly string[] = [...PUT_ONLY, ...INCREMENT_ONLY];

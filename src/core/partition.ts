@@ -5,3 +5,14 @@ export const PARTITION_COUNT = 256;
 export function partitionOf(hash: number): number {
   return hash >>> 24;
 }
+
+/** One of `count` disjoint parts of a listing, which can be read concurrently. */
+export interface ListSegment {
+  /** From 0. */
+  readonly index: number;
+  readonly count: number;
+}
+
+export function isInSegment(partition: number, segment: ListSegment | undefined): boolean {
+  return segment === undefined || partition % segment.count === segment.index;
+}

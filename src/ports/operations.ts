@@ -11,6 +11,7 @@ import type { Content, Version, VersionIdentity } from "../core/version/version.
 import type { Span } from "./tracing.ts";
 import type { ListedMetadata } from "../core/listing/listed-metadata.ts";
 import type { Instant } from "./clock.ts";
+import type { ListSegment } from "../core/partition.ts";
 
 /** A quorum size as a request specifies it. */
 export type QuorumChoice = number | "one" | "quorum" | "all";
@@ -154,6 +155,7 @@ export interface ListRequest extends Traced, KeySelection {
   readonly bucket: BucketName;
   /** From an earlier page of the same bucket, prefix and direction; undefined: the first page. */
   readonly cursor: string | undefined;
+  readonly segment?: ListSegment | undefined;
   /** The maximum number of keys in one page, up to {@link LIST_LIMIT_MAX}. */
   readonly limit: number;
   /** R. Defaults to the bucket's. */

@@ -61,6 +61,8 @@ export interface ListOptions extends CallOptions, InSession {
   readonly end?: string | Uint8Array | undefined;
   /** Lists the same keys in descending order. */
   readonly reverse?: boolean | undefined;
+  /** Lists only one of `count` (1 to 256) disjoint parts of the keys, numbered from 0, for a parallel scan. */
+  readonly segment?: { readonly index: number; readonly count: number } | undefined;
   /** Maximum keys in all pages together. Default: no limit. */
   readonly limit?: number | undefined;
   /** Maximum keys per page, 1 to 1,000. Default 1,000. */

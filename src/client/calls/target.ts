@@ -34,6 +34,7 @@ export function listTargetOf(options: ListOptions): string {
     cursor = "",
     r = "",
     pageLimit,
+    segment,
   } = options;
   const limit =
     options.limit === undefined
@@ -44,6 +45,7 @@ export function listTargetOf(options: ListOptions): string {
     start: percentText(keyBytes(start)),
     // Omitting an empty end would list everything instead of nothing.
     end: end === undefined ? "" : percentText(parseKey(keyBytes(end))),
+    segment: segment === undefined ? "" : `${Number(segment.index)}/${Number(segment.count)}`,
     limit: encodeURIComponent(limit ?? ""),
     cursor: encodeURIComponent(cursor),
     r: encodeURIComponent(r),

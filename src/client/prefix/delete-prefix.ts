@@ -27,11 +27,11 @@ type Key = string | Uint8Array;
 /** The scan ends at this many failed deletes. It passes fewer, so that one bad key does not shield all keys after it. */
 const FAILURES_MAX = 100;
 /**
- * The most pages that are listed in a row, before any of their keys is deleted. Replicas read about 16 pages ahead, and
- * every write discards that, so alternating single pages with their deletes would make the listing several times as
- * expensive as the deletes. A page has at most 256 KiB of keys.
+ * After the first page, the keys are listed in segments of a few partitions, several at a time. A page in key order
+ * takes about four keys from each of 256 partitions, which would cost more than deleting them.
  */
-const BURST_PAGES_MAX = 32;
+const SEGMENTS = 64;
+const CONCURRENT_SEGMENTS = 4;
 /** How long a page may wait for all replicas, if a majority is the alternative. */
 const ALL_REPLICAS_MS_MAX = 5_000;
 /**
@@ -107,7 +107,7 @@ export async function deletePrefix(
   const copy = { ...copyOfOptions(options), all, dryRun, onProgress };
   checkSelection(prefix, copy);
   const deletion = new Deletion(copy, modules);
-  return deletion.run(pagesOf(copyOfKey(prefix), copy, modules));
+  return deletion.run(new Lister(copyOfKey(prefix), copy, modules));
 }
 
 /** @throws TypeError */
@@ -148,8 +148,10 @@ interface Listed {
   /** The keys to delete. */
   readonly targets: readonly Target[];
   readonly leases: number;
-  readonly degraded: boolean;
+  readonly cursor: string | undefined;
 }
+
+type Position = Pick<ListOptions, "cursor" | "segment">;
 
 interface Target {
   readonly key: Key;
@@ -159,48 +161,63 @@ interface Target {
 }
 
 /** Lists with what each mode needs: causal contexts, which come only with the values, or the labels of leases. */
-async function* pagesOf(
-  prefix: Key,
-  { bucket = DEFAULT_BUCKET, start, end, r, timeoutMs, signal }: DeletePrefixOptions,
-  modules: DeletePrefixModules,
-): AsyncGenerator<Listed, void> {
-  const { client } = modules;
-  const list = (request: ListOptions): Promise<Page> =>
-    paced(() => client.listPage(request), signal, modules);
-  const lookUp = (): Promise<Bucket> => client.bucket(bucket, { timeoutMs, signal });
-  const properties = await paced(lookUp, signal, modules).catch((error: unknown) => {
-    // Proxies do not forward the bucket routes.
-    if (failedWith(error, "route-not-found", "forbidden", "answer-invalid")) return undefined;
-    throw error;
-  });
-  let quorum = r ?? (properties === undefined ? "all" : completeReadQuorum(properties));
-  let values = properties === undefined || properties.mode === "siblings";
-  let degraded = false;
-  let cursor: string | undefined;
-  for (;;) {
+class Lister {
+  /** As in {@link DeletePrefixResult}. */
+  degraded = false;
+  readonly #prefix: Key;
+  readonly #options: DeletePrefixOptions;
+  readonly #modules: DeletePrefixModules;
+  #mode: Bucket["mode"] | undefined;
+  #quorum: QuorumChoice | undefined;
+  #needsValues = true;
+
+  constructor(prefix: Key, options: DeletePrefixOptions, modules: DeletePrefixModules) {
+    this.#prefix = prefix;
+    this.#options = options;
+    this.#modules = modules;
+  }
+
+  async firstPage(): Promise<Listed> {
+    const { bucket = DEFAULT_BUCKET, r, timeoutMs, signal } = this.#options;
+    const lookUp = (): Promise<Bucket> =>
+      this.#modules.client.bucket(bucket, { timeoutMs, signal });
+    const properties = await paced(lookUp, signal, this.#modules).catch((error: unknown) => {
+      // Proxies do not forward the bucket routes.
+      if (failedWith(error, "route-not-found", "forbidden", "answer-invalid")) return undefined;
+      throw error;
+    });
+    this.#mode = properties?.mode;
+    this.#quorum = r ?? (properties === undefined ? "all" : completeReadQuorum(properties));
+    this.#needsValues = properties === undefined || properties.mode === "siblings";
+    return this.page({});
+  }
+
+  async page(position: Position): Promise<Listed> {
+    const { bucket = DEFAULT_BUCKET, start, end, r, timeoutMs, signal } = this.#options;
+    const [quorum, values] = [this.#quorum, this.#needsValues];
     // Without the bucket's N and W, only all replicas are certain to be enough.
     const isGuess = r === undefined && quorum === "all";
-    const metadata = !values && properties?.mode !== "lww";
+    const metadata = !values && this.#mode !== "lww";
     const pageMs = isGuess && timeoutMs ? Math.min(timeoutMs, ALL_REPLICAS_MS_MAX) : timeoutMs;
-    const request = { bucket, prefix, start, end, cursor, values, metadata, signal };
+    const selection = { bucket, prefix: this.#prefix, start, end, ...position };
+    const request = { ...selection, values, metadata, signal, r: quorum, timeoutMs: pageMs };
     let page: Page;
     try {
-      page = await list({ ...request, r: quorum, timeoutMs: pageMs });
+      page = await paced(() => this.#modules.client.listPage(request), signal, this.#modules);
     } catch (error) {
       // A strong bucket takes no R, and needs none.
       const isStrong = failedWith(error, "bucket-mode-unfit");
       if (isStrong && r === undefined && quorum !== undefined)
-        [quorum, degraded] = [undefined, false];
-      else if (isGuess && failedWith(error, ...NO_QUORUM)) [quorum, degraded] = ["quorum", true];
+        [this.#quorum, this.degraded] = [undefined, false];
+      else if (isGuess && failedWith(error, ...NO_QUORUM))
+        [this.#quorum, this.degraded] = ["quorum", true];
       else throw error;
-      continue;
+      return this.page(position);
     }
     const [first] = page.entries ?? [];
-    if (first !== undefined) values = first.context !== undefined;
+    if (first !== undefined) this.#needsValues = first.context !== undefined;
     const targets = targetsOf(page);
-    yield { targets, leases: page.keys.length - targets.length, degraded };
-    ({ cursor } = page);
-    if (cursor === undefined) return;
+    return { targets, leases: page.keys.length - targets.length, cursor: page.cursor };
   }
 }
 
@@ -214,25 +231,6 @@ function targetsOf({ keys, entries, metadata }: Page): readonly Target[] {
   });
 }
 
-/** The first burst is one page, so that a rejected delete shows at once. Pages before a failed one are still yielded. */
-async function* burstsOf(
-  pages: AsyncIterable<Listed>,
-  pagesMax: number,
-): AsyncGenerator<readonly Listed[], void> {
-  let [burst, size]: [Listed[], number] = [[], 1];
-  try {
-    for await (const page of pages) {
-      if (burst.push(page) < size) continue;
-      yield burst;
-      [burst, size] = [[], pagesMax];
-    }
-  } catch (error) {
-    yield burst;
-    throw error;
-  }
-  yield burst;
-}
-
 /** Deletes the keys of a listing, and keeps the totals. */
 class Deletion {
   readonly #options: DeletePrefixOptions;
@@ -240,6 +238,7 @@ class Deletion {
   readonly #totals = { deleted: 0, leasesKept: 0, degraded: false, failed: 0, unknown: 0 };
   readonly #spaceWait: SpaceWait;
   #firstError: unknown;
+  #isStopped = false;
 
   constructor(options: DeletePrefixOptions, modules: DeletePrefixModules) {
     this.#options = options;
@@ -248,17 +247,16 @@ class Deletion {
   }
 
   /** Returns or throws only when no delete is running any more. */
-  async run(pages: AsyncIterable<Listed>): Promise<DeletePrefixResult> {
-    const { dryRun, signal } = this.#options;
+  async run(lister: Lister): Promise<DeletePrefixResult> {
     try {
-      for await (const burst of burstsOf(pages, dryRun === true ? 1 : BURST_PAGES_MAX)) {
-        await this.#deleteBurst(burst);
-        if (this.#mustStop) break;
-      }
+      const first = await lister.firstPage();
+      await this.#deletePage(first, lister);
+      if (first.cursor !== undefined && !this.#mustStop)
+        await this.#deleteRest(first.cursor, lister);
     } catch (error) {
-      this.#firstError ??= error;
+      this.#stop(error);
     }
-    signal?.throwIfAborted();
+    this.#options.signal?.throwIfAborted();
     if (this.#firstError !== undefined) throw this.#failure(this.#firstError);
     const { deleted, leasesKept, degraded } = this.#totals;
     return { deleted, leasesKept, degraded };
@@ -266,22 +264,56 @@ class Deletion {
 
   get #mustStop(): boolean {
     const { failed, unknown } = this.#totals;
-    return failed + unknown >= FAILURES_MAX || this.#options.signal?.aborted === true;
+    return (
+      this.#isStopped || failed + unknown >= FAILURES_MAX || this.#options.signal?.aborted === true
+    );
   }
 
-  /** Two pages at a time, so that the slowest delete of one does not leave the cluster idle. */
-  async #deleteBurst(burst: readonly Listed[]): Promise<void> {
-    const pages = burst.values();
-    const deleteNext = async (): Promise<void> => {
-      for (const page of pages) {
-        if (!this.#mustStop) await this.#deletePage(page);
+  #stop(error: unknown): void {
+    this.#firstError ??= error;
+    this.#isStopped = true;
+  }
+
+  async #deleteRest(cursor: string, lister: Lister): Promise<void> {
+    const positionOf = (index: number): Position => ({
+      cursor,
+      segment: { index, count: SEGMENTS },
+    });
+    let probe: Listed;
+    try {
+      probe = await lister.page(positionOf(0));
+    } catch (error) {
+      // Segments need a finalised release 0.8.0.
+      if (!failedWith(error, "parameter-invalid", "upgrade-incomplete")) throw error;
+      return this.#deleteFrom(await lister.page({ cursor }), undefined, lister);
+    }
+    let next = 0;
+    const deleteSegments = async (): Promise<void> => {
+      while (next < SEGMENTS && !this.#mustStop) {
+        const position = positionOf(next++);
+        const page = position.segment?.index === 0 ? probe : await lister.page(position);
+        await this.#deleteFrom(page, position.segment, lister);
       }
     };
-    const ends = await Promise.allSettled([deleteNext(), deleteNext()]);
-    for (const end of ends) if (end.status === "rejected") throw end.reason;
+    await Promise.all(
+      Array.from({ length: CONCURRENT_SEGMENTS }, () =>
+        deleteSegments().catch((error: unknown) => this.#stop(error)),
+      ),
+    );
   }
 
-  async #deletePage({ targets, leases, degraded }: Listed): Promise<void> {
+  async #deleteFrom(first: Listed, segment: Position["segment"], lister: Lister): Promise<void> {
+    for (
+      let page = first;
+      !this.#mustStop;
+      page = await lister.page({ cursor: page.cursor, segment })
+    ) {
+      await this.#deletePage(page, lister);
+      if (page.cursor === undefined || this.#mustStop) return;
+    }
+  }
+
+  async #deletePage({ targets, leases }: Listed, { degraded }: Lister): Promise<void> {
     const { dryRun, onProgress } = this.#options;
     const totals = this.#totals;
     totals.leasesKept += leases;

@@ -6,7 +6,7 @@ import type { ListedMetadata } from "../../core/listing/listed-metadata.ts";
 import { agreedRecord } from "../../core/listing/listed-values.ts";
 import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups, type ReplicaGroup } from "../../core/listing/replica-groups.ts";
-import { PARTITION_COUNT } from "../../core/partition.ts";
+import { isInSegment, type ListSegment } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -33,6 +33,7 @@ export interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r"> {
   readonly limit: number;
   /** Set for a range read: the only partition that has keys of the range. */
   readonly partition?: number | undefined;
+  readonly segment?: ListSegment | undefined;
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly rOf: (replicas: ReplicaSet) => number;
   /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
@@ -84,6 +85,8 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   });
   const halfway = (clock.now() + plan.deadline.at) / 2;
   const page = new Page(plan, modules.timestamps);
+  // The only partition of a range read is in another segment.
+  if (groups.length === 0) return Object.assign(page, { acked: 0 });
   for (let rounds = 1; ; rounds++) {
     const isSkewed = rounds > 1 && plan.range.partitionSegments !== undefined;
     await queryFurther(groups, { wanted: page.entriesWanted, isSkewed }, modules);
@@ -94,13 +97,21 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   }
 }
 
-function groupsOf({ partition, replicasOf }: ListPlan): readonly ReplicaGroup[] {
-  if (partition !== undefined)
-    return [{ replicas: replicasOf(partition).list, partitions: [partition] }];
-  return replicaGroups(
-    (one) => replicasOf(one).list,
-    (one) => replicasOf(one).n,
-  );
+function groupsOf({ partition, segment, replicasOf }: ListPlan): readonly ReplicaGroup[] {
+  const groups =
+    partition === undefined
+      ? replicaGroups(
+          (one) => replicasOf(one).list,
+          (one) => replicasOf(one).n,
+        )
+      : [{ replicas: replicasOf(partition).list, partitions: [partition] }];
+  if (segment === undefined) return groups;
+  return groups
+    .map(({ replicas, partitions }) => ({
+      replicas,
+      partitions: partitions.filter((one) => isInSegment(one, segment)),
+    }))
+    .filter(({ partitions }) => partitions.length > 0);
 }
 
 /** Concurrently queries the groups that have buffered less than their share of the requested entries. */
@@ -109,11 +120,12 @@ async function queryFurther(
   { wanted, isSkewed }: { readonly wanted: number; readonly isSkewed: boolean },
   modules: ListModules,
 ): Promise<void> {
+  const partitions = groups.reduce((sum, group) => sum + group.partitions.length, 0);
   const results = await Promise.allSettled(
     groups.map(async (group) => {
       // A group that has run out may be in the middle of a large partition key.
       const mayHaveAll = groups.length === 1 || (isSkewed && group.entries.length === 0);
-      const share = mayHaveAll ? wanted : (wanted * group.partitions.length) / PARTITION_COUNT;
+      const share = mayHaveAll ? wanted : (wanted * group.partitions.length) / partitions;
       if (group.ended || group.entries.length >= share) return;
       // Keys are spread over the groups by hash, so some have more than their share.
       const spread = mayHaveAll ? 0 : 2 * Math.sqrt(share) + 1;

@@ -119,6 +119,7 @@ export class Listings {
       const plan = {
         range,
         partition,
+        segment: request.segment,
         limit,
         replicasOf,
         rOf,
@@ -157,6 +158,9 @@ export class Listings {
       !isFinal(config, FEATURES["partition-keys"].since)
     ) {
       throw notFinal("listings take end and reverse", "partition-keys");
+    }
+    if (request.segment !== undefined && !isFinal(config, FEATURES["list-segments"].since)) {
+      throw notFinal("listings take segment", "list-segments");
     }
     const partitionSegments = config.buckets.get(bucket)?.partitionSegments;
     const last = cursor === undefined ? undefined : this.#modules.cursors.parse(request, cursor);

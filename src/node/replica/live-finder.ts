@@ -24,6 +24,9 @@ import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 const PASSED_MAX = 32 * 1024;
 /** The same limit for one partition. Processing its records blocks the event loop. */
 const RUN_RECORDS_MAX = 2_048;
+/** The first partition of a page is read for this multiple of its share of the keys, and at least this many records. */
+const FIRST_SLACK = 1.25;
+const FIRST_RECORDS_MIN = 128;
 /** After dead records, the next scan reads this many times the records read so far. */
 const GROWTH = 3;
 /** Generous, because a page ends where a run ends, and a few large records among small ones should not end it. */
@@ -133,16 +136,20 @@ export class LiveFinder {
     // The first partitions determine where the page ends. The others have about as many records up to that key.
     const share = isSpread && through === undefined ? PASSED_MAX / partitions.length : Infinity;
     const recordsMax = Math.min(Math.ceil(share), RUN_RECORDS_MAX);
+    const isFirst = share !== Infinity;
+    const due = Math.max(FIRST_RECORDS_MIN, Math.ceil((FIRST_SLACK * keysMax) / partitions.length));
+    const liveMax = isFirst ? Math.min(keysMax, due) : keysMax;
     const live: PageEntry<KvRecord>[] = [];
     const entries: StoragePage["entries"][number][] = [];
     const dead = this.#dead.begin(partition, boundsIn(range, partition, through), aliveAt);
     try {
       // Terminates because each scan adds entries or ends a gap.
       for (let gap = dead.nextGap(); gap !== undefined; gap = dead.nextGap()) {
-        if (live.length >= keysMax || entries.length >= recordsMax)
+        if (live.length >= liveMax || entries.length >= recordsMax)
           return { live, entries, reach: keyOf(entries.at(-1)) };
         // More records than the page has keys are read only if some were dead, so the partition's size does not matter.
-        const wanted = isSpread ? recordsMax : Math.max(keysMax, GROWTH * entries.length);
+        const least = isFirst ? Math.max(liveMax, FIRST_RECORDS_MIN) : keysMax;
+        const wanted = isSpread && !isFirst ? recordsMax : Math.max(least, GROWTH * entries.length);
         const entriesMax = Math.min(wanted, recordsMax - entries.length);
         const ahead = isSpread ? await this.#fromReadAhead(scan, gap, requested) : undefined;
         const page =

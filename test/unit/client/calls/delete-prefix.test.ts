@@ -16,13 +16,15 @@ const PAGE = 10;
 interface Script {
   readonly keys?: number;
   readonly size?: number;
+  /** Otherwise the node is of release 0.7.0. */
+  readonly hasSegments?: boolean;
   readonly bucket?: Partial<Bucket> | KvError;
   readonly onList?: (options: ListOptions) => void;
   readonly onDelete?: (key: number, options: DeleteOptions) => unknown;
 }
 
 /** A bucket with the keys "0", "1", …, in pages of ten. */
-function scripted({ keys = 35, size, bucket = {}, onList, onDelete }: Script = {}) {
+function scripted({ keys = 35, size, hasSegments, bucket = {}, onList, onDelete }: Script = {}) {
   const seen = {
     lists: [] as ListOptions[],
     deleted: [] as number[],
@@ -35,14 +37,18 @@ function scripted({ keys = 35, size, bucket = {}, onList, onDelete }: Script = {
       return { mode: "lww", n: 3, r: 2, w: 2, ...bucket } as Bucket;
     },
     async listPage(options: ListOptions): Promise<Page> {
+      const { index, count } = options.segment ?? { index: 0, count: 1 };
+      if (count > 1 && !hasSegments) fail(new KvError("parameter-invalid", "segment"));
       seen.lists.push(options);
       onList?.(options);
-      const from = Number(options.cursor ?? 0);
-      const to = Math.min(from + Math.min(PAGE, options.limit ?? PAGE), keys);
-      const page = Array.from({ length: to - from }, (_, at) => `${from + at}`);
+      const rest = Array.from({ length: keys }, (_, key) => key)
+        .slice(Number(options.cursor ?? 0))
+        .filter((key) => key % count === index);
+      const page = rest.slice(0, Math.min(PAGE, options.limit ?? PAGE)).map(String);
+      const cursor = page.length < rest.length ? `${Number(page.at(-1)) + 1}` : undefined;
       const quorum = { needed: 2, acked: 2, epoch: 1 };
       const sized = size !== undefined && { metadata: page.map(() => ({ size })) };
-      return { ...sized, keys: page, cursor: to < keys ? `${to}` : undefined, quorum };
+      return { ...sized, keys: page, cursor, quorum };
     },
     async delete(key: string | Uint8Array, options: DeleteOptions): Promise<void> {
       await onDelete?.(Number(key), options);
@@ -99,23 +105,38 @@ test("behind a proxy it lists all replicas, and a majority once that fails", asy
   expect(lists.map(({ r }) => r)).toEqual(["all", "all", "quorum", "quorum", "quorum"]);
 });
 
-test("it lists one page, and then 32 at a time while no delete runs; two pages are deleted at a time", async () => {
-  const listedAtDelete = new Set<number>();
+test("after the first page it deletes four segments at a time, and each key once", async () => {
   let [running, runningMax] = [0, 0];
-  const { run, lists, progress } = scripted({
-    keys: 700,
-    onList: () => expect(running).toBe(0),
+  const { run, lists, deleted } = scripted({
+    keys: 2_000,
+    hasSegments: true,
     onDelete: async () => {
-      listedAtDelete.add(lists.length);
       runningMax = Math.max(runningMax, ++running);
       await nextTurn();
       running -= 1;
     },
   });
-  await run();
-  expect([...listedAtDelete]).toEqual([1, 33, 65, 70]);
-  expect(runningMax).toBe(2 * PAGE);
-  expect(progress.at(-1)).toMatchObject({ deleted: 700, failed: 0, unknown: 0 });
+  expect(await run()).toMatchObject({ deleted: 2_000 });
+  expect(deleted.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 2_000 }, (_, key) => key));
+  expect(lists.filter(({ segment }) => segment === undefined)).toHaveLength(1);
+  expect(runningMax).toBe(4 * PAGE);
+});
+
+test("if a segment cannot be listed, it fails once no delete is running", async () => {
+  let running = 0;
+  const { run, deleted } = scripted({
+    keys: 2_000,
+    hasSegments: true,
+    onList: ({ segment }) => segment?.index === 5 && fail(new KvError("read-unavailable", "")),
+    onDelete: async () => {
+      running += 1;
+      await nextTurn();
+      running -= 1;
+    },
+  });
+  expect(await errorOf(run())).toMatchObject({ code: "read-unavailable", outcome: "unknown" });
+  expect(running).toBe(0);
+  expect(deleted.length).toBeLessThan(500);
 });
 
 test("if a page cannot be listed, the keys before it are deleted", async () => {

@@ -105,6 +105,29 @@ describe("a listing (N=3 R=W=2)", () => {
     expect(keysOf(await cluster.run(cluster.node(2).list()))).toEqual(["stays"]);
   });
 
+  test.each([
+    ["a bucket", undefined],
+    ["one partition key", 1],
+  ])("the segments of %s have each key once, on 5 nodes", async (_, partitionSegments) => {
+    const cluster = await VirtualCluster.open({ nodes: 5 });
+    const [node, bucket] = [cluster.node(1), parseBucketName("parts")];
+    const properties = { ...(partitionSegments && { partitionSegments }) };
+    await cluster.run(node.change({ kind: "put", name: bucket, properties, expect: "any" }));
+    const keys = Array.from({ length: 300 }, (__, at) => `q/${1_000 + at}`);
+    await cluster.run(Promise.all(keys.map((key) => node.put(key, "v", { bucket }))));
+    const listed: string[] = [];
+    for (let index = 0; index < 7; index++) {
+      const request = { bucket, prefix: "q/", limit: 20, segment: { index, count: 7 } };
+      let cursor: string | undefined;
+      do {
+        const page: ListResult = await cluster.run(node.list({ ...request, cursor }));
+        listed.push(...keysOf(page));
+        ({ cursor } = page);
+      } while (cursor !== undefined);
+    }
+    expect(listed.toSorted()).toEqual(keys);
+  });
+
   test("fails for an unknown bucket, and is empty for an empty bucket", async () => {
     const cluster = await VirtualCluster.open();
     const bucket = parseBucketName("nowhere");

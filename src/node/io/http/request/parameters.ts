@@ -14,6 +14,7 @@ import {
   KEY_OPERATIONS,
   type KeyOperation,
 } from "../../../../core/key-operations.ts";
+import { PARTITION_COUNT, type ListSegment } from "../../../../core/partition.ts";
 
 export interface Parameters {
   readonly r: QuorumChoice | undefined;
@@ -38,6 +39,7 @@ export interface Parameters {
   readonly since: string | undefined;
   /** The key prefix, as bytes. */
   readonly prefix: Uint8Array | undefined;
+  readonly segment?: ListSegment | undefined;
   /** For a listing: the first key. */
   readonly from: Key | undefined;
   /** For a listing: its inclusive lower and exclusive upper bound. */
@@ -105,6 +107,7 @@ const ALLOWED = {
     "start",
     "end",
     "reverse",
+    "segment",
     "limit",
     "cursor",
     "values",
@@ -194,6 +197,7 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     start: parseBound("start", values.get("start")),
     end: parseBound("end", values.get("end")),
     reverse: parseSwitch("reverse", values.get("reverse")),
+    segment: parseSegment(values.get("segment")),
     limit: parseLimit(values.get("limit")),
     cursor: values.get("cursor"),
     after: values.get("after"),
@@ -328,6 +332,17 @@ function parseLimit(text: string | undefined): number | undefined {
   throw new KvError(
     "parameter-invalid",
     `limit must be a whole number from 1 to ${LIST_LIMIT_MAX}, not ${excerpt(text)}`,
+  );
+}
+
+function parseSegment(text: string | undefined): ListSegment | undefined {
+  if (text === undefined) return undefined;
+  const [, index = NaN, count = NaN] =
+    /^(\d{1,3})(?:\/|%2f)(\d{1,3})$/i.exec(text)?.map(Number) ?? [];
+  if (index < count && count <= PARTITION_COUNT) return { index, count };
+  throw new KvError(
+    "parameter-invalid",
+    `segment must be INDEX/COUNT, such as 0/16, with an index below the count and a count of at most ${PARTITION_COUNT}, not ${excerpt(text)}`,
   );
 }
 

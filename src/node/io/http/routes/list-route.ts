@@ -60,6 +60,7 @@ export async function handleList(
     start,
     end,
     reverse,
+    segment: parameters.segment,
     cursor,
     limit,
     r,
