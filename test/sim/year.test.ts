@@ -168,7 +168,7 @@ test("after a year of daily crashes, expiries and deletes, nothing has grown and
   const [before, last] = [samples.slice(LEVEL_FROM_DAY - 14, LEVEL_FROM_DAY), samples.slice(-14)];
   for (const figure of ["storedBytes", "records", "largestRecordBytes"] as const)
     expect(peakOf(last, figure), figure).toBeLessThanOrEqual(1.05 * peakOf(before, figure));
-  // Less than 64 bytes for each key since then. The proposers' caches, which have a limit of 16 MiB, are still filling.
+  // Less than the smallest leak: a Map entry with a string for each key since then.
   const keysSince = (DAYS - LEVEL_FROM_DAY) * NEW_KEYS_PER_DAY * BUCKETS.length;
   expect((await heapBytesOf(cluster)) - levelHeapBytes).toBeLessThan(64 * keysSince);
   for (const { bucket } of BUCKETS) {

@@ -63,6 +63,7 @@ export class Proposer {
   readonly #modules: ProposerModules & ProposalModules;
   readonly #prePromised = new Map<string, PrePromised>();
   #prePromisedBytes = 0;
+  #agedAtMs = 0;
   /**
    * The version of the cluster configuration in which the cached ballots were promised. In another version, different
    * replicas may form a majority, or the bucket may have been recreated under the same name.
@@ -148,8 +149,7 @@ export class Proposer {
     const leased = leasedIn(prePromised.record);
     const isDue = (leased?.expiresAt ?? Infinity) <= this.#modules.clock.wallMs();
     if (isDue && kindOfLease(leased?.lease) === "inferred") return undefined;
-    const promisedAtMs = msOfTimestamp(timestampOfBallot(prePromised.record.promised));
-    const ageMs = msOfTimestamp(this.#modules.timestamps.reading()) - promisedAtMs;
+    const ageMs = msOfTimestamp(this.#modules.timestamps.reading()) - promisedAtMs(prePromised);
     return ageMs <= PRE_PROMISED_MS_MAX ? prePromised : undefined;
   }
 
@@ -165,10 +165,21 @@ export class Proposer {
     const id = latin1Text(key);
     this.#prePromised.set(id, decided);
     this.#prePromisedBytes += sizeOf(id, decided);
+    this.#evictAged(promisedAtMs(decided));
     if (this.#prePromisedBytes <= PRE_PROMISED_BYTES_MAX) return;
     for (const [oldest, prePromised] of this.#prePromised) {
       if (this.#prePromisedBytes <= PRE_PROMISED_BYTES_MAX - EVICTED_BYTES_MIN) return;
       this.#evict(oldest, prePromised);
+    }
+  }
+
+  /** Frees the entries that are too old to be used, at most once in that time. */
+  #evictAged(nowMs: number): void {
+    if (Math.abs(nowMs - this.#agedAtMs) <= PRE_PROMISED_MS_MAX) return;
+    this.#agedAtMs = nowMs;
+    for (const [id, oldest] of this.#prePromised) {
+      if (nowMs - promisedAtMs(oldest) <= PRE_PROMISED_MS_MAX) return;
+      this.#evict(id, oldest);
     }
   }
 
@@ -189,6 +200,10 @@ async function isStillDecided(
 ): Promise<boolean> {
   const { quorum, end } = await queryRegister(plan, modules);
   return end === "met" && digestOf(quorum.decided.record) === digest;
+}
+
+function promisedAtMs({ record }: PrePromised): number {
+  return msOfTimestamp(timestampOfBallot(record.promised));
 }
 
 function sizeOf(id: string, { record }: PrePromised): number {
