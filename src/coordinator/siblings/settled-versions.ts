@@ -1,5 +1,10 @@
 import { queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
-import { NOTHING_SEEN, uncoveredBy, type CausalContext } from "../../core/causal/causal-context.ts";
+import {
+  filterContext,
+  NOTHING_SEEN,
+  uncoveredBy,
+  type CausalContext,
+} from "../../core/causal/causal-context.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../../core/hlc.ts";
@@ -52,7 +57,7 @@ export class SettledVersions {
 /** The part of a context that may not be settled. All replicas have had the rest, and may have pruned it since. */
 export function above(watermark: HlcTimestamp, context: CausalContext): CausalContext {
   if (watermark === NO_TIMESTAMP) return context;
-  return new Map([...context].filter(([, timestamp]) => timestamp > watermark));
+  return filterContext(context, (_, timestamp) => timestamp > watermark);
 }
 
 /**

@@ -29,6 +29,17 @@ export function joinContexts(a: CausalContext, b: CausalContext): CausalContext 
   return joined;
 }
 
+/** Returns `context` itself if every entry passes, as in nearly every write. */
+export function filterContext(
+  context: CausalContext,
+  passes: (actor: ActorId, timestamp: HlcTimestamp) => boolean,
+): CausalContext {
+  for (const [actor, timestamp] of context) {
+    if (!passes(actor, timestamp)) return new Map([...context].filter((entry) => passes(...entry)));
+  }
+  return context;
+}
+
 /** The entries of `context` that name a version beyond `known`. */
 export function uncoveredBy(known: CausalContext, context: CausalContext): CausalContext {
   return new Map([...context].filter(([actor, timestamp]) => timestamp > (known.get(actor) ?? 0)));

@@ -95,16 +95,25 @@ export class SiblingsRecord {
 
   /** What a reader of the record has seen: all of its versions, and all that they superseded. */
   get context(): CausalContext {
-    return new Map(this.entries.map((entry) => [entry.actor, newestOf(entry)]));
+    const context = new Map<ActorId, HlcTimestamp>();
+    for (const entry of this.entries) context.set(entry.actor, newestOf(entry));
+    return context;
   }
 
   get siblings(): readonly Sibling[] {
-    return this.entries.flatMap((entry) => entry.siblings);
+    return siblingsOf(this.entries);
   }
 
   get versions(): readonly Version[] {
     return this.siblings.map(({ version }) => version);
   }
+}
+
+/** Several times as fast as `flatMap`, and every write needs it. */
+function siblingsOf(entries: readonly ActorEntry[]): readonly Sibling[] {
+  const all: Sibling[] = [];
+  for (const { siblings } of entries) for (const sibling of siblings) all.push(sibling);
+  return all;
 }
 
 /** The timestamp of this actor's newest version, stored or discarded. */
@@ -127,9 +136,10 @@ export function encodeSiblings(
   retried = NO_RETRIES,
   prunedUpTo?: HlcTimestamp,
 ): SiblingsRecord {
-  const ordered = (prunedUpTo === undefined ? entries : pruned(entries, recent, prunedUpTo))
-    .filter((entry) => newestOf(entry) > NO_TIMESTAMP)
-    .toSorted((a, b) => (a.actor < b.actor ? -1 : 1));
+  const ordered = (prunedUpTo === undefined ? entries : pruned(entries, recent, prunedUpTo)).filter(
+    (entry) => newestOf(entry) > NO_TIMESTAMP,
+  );
+  if (ordered.length > 1) ordered.sort((a, b) => (a.actor < b.actor ? -1 : 1));
   const writer = new ByteWriter(
     (prunedUpTo === undefined ? 5 : 5 + TIMESTAMP_BYTES) +
       recent.length +
@@ -169,10 +179,9 @@ export function decodeSiblings(bytes: Uint8Array, reader: ByteReader): SiblingsR
   const prunedUpTo = isPrunable(mode) ? (reader.u64() as HlcTimestamp) : undefined;
   const entries: ActorEntry[] = [];
   for (let left = reader.u16(); left > 0; left--) {
-    const entry = decodeEntry(bytes, reader);
+    const entry = decodeEntry(bytes, reader, prunedUpTo);
     if (entry.actor <= (entries.at(-1)?.actor ?? "")) throw new DecodeError("actors out of order");
-    const isDated = prunedUpTo !== undefined && entry.siblings.length === 0;
-    entries.push(isDated ? { ...entry, supersededAt: reader.u64() as HlcTimestamp } : entry);
+    entries.push(entry);
   }
   reader.finish();
   return new SiblingsRecord(bytes, recent, entries, retried, prunedUpTo);
@@ -203,10 +212,12 @@ function pruned(
   watermark: HlcTimestamp,
 ): readonly ActorEntry[] {
   const now = Math.max(lastWriteOf(entries, recent), watermark + 1) as HlcTimestamp;
-  return entries.flatMap(({ actor, discarded, siblings, supersededAt = now }): ActorEntry[] => {
-    if (siblings.length > 0) return [{ actor, discarded, siblings }];
-    return supersededAt > watermark ? [{ actor, discarded, siblings, supersededAt }] : [];
-  });
+  const kept: ActorEntry[] = [];
+  for (const { actor, discarded, siblings, supersededAt = now } of entries) {
+    if (siblings.length > 0) kept.push({ actor, discarded, siblings });
+    else if (supersededAt > watermark) kept.push({ actor, discarded, siblings, supersededAt });
+  }
+  return kept;
 }
 
 function lastWriteOf(entries: readonly ActorEntry[], recent: RecentWrites): HlcTimestamp {
@@ -240,7 +251,11 @@ function bodyOf(bytes: Uint8Array): ByteReader {
   return reader;
 }
 
-function decodeEntry(bytes: Uint8Array, reader: ByteReader): ActorEntry {
+function decodeEntry(
+  bytes: Uint8Array,
+  reader: ByteReader,
+  prunedUpTo: HlcTimestamp | undefined,
+): ActorEntry {
   const actor = reader.hex(ACTOR_BYTES) as ActorId;
   const discarded = reader.u64() as HlcTimestamp;
   const siblings: Sibling[] = [];
@@ -252,5 +267,6 @@ function decodeEntry(bytes: Uint8Array, reader: ByteReader): ActorEntry {
     before = sibling.timestamp;
     siblings.push(sibling);
   }
-  return { actor, discarded, siblings };
+  if (prunedUpTo === undefined || siblings.length > 0) return { actor, discarded, siblings };
+  return { actor, discarded, siblings, supersededAt: reader.u64() as HlcTimestamp };
 }

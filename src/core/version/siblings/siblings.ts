@@ -1,6 +1,6 @@
 import { assert } from "../../assert.ts";
 import { compareBytes } from "../../encoding/bytes.ts";
-import type { CausalContext } from "../../causal/causal-context.ts";
+import { filterContext, type CausalContext } from "../../causal/causal-context.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
@@ -188,8 +188,12 @@ function withoutPruned(
   watermark: HlcTimestamp | undefined,
 ): CausalContext {
   if (watermark === undefined) return context;
-  const actors = new Set(entries.map(({ actor }) => actor));
-  return new Map([...context].filter(([actor, seen]) => seen > watermark || actors.has(actor)));
+  let actors: ReadonlySet<ActorId> | undefined;
+  return filterContext(
+    context,
+    (actor, seen) =>
+      seen > watermark || (actors ??= new Set(entries.map((it) => it.actor))).has(actor),
+  );
 }
 
 function later(a: HlcTimestamp | undefined, b: HlcTimestamp | undefined): HlcTimestamp | undefined {
@@ -200,6 +204,7 @@ function afterContext(
   entries: readonly ActorEntry[],
   context: CausalContext,
 ): readonly ActorEntry[] {
+  if (context.size === 0) return entries;
   const seen = [...context].map(([actor, discarded]) => ({ actor, discarded, siblings: [] }));
   return mergeEntries(entries, seen);
 }

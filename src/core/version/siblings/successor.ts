@@ -1,4 +1,4 @@
-import { joinContexts, type CausalContext } from "../../causal/causal-context.ts";
+import { filterContext, joinContexts, type CausalContext } from "../../causal/causal-context.ts";
 import { KvError } from "../../errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { WriteId } from "../../ids.ts";
@@ -33,8 +33,8 @@ export function newestKnown(
   before: SiblingsRecord | undefined,
   context: CausalContext,
 ): HlcTimestamp {
-  let newest = queried;
-  for (const timestamp of [before?.lastWriteAt ?? NO_TIMESTAMP, ...context.values()]) {
+  let newest = Math.max(queried, before?.lastWriteAt ?? NO_TIMESTAMP) as HlcTimestamp;
+  for (const timestamp of context.values()) {
     if (timestamp > newest) newest = timestamp;
   }
   return newest;
@@ -132,8 +132,12 @@ export function seenBy(
     superseded <= Math.max(context.get(actor) ?? NO_TIMESTAMP, watermark) ||
     !clientContext(before).has(actor);
   // A client that only ever passes on the context of its last write must not collect every actor.
-  const reported = clientContext(record);
-  const kept = [...context].filter(([other]) => reported.has(other));
-  const seen = kept.length === context.size ? context : new Map(kept);
+  const seen = reportedPart(context, record);
   return isAlone && knowsOlder ? joinContexts(seen, new Map([[actor, timestamp]])) : seen;
+}
+
+function reportedPart(context: CausalContext, record: SiblingsRecord): CausalContext {
+  if (context.size === 0) return context;
+  const reported = clientContext(record);
+  return filterContext(context, (actor) => reported.has(actor));
 }
