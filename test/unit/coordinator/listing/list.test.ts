@@ -115,7 +115,7 @@ describe("a listing (N=3 R=W=2)", () => {
     await cluster.run(node.change({ kind: "put", name: bucket, properties, expect: "any" }));
     const keys = Array.from({ length: 300 }, (__, at) => `q/${1_000 + at}`);
     await cluster.run(Promise.all(keys.map((key) => node.put(key, "v", { bucket }))));
-    const listed: string[] = [];
+    const listed: (string | undefined)[] = [];
     for (let index = 0; index < 7; index++) {
       const request = { bucket, prefix: "q/", limit: 20, segment: { index, count: 7 } };
       let cursor: string | undefined;
@@ -125,7 +125,7 @@ describe("a listing (N=3 R=W=2)", () => {
         ({ cursor } = page);
       } while (cursor !== undefined);
     }
-    expect(listed.toSorted()).toEqual(keys);
+    expect(listed.map(String).toSorted()).toEqual(keys);
   });
 
   test("fails for an unknown bucket, and is empty for an empty bucket", async () => {
