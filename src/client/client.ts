@@ -377,8 +377,11 @@ export class KvClient implements AsyncDisposable {
     prefix: string | Uint8Array,
     options: DeletePrefixOptions = {},
   ): Promise<DeletePrefixResult> {
-    const { now, sleep } = this.#modules;
-    return deletePrefix(prefix, options, { client: this, now, sleep });
+    const { now, sleep, mintWriteId } = this.#modules;
+    const batches = this.#limits.autoBatch
+      ? { batch: this.batch.bind(this), mintWriteId }
+      : undefined;
+    return deletePrefix(prefix, options, { client: this, now, sleep, batches });
   }
 
   /**

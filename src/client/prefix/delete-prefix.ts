@@ -1,6 +1,8 @@
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
+import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
 import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import {
   checkNames,
@@ -19,6 +21,7 @@ import type {
   RequestOptions,
 } from "../calls/call-options.ts";
 import type { ClientModules } from "../options.ts";
+import { deleteInBatches, type BatchModules } from "./batched-deletes.ts";
 import { failedWith, isKvError, paced, type Page, type ScanModules } from "./scan.ts";
 import { SpaceWait } from "./space-wait.ts";
 
@@ -27,11 +30,13 @@ type Key = string | Uint8Array;
 /** The scan ends at this many failed deletes. It passes fewer, so that one bad key does not shield all keys after it. */
 const FAILURES_MAX = 100;
 /**
- * After the first page, the keys are listed in segments of a few partitions, several at a time. A page in key order
- * takes about four keys from each of 256 partitions, which would cost more than deleting them.
+ * After the first page, the keys are listed one partition per segment, several at a time. A page in key order takes
+ * about four keys from each of 256 partitions, which would cost more than deleting them.
  */
-const SEGMENTS = 64;
+const SEGMENTS = PARTITION_COUNT;
 const CONCURRENT_SEGMENTS = 4;
+/** A segment's page in an `lww` bucket fills two batches. */
+const LWW_PAGE_KEYS = 2 * BATCH_ITEMS_MAX;
 /** How long a page may wait for all replicas, if a majority is the alternative. */
 const ALL_REPLICAS_MS_MAX = 5_000;
 /**
@@ -85,6 +90,8 @@ interface DeletePrefixModules extends ScanModules, Pick<ClientModules, "now"> {
     delete(key: Key, options: DeleteOptions): Promise<unknown>;
   };
   readonly inOrder?: InOrder;
+  /** Without it, each key gets a call of its own. */
+  readonly batches?: BatchModules | undefined;
 }
 
 const OWN_OPTIONS = { all: "boolean", dryRun: "boolean", onProgress: "function" } as const;
@@ -158,6 +165,8 @@ interface Target {
   readonly context: string | undefined;
   /** The size of the value, if the bucket may be `strong`; otherwise 0. */
   readonly bytes: number;
+  /** The id of an earlier attempt that may have been applied. */
+  readonly writeId?: string | undefined;
 }
 
 /** Lists with what each mode needs: causal contexts, which come only with the values, or the labels of leases. */
@@ -175,6 +184,10 @@ class Lister {
     this.#prefix = prefix;
     this.#options = options;
     this.#modules = modules;
+  }
+
+  get isLww(): boolean {
+    return this.#mode === "lww";
   }
 
   async firstPage(): Promise<Listed> {
@@ -199,7 +212,8 @@ class Lister {
     const isGuess = r === undefined && quorum === "all";
     const metadata = !values && this.#mode !== "lww";
     const pageMs = isGuess && timeoutMs ? Math.min(timeoutMs, ALL_REPLICAS_MS_MAX) : timeoutMs;
-    const selection = { bucket, prefix: this.#prefix, start, end, ...position };
+    const limit = position.segment !== undefined && this.isLww ? LWW_PAGE_KEYS : undefined;
+    const selection = { bucket, prefix: this.#prefix, start, end, limit, ...position };
     const request = { ...selection, values, metadata, signal, r: quorum, timeoutMs: pageMs };
     let page: Page;
     try {
@@ -237,6 +251,8 @@ class Deletion {
   readonly #modules: DeletePrefixModules;
   readonly #totals = { deleted: 0, leasesKept: 0, degraded: false, failed: 0, unknown: 0 };
   readonly #spaceWait: SpaceWait;
+  /** Set while keys are deleted in explicit batches. */
+  #batches: BatchModules | undefined;
   #firstError: unknown;
   #isStopped = false;
 
@@ -287,6 +303,8 @@ class Deletion {
       if (!failedWith(error, "parameter-invalid", "upgrade-incomplete")) throw error;
       return this.#deleteFrom(await lister.page({ cursor }), undefined, lister);
     }
+    // Earlier releases may run a batch only a few operations at a time.
+    if (lister.isLww) this.#batches = this.#modules.batches;
     let next = 0;
     const deleteSegments = async (): Promise<void> => {
       while (next < SEGMENTS && !this.#mustStop) {
@@ -319,8 +337,21 @@ class Deletion {
     totals.leasesKept += leases;
     totals.degraded = degraded;
     if (dryRun === true) totals.deleted += targets.length;
-    else await this.#deleteTargets(targets);
+    else await this.#deleteTargets(await this.#afterBatches(targets));
     onProgress?.({ ...totals });
+  }
+
+  /**
+   * The targets that batches have not deleted. From the first of them on, all keys get ordinary deletes, which cope with
+   * rate limits, full disks, overload and proxies that reject batches.
+   */
+  async #afterBatches(targets: readonly Target[]): Promise<readonly Target[]> {
+    if (this.#batches === undefined) return targets;
+    const keys = targets.map(({ key }) => key);
+    const rest = await deleteInBatches(keys, this.#options, this.#batches);
+    this.#totals.deleted += keys.length - rest.length;
+    if (rest.length > 0) this.#batches = undefined;
+    return rest.map(({ key, writeId }) => ({ key, writeId, context: undefined, bytes: 0 }));
   }
 
   /** After a failure the rest go at once, so that an outage does not cost one timeout for each of them. */
@@ -339,12 +370,13 @@ class Deletion {
     await Promise.all(running);
   }
 
-  async #deleteKey({ key, context }: Target): Promise<void> {
+  async #deleteKey({ key, context, writeId: earlier }: Target): Promise<void> {
     const { bucket, w, durability, timeoutMs, signal } = this.#options;
     const { client, inOrder } = this.#modules;
     const send = (previous: KvError | undefined): Promise<unknown> => {
-      const isRetry = previous?.outcome === "unknown";
-      const writeId = isRetry ? previous.data.writeId : undefined;
+      const isInDoubt = previous?.outcome === "unknown";
+      const writeId = earlier ?? (isInDoubt ? previous.data.writeId : undefined);
+      const isRetry = isInDoubt || earlier !== undefined;
       const options = { bucket, w, durability, context, writeId, isRetry, timeoutMs, signal };
       return client.delete(key, options);
     };

@@ -1,7 +1,13 @@
 // `deletePrefix` and `countKeys` against scripted calls. test/e2e/kv/del-prefix.test.ts has real nodes and proxies.
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
-import type { Bucket, DeleteOptions, ListOptions } from "../../../../src/client/client.ts";
+import type {
+  BatchOperation,
+  BatchResult,
+  Bucket,
+  DeleteOptions,
+  ListOptions,
+} from "../../../../src/client/client.ts";
 import {
   deletePrefix,
   type DeletePrefixOptions,
@@ -108,7 +114,7 @@ test("behind a proxy it lists all replicas, and a majority once that fails", asy
 test("after the first page it deletes four segments at a time, and each key once", async () => {
   let [running, runningMax] = [0, 0];
   const { run, lists, deleted } = scripted({
-    keys: 2_000,
+    keys: 4_000,
     hasSegments: true,
     onDelete: async () => {
       runningMax = Math.max(runningMax, ++running);
@@ -116,10 +122,56 @@ test("after the first page it deletes four segments at a time, and each key once
       running -= 1;
     },
   });
-  expect(await run()).toMatchObject({ deleted: 2_000 });
-  expect(deleted.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 2_000 }, (_, key) => key));
+  expect(await run()).toMatchObject({ deleted: 4_000 });
+  expect(deleted.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 4_000 }, (_, key) => key));
   expect(lists.filter(({ segment }) => segment === undefined)).toHaveLength(1);
   expect(runningMax).toBe(4 * PAGE);
+});
+
+/** 2,000 keys, of which all after the first page can go in batches. `errorFor` fails one delete of a batch. */
+async function runBatched(errorFor: (key: number) => KvError | undefined, script: Script = {}) {
+  const sent = new Map<number, string | undefined>();
+  const singles = new Map<number, DeleteOptions>();
+  const onDelete = (key: number, options: DeleteOptions) => singles.set(key, options);
+  const { modules } = scripted({ keys: 2_000, hasSegments: true, onDelete, ...script });
+  const batch = async (operations: readonly BatchOperation[]): Promise<BatchResult[]> => {
+    for (const each of operations)
+      if (each.op === "delete") sent.set(Number(each.key), each.writeId);
+    expect(operations[0]).toMatchObject({ op: "delete", bucket: "b", w: 3, durability: "sync" });
+    return operations.map(({ key }) => {
+      const error = errorFor(Number(key));
+      return error === undefined ? ({ kind: "written" } as BatchResult) : { kind: "failed", error };
+    });
+  };
+  const batches = { batch, mintWriteId: () => crypto.randomUUID() };
+  const options = { bucket: "b", w: 3, durability: "sync" } as const;
+  const result = await deletePrefix("p", options, { ...modules, batches });
+  expect(result.deleted).toBe(2_000);
+  return { sent, singles };
+}
+
+test("the segments of an lww bucket are deleted in explicit batches", async () => {
+  const { sent, singles } = await runBatched(() => undefined);
+  expect([singles.size, sent.size]).toEqual([PAGE, 2_000 - PAGE]);
+});
+
+test.each<[string, Script]>([
+  ["a 0.7.0 node", { hasSegments: false }],
+  ["a siblings bucket", { bucket: { mode: "siblings" } }],
+  ["a strong bucket", { bucket: { mode: "strong" } }],
+])("%s gets no explicit batches", async (_, script) => {
+  expect((await runBatched(() => undefined, script)).sent.size).toBe(0);
+});
+
+test.each([
+  ["a delete is refused", () => new KvError("rate-limited", ""), false],
+  ["a delete is in doubt", () => new KvError("write-unknown", ""), true],
+  ["a proxy rejects the batch", () => fail(new KvError("route-not-found", "")), false],
+  ["the batch is in doubt", () => fail(new KvError("write-unknown", "")), true],
+])("if %s, ordinary deletes take over", async (_, error, isRetry) => {
+  const { sent, singles } = await runBatched((key) => (key === 20 ? error() : undefined));
+  expect(singles.get(20)).toMatchObject({ isRetry, writeId: isRetry ? sent.get(20) : undefined });
+  expect(sent.size).toBeLessThan(300);
 });
 
 test("if a segment cannot be listed, it fails once no delete is running", async () => {
