@@ -32,6 +32,8 @@ export interface ReplicaWrite {
   readonly isCopy?: true;
   /** A client write from the other site of a mirror. Its sender has checked it against the mirror's fence. */
   readonly isMirrored?: boolean | undefined;
+  /** One of several keys in a message. */
+  readonly isGrouped?: true;
 }
 
 /** The requests of {@link PeerHandler} for 1 to `BATCH_ITEMS_MAX` keys at once. Each key succeeds or fails by itself. */

@@ -28,6 +28,8 @@ export interface GroupPlan {
   readonly sizes?: ListedSizes | undefined;
   /** Asks the replicas to list small records in full. */
   readonly withValues?: boolean | undefined;
+  /** Asks the replicas to cache the records that they list. */
+  readonly warmsCache?: boolean | undefined;
 }
 
 /**
@@ -138,7 +140,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const needed = this.#plan.r + this.#extra;
     const quorum = new ListQuorum({ replicas: order, needed });
     const range = { ...this.#plan.range, after: this.through };
-    const { sizes } = this.#plan;
+    const { sizes, warmsCache } = this.#plan;
     const { entriesMax, aliveAt, keys, withValues } = queried;
     const withSizes = sizes !== undefined;
     const request = {
@@ -151,6 +153,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
       withSizes,
       withValues,
       withWork: true,
+      warmsCache,
     };
     // Rounds run concurrently here, and a deadline can notify only one round, so each gets its own.
     const leftMs = this.#plan.deadline.at - modules.clock.now();

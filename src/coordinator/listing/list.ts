@@ -1,3 +1,4 @@
+import { equalBytes } from "../../core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Key } from "../../core/ids.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
@@ -29,7 +30,7 @@ const ROUNDS_MAX = 16;
 /** Minimum entries per request, so that a few tombstones do not cost another round. */
 const ENTRIES_MIN = 16;
 
-export interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r"> {
+export interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache"> {
   readonly limit: number;
   /** Set for a range read: the only partition that has keys of the range. */
   readonly partition?: number | undefined;
@@ -76,10 +77,12 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   const { clock } = modules;
   const aliveAt = modules.timestamps.reading();
   const { range, deadline, sizes, withValues, replicasOf, rOf } = plan;
+  // Segments of keys are listed in order to work on each key, as a delete by prefix does.
+  const warmsCache = plan.segment !== undefined && withValues !== true;
   const groups = groupsOf(plan).map((group) => {
     const replicas = replicasOf(group.partitions[0] ?? 0);
     return new ListGroup(
-      { range, deadline, sizes, withValues, aliveAt, n: replicas.n, r: rOf(replicas) },
+      { range, deadline, sizes, withValues, warmsCache, aliveAt, n: replicas.n, r: rOf(replicas) },
       group,
     );
   });
@@ -194,6 +197,12 @@ class Page implements ListedPage {
   }
 
   #merged(key: Key, records: readonly KvRecord[]): KvRecord | undefined {
+    const [first] = records;
+    if (
+      first !== undefined &&
+      records.every((it) => it === first || equalBytes(it.bytes, first.bytes))
+    )
+      return first;
     const { bucket, partitionSegments } = this.#plan.range;
     const address = recordKey(bucket, key, partitionSegments);
     return records.reduce<KvRecord | undefined>(

@@ -17,8 +17,6 @@ export function isListedInFull(record: KvRecord): boolean {
  */
 export function agreedRecord(records: readonly KvRecord[]): KvRecord | undefined {
   const [first] = records;
-  if (first?.mode !== "lww" || !records.every(({ bytes }) => equalBytes(bytes, first.bytes))) {
-    return undefined;
-  }
-  return (first.version.content?.value.length ?? 0) > 0 ? first : undefined;
+  if (first?.mode !== "lww" || first.valueBytes === 0) return undefined;
+  return records.every(({ bytes }) => equalBytes(bytes, first.bytes)) ? first : undefined;
 }

@@ -24,6 +24,8 @@ export interface ListRequest {
   readonly withValues?: boolean | undefined;
   /** Reports the number of records that were read. Requires the feature `list-work`. */
   readonly withWork?: boolean | undefined;
+  /** With `aliveAt`: the listed keys will be used next, so their records are cached. Requires the feature `list-segments`. */
+  readonly warmsCache?: boolean | undefined;
   /** Omits keys that are deleted or expired at this timestamp, so the page may extend far beyond its last entry. */
   readonly aliveAt?: HlcTimestamp | undefined;
   /** Requests only these keys, whether live or not; in the range's order, exactly `entriesMax` of them. */
@@ -53,13 +55,14 @@ const REVERSE = 8;
 const HAS_END = 16;
 const HAS_SEGMENTS = 32;
 const WITH_WORK = 64;
+const WARMS_CACHE = 128;
 const BITMAP_BYTES = PARTITION_COUNT / 8;
 /** The two length fields before an entry's key and record. */
 const LENGTHS_BYTES = 6;
 
 export function encodeList(writer: ByteWriter, request: ListRequest): void {
   const { range, partitions, entriesMax, aliveAt, keys } = request;
-  const { withRecent, withSizes, withValues, withWork } = request;
+  const { withRecent, withSizes, withValues, withWork, warmsCache } = request;
   const { bucket, prefix, after = EMPTY_BYTES, before, reverse, partitionSegments } = range;
   writer.shortText(bucket);
   for (const bytes of [prefix, after]) {
@@ -72,6 +75,7 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
       (withSizes === true ? WITH_SIZES : 0) |
       (withValues === true ? WITH_VALUES : 0) |
       (withWork === true ? WITH_WORK : 0) |
+      (warmsCache === true ? WARMS_CACHE : 0) |
       (reverse === true ? REVERSE : 0) |
       (before === undefined ? 0 : HAS_END) |
       (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
@@ -127,6 +131,7 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
     ...((flags & WITH_SIZES) !== 0 && { withSizes: true }),
     ...((flags & WITH_VALUES) !== 0 && { withValues: true }),
     ...((flags & WITH_WORK) !== 0 && { withWork: true }),
+    ...((flags & WARMS_CACHE) !== 0 && { warmsCache: true }),
   };
   if (aliveAt !== undefined) return Object.assign(request, { aliveAt });
   if (keys === undefined) return request;
@@ -140,7 +145,6 @@ function decodeRangeExtensions(
   reader: ByteReader,
   flags: number,
 ): Pick<KeyRange, "reverse" | "before" | "partitionSegments"> {
-  if (flags >= 2 * WITH_WORK) throw new DecodeError("invalid flag");
   return {
     ...((flags & REVERSE) !== 0 && { reverse: true }),
     ...((flags & HAS_END) !== 0 && { before: readKey(reader) }),

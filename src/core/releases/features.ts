@@ -89,7 +89,10 @@ export const FEATURES = {
   compaction: { since: "0.8.0", sent: "known" },
   /** A sequencer rejects a write that would enlarge its key: `mustNotGrow` in `messages/sequencer.ts`. */
   "growth-checks": { since: "0.8.0", sent: "final" },
-  /** Listings take a segment. A client that gets one accepted can rely on every node to accept the others. */
+  /**
+   * Listings take a segment, and then send `warmsCache` of `messages/list.ts`. A client that gets one segment accepted
+   * can rely on every node to accept the others.
+   */
   "list-segments": { since: "0.8.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },

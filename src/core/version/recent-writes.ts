@@ -191,7 +191,9 @@ function follows(a: RecentWrites, b: RecentWrites): boolean {
   const older = a.length - RECENT_ENTRY_BYTES;
   if (older < 0 || (b.length !== older && a.length !== RECENT_MAX * RECENT_ENTRY_BYTES))
     return false;
-  return b.length >= older && equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, older));
+  if (b.length < older) return false;
+  if (older === RECENT_ENTRY_BYTES) return compareEntries(a, RECENT_ENTRY_BYTES, b, 0) === 0;
+  return equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, older));
 }
 
 /** Lists that differ usually do so in their newest entry, which can be compared without a native call. */

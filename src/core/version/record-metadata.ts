@@ -1,6 +1,6 @@
 import { EMPTY_BYTES } from "../encoding/bytes.ts";
 import type { RecordKey } from "../record-key.ts";
-import { encodeRecord } from "./lww/lww-record.ts";
+import { encodeRecord, headOf } from "./lww/lww-record.ts";
 import type { KvRecord } from "./record.ts";
 import { encodeStrong } from "./strong/strong-record.ts";
 import { Sibling } from "./siblings/sibling.ts";
@@ -14,6 +14,8 @@ import type { Version } from "./version.ts";
  * @param withRecent keeps the recent writes and increments; two such results are equal exactly when the records are
  */
 export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false): KvRecord {
+  // A listing does this for every key.
+  if (record.mode === "lww" && record.recentAt > 0 && !withRecent) return headOf(key, record);
   const recent = withRecent ? record.recent : EMPTY_BYTES;
   if (record.mode === "lww") return encodeRecord(key, withoutValue(record.version), recent);
   if (record.mode === "strong") {

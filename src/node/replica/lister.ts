@@ -16,7 +16,7 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { DAMAGED, KeyFinder, type FoundKeys } from "./key-finder.ts";
-import { isHeavy, LiveFinder } from "./live-finder.ts";
+import { isHeavy, LiveFinder, type LiveFinderModules } from "./live-finder.ts";
 import { MetadataCache } from "./metadata-cache.ts";
 import { MetadataReader } from "./metadata-reader.ts";
 import type { Quarantine } from "../store/quarantine.ts";
@@ -46,9 +46,9 @@ interface ReadPage extends ListPage {
 }
 
 interface ListerModules {
-  readonly cache: Pick<RecordCache, "ticket" | "partitionTicket" | "isBeingWritten" | "observe">;
+  readonly cache: Pick<RecordCache, "ticket"> & LiveFinderModules["cache"];
   readonly clock: Clock;
-  readonly quarantine: Pick<Quarantine, "filter">;
+  readonly quarantine: Pick<Quarantine, "filter" | "has">;
   readonly storage: Pick<MetadataStorage, "scanKeys" | "scanMetadata">;
   readonly stored: Pick<StoredRecords, "getMany" | "getMetadata">;
   readonly telemetry: Telemetry;
@@ -204,6 +204,7 @@ export class Lister {
         aliveAt,
         withSizes,
         withValues,
+        warmsCache: request.warmsCache,
         responseBytesMax: RESPONSE_BYTES_MAX + valueBytesMax,
         deadline,
         refusal,

@@ -17,7 +17,8 @@ import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storag
 import { DeadRuns, type DeadScan } from "./dead-runs.ts";
 import { DAMAGED, type KeyQuery } from "./key-finder.ts";
 import { ReadAhead } from "./read-ahead.ts";
-import type { RecordCache } from "../store/record-cache.ts";
+import type { Quarantine } from "../store/quarantine.ts";
+import type { ReadTickets, RecordCache } from "../store/record-cache.ts";
 import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 
 /** The records that one page may scan across all partitions, most of them dead. */
@@ -50,6 +51,7 @@ interface LiveKeyQuery extends KeyQuery {
   readonly aliveAt: HlcTimestamp;
   readonly withSizes?: boolean | undefined;
   readonly withValues?: boolean | undefined;
+  readonly warmsCache?: boolean | undefined;
   readonly deadline: Instant;
   readonly responseBytesMax: number;
 }
@@ -66,9 +68,13 @@ interface ReadRun extends LiveRun<KvRecord> {
   readonly entries: StoragePage["entries"];
 }
 
-interface LiveFinderModules {
-  readonly cache: Pick<RecordCache, "partitionTicket" | "isBeingWritten" | "observe">;
+export interface LiveFinderModules {
+  readonly cache: Pick<
+    RecordCache,
+    "partitionTicket" | "isBeingWritten" | "observe" | "tickets" | "enterRead"
+  >;
   readonly clock: Clock;
+  readonly quarantine: Pick<Quarantine, "has">;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
   readonly stored: Pick<StoredRecords, "getMany">;
 }
@@ -151,11 +157,14 @@ export class LiveFinder {
         const least = isFirst ? Math.max(liveMax, FIRST_RECORDS_MIN) : keysMax;
         const wanted = isSpread && !isFirst ? recordsMax : Math.max(least, GROWTH * entries.length);
         const entriesMax = Math.min(wanted, recordsMax - entries.length);
+        const tickets = requested.warmsCache === true ? this.#modules.cache.tickets() : undefined;
         const ahead = isSpread ? await this.#fromReadAhead(scan, gap, requested) : undefined;
         const page =
           ahead ??
           (await this.#modules.storage.scanMetadata(gap, { entriesMax, bytesMax: RUN_BYTES_MAX }));
-        const found = page.damaged ? DAMAGED : await this.#liveEntries(page, dead, requested);
+        const found = page.damaged
+          ? DAMAGED
+          : await this.#liveEntries(page, { dead, tickets }, requested);
         if ("kind" in found) return found;
         live.push(...found);
         entries.push(...page.entries);
@@ -179,12 +188,16 @@ export class LiveFinder {
     return this.#readAhead.fill(partition, gap, boundsIn(range, partition).before);
   }
 
-  /** The metadata of the live records, or a failure if one of the records cannot be decoded. */
+  /**
+   * The metadata of the live records, or a failure if one of the records cannot be decoded. With `tickets` from before
+   * the scan, it caches the small ones.
+   */
   async #liveEntries(
     { entries }: StoragePage,
-    dead: DeadScan,
+    { dead, tickets }: { readonly dead: DeadScan; readonly tickets: ReadTickets | undefined },
     { aliveAt, withSizes, withValues }: LiveKeyQuery,
   ): Promise<readonly PageEntry<KvRecord>[] | Failure> {
+    const { cache, quarantine } = this.#modules;
     const live: PageEntry<KvRecord>[] = [];
     for (const { key, value } of entries) {
       if (isSoundTombstone(key, value)) {
@@ -202,6 +215,10 @@ export class LiveFinder {
         continue;
       }
       dead.passLive(key);
+      const isSmall = stored.kind === "metadata" && stored.hasValues && value.length <= SMALL_BYTES;
+      // A quarantined key may have valid bytes, which must not be served.
+      if (tickets !== undefined && isSmall && !quarantine.has(address))
+        cache.enterRead(address, { kind: "full", record }, tickets(address));
       const isFull = withValues === true && isListedInFull(record);
       const listed = isFull ? record : metadataOf(address, record);
       const entry = { key: keyOfRecordKey(address), value: listed };

@@ -249,7 +249,7 @@ export class Replica implements PeerHandler {
       writes,
       ({ key, record }, onKey) =>
         this.write(
-          { key, record, durability, purpose: "client", isMirrored },
+          { key, record, durability, purpose: "client", isMirrored, isGrouped: true },
           deadline,
           onKey,
           key === writes[0]?.key ? span : undefined,

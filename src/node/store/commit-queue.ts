@@ -512,6 +512,7 @@ export class CommitQueue {
     if (commit.endsQuarantine) quarantine.release(key);
     if (commit.isNews) for (const listener of this.#listeners) listener(key);
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
+    else if (commit.isBulkDelete) cache.drop(key, commit.id);
     else if (commit.changes) cache.enterCommit(key, merged, commit.id);
     for (const writer of commit.writers) writer.onResponse(commit.responseTo(writer));
   }

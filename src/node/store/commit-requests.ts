@@ -101,6 +101,7 @@ export function queuedWriteOf(
     key,
     record,
     durability,
+    isGrouped: write.isGrouped,
     isClientWrite: purpose === "client" && isMirrored !== true,
     isMirrored,
     above,

@@ -39,6 +39,8 @@ export interface QueuedWrite {
   readonly isCopy?: boolean | undefined;
   /** As in `ReplicaWrite`. */
   readonly isMirrored?: boolean | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly isGrouped?: boolean | undefined;
   readonly isMaintenance?: true;
   /** `record` was merged from enough peers to cover all that this replica acknowledged, so it ends a quarantine. */
   readonly proven: boolean;
@@ -198,6 +200,12 @@ export class KeyCommit {
   get isMirrored(): boolean {
     if (this.merged?.mode === "siblings" && this.merged.retried.marks.length > 0) return false;
     return this.writers.every((writer) => writer.isMirrored === true);
+  }
+
+  /** The result is the tombstone of a batched delete. Many of those would push the live records out of the cache. */
+  get isBulkDelete(): boolean {
+    const { merged, writers } = this;
+    return writers[0]?.isGrouped === true && merged?.mode === "lww" && merged.isDeleted;
   }
 
   get endsQuarantine(): boolean {

@@ -46,6 +46,8 @@ export interface WriteObserver {
 
 /** Detects a commit between the start of a storage read and its result. */
 export type ReadTicket = number;
+/** The tickets of all keys at one moment. */
+export type ReadTickets = (key: RecordKey) => ReadTicket;
 
 /**
  * A cache of recently used, committed records, limited in bytes. Eviction gives a second chance to entries used since
@@ -115,7 +117,13 @@ export class RecordCache {
     return this.#commits[slotOf(key)] ?? 0;
   }
 
-  /** The same for all keys of a partition. */
+  /** The same before a scan, whose keys are not known yet. */
+  tickets(): ReadTickets {
+    const commits = this.#commits.slice();
+    return (key) => commits[slotOf(key)] ?? 0;
+  }
+
+  /** One ticket for all keys of a partition. */
   partitionTicket(partition: number): ReadTicket {
     return this.#partitionCommits[partition] ?? 0;
   }
@@ -154,9 +162,8 @@ export class RecordCache {
   }
 
   /** Removes the key, and keeps the results of reads in progress from being cached. */
-  drop(key: RecordKey): void {
+  drop(key: RecordKey, id: string = latin1Text(key)): void {
     this.#outdateTickets(key);
-    const id = latin1Text(key);
     const before = this.#entries.get(id);
     if (before === undefined) return;
     this.#bytes -= sizeOf(id, before.known);

@@ -61,6 +61,14 @@ export class LwwRecord {
     return this.bytes.subarray(start, start + count * RECENT_ENTRY_BYTES);
   }
 
+  /** The size of the value, without decoding it. */
+  get valueBytes(): number {
+    const { bytes, recentAt } = this;
+    if (recentAt === 0) return this.version.content?.value.length ?? 0;
+    const valueAt = recentAt + 1 + (bytes[recentAt] ?? 0) * RECENT_ENTRY_BYTES;
+    return bytes.length - CHECKSUM_BYTES - valueAt;
+  }
+
   get version(): Version {
     return (this.#version ??= decodeVersion(this.bytes));
   }
@@ -123,6 +131,15 @@ export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrit
   writer.u8(recent.length / RECENT_ENTRY_BYTES);
   writer.bytes(recent);
   writer.bytes(bytes.subarray(valueAt, bytes.length - CHECKSUM_BYTES));
+  writeChecksum(writer, key);
+  return new LwwRecord(writer.written(), timestamp, recentAt);
+}
+
+/** The same version with an empty value and no recent writes, copied without decoding it. Not for format 1. */
+export function headOf(key: RecordKey, { bytes, timestamp, recentAt }: LwwRecord): LwwRecord {
+  const writer = new ByteWriter(recentAt + 1 + CHECKSUM_BYTES);
+  writer.bytes(bytes.subarray(0, recentAt));
+  writer.u8(0);
   writeChecksum(writer, key);
   return new LwwRecord(writer.written(), timestamp, recentAt);
 }

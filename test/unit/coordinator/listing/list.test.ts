@@ -128,6 +128,17 @@ describe("a listing (N=3 R=W=2)", () => {
     expect(listed.map(String).toSorted()).toEqual(keys);
   });
 
+  test.each<[ListOptions, boolean]>([
+    [{ segment: { index: 0, count: 2 } }, true],
+    [{ segment: { index: 0, count: 2 }, withValues: true }, false],
+    [{}, false],
+  ])("only a segment of keys warms the replicas' caches: %j", async (options, warms) => {
+    const cluster = await VirtualCluster.open();
+    await cluster.run(cluster.node(1).list(options));
+    const flags = cluster.requests.flatMap(({ list }) => (list ? [list.warmsCache === true] : []));
+    expect(new Set(flags)).toEqual(new Set([warms]));
+  });
+
   test("fails for an unknown bucket, and is empty for an empty bucket", async () => {
     const cluster = await VirtualCluster.open();
     const bucket = parseBucketName("nowhere");

@@ -3,13 +3,14 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { EMPTY_BYTES, hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
+import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
-import { metadataOf } from "../../../../src/core/version/record-metadata.ts";
+import { metadataOf, withoutValue } from "../../../../src/core/version/record-metadata.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { decodeRecord, digestOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { supersede } from "../../../../src/core/version/siblings/siblings.ts";
@@ -135,6 +136,14 @@ describe("record metadata (a record without its values)", () => {
     );
     // Both equal and different pairs must have occurred often.
     expect(Math.min(equal.records, equal.others)).toBeGreaterThan(100);
+  });
+
+  test("of an lww record is copied to the same bytes as its version encodes to", () => {
+    forAll([lwwRecords], (record) => {
+      const expected = encodeRecord(KEY, withoutValue(record.version), EMPTY_BYTES);
+      expect(metadataOf(KEY, record)).toEqual(expected);
+      expect(record.valueBytes).toBe(record.version.content?.value.length ?? 0);
+    });
   });
 
   test("is a valid record with its values emptied", () => {
