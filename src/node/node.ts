@@ -197,6 +197,7 @@ export class Node extends BaseNode implements ServedNode {
       zone,
     );
     const { peering, maintenance, mirroring } = control;
+    await requests.quotaCounter.open();
     await peering.open();
     for (const part of [peering, ownership, store, requests.coordination, maintenance, mirroring])
       part.start();
@@ -248,10 +249,10 @@ export class Node extends BaseNode implements ServedNode {
     await mirroring.close();
     await sequencer.close();
     await maintenance.close();
-    await quotaCounter.close();
     await ownership.close();
     await peering.close();
     await replica.close();
+    await quotaCounter.close();
     await store.close(() => (sequencer.isTrusted ? timestamps.lastAssigned : undefined));
   }
 }

@@ -9,7 +9,9 @@ import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pacer } from "../background/pacer.ts";
+import { CHECKPOINT_EVERY_MS, ResumableScan } from "../background/resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
+import type { Fingerprint, SavedSizes } from "../store/quotas/stored-sizes.ts";
 import type { Store } from "../store/store.ts";
 
 /** Pages are small because commits wait for them. */
@@ -22,31 +24,45 @@ interface QuotaCounterModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   readonly isInSync: (partition: number) => boolean;
-  readonly store: Pick<Store, "commits" | "storage">;
+  readonly store: Pick<Store, "commits" | "storage" | "trees">;
   readonly telemetry: Pick<Telemetry, "log">;
 }
 
 /**
- * Reports what this member stores of the buckets that have a quota. It scans a bucket when the node starts or the
- * bucket gets a quota. Nothing is persisted, so the sums also hold for a restored or salvaged data directory.
+ * Reports what this member stores of the buckets that have a quota. It scans a bucket when the bucket gets a quota.
+ * The sums and cursors are stored every minute of a scan and when the node stops, so a start scans only the rest, and
+ * the partitions that have changed since.
  */
 export class QuotaCounter extends Worker {
   readonly #modules: QuotaCounterModules;
   readonly #pacer = new Pacer(this, { isUrgent: () => true, perSecond: () => RECORDS_PER_SECOND });
+  readonly #scan: ResumableScan<SavedSizes>;
 
   constructor(modules: QuotaCounterModules) {
     super(modules.clock, { run: () => this.#count() });
     this.#modules = modules;
+    this.#scan = new ResumableScan("quotas", this, modules.store);
+  }
+
+  /** Restores the stored count. Call this before the node takes writes, which would outdate it. */
+  async open(): Promise<void> {
+    const { commits } = this.#modules.store;
+    const saved = await this.#scan.load();
+    if (saved === undefined) return;
+    this.#track();
+    await commits.betweenCommits(async () => commits.sizes.restore(saved, this.#fingerprintOf));
+  }
+
+  /** Stores the count. Call this after the node has stopped taking writes. */
+  override async close(): Promise<void> {
+    await super.close();
+    await this.#save();
   }
 
   /** To be called at the start, and whenever the cluster configuration changes. */
   onConfig(): void {
-    const { clusterConfig, store } = this.#modules;
-    const limited = [...clusterConfig().buckets].filter(
-      ([, { quotaBytes }]) => quotaBytes !== undefined,
-    );
-    store.commits.sizes.track(new Set(limited.map(([name]) => name)));
-    if (limited.length > 0) this.wake();
+    this.#track();
+    if (this.#modules.store.commits.sizes.names.length > 0) this.wake();
   }
 
   /** Empty for a bucket without a quota. */
@@ -68,9 +84,34 @@ export class QuotaCounter extends Worker {
     return { kind: "ok", value: utf8(JSON.stringify(sizes)) };
   }
 
+  #track(): void {
+    const { clusterConfig, store } = this.#modules;
+    const limited = [...clusterConfig().buckets].filter(
+      ([, { quotaBytes }]) => quotaBytes !== undefined,
+    );
+    store.commits.sizes.track(new Set(limited.map(([name]) => name)));
+  }
+
+  /** A Merkle tree is stored in the same batches as its records, so it tells after any restart whether they changed. */
+  readonly #fingerprintOf: Fingerprint = (bucket, partition) => {
+    const trees = this.#modules.store.trees.of(partition);
+    const { keys = 0, root = 0 } = trees?.get(bucket) ?? {};
+    return trees && `${keys}/${root}`;
+  };
+
+  async #save(): Promise<void> {
+    const { commits } = this.#modules.store;
+    const saved =
+      commits.sizes.names.length === 0
+        ? undefined
+        : await commits.betweenCommits(async () => commits.sizes.save(this.#fingerprintOf));
+    await this.#scan.save(saved);
+  }
+
   /** The buckets take turns page by page, so that a large one does not delay the others. */
   async #count(): Promise<void> {
     const { store, telemetry } = this.#modules;
+    let savedAt = this.clock.now();
     for (let isDone = false; !isDone;) {
       isDone = true;
       for (const name of store.commits.sizes.names) {
@@ -91,6 +132,9 @@ export class QuotaCounter extends Worker {
           await this.pause(RETRY_MS);
         }
       }
+      if (this.clock.now() - savedAt < CHECKPOINT_EVERY_MS) continue;
+      await this.#save();
+      savedAt = this.clock.now();
     }
   }
 

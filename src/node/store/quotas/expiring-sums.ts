@@ -15,6 +15,13 @@ interface Slot {
   readonly bytes: Float64Array;
 }
 
+/** As JSON. */
+export interface SavedSums {
+  readonly nowMs: number;
+  readonly sums: readonly number[];
+  readonly slots: readonly (readonly [id: number, Omit<Slot, "bytes">, bytes: readonly number[]])[];
+}
+
 /**
  * Sums charges by partition, and drops them when they expire. A charge's slot follows from the charge alone, so an
  * overwrite can subtract it again without an index of keys. Each power of two of TTLs has at most about 128 slots of
@@ -27,6 +34,24 @@ export class ExpiringSums {
   #nowMs = 0;
   /** No slot ends earlier. */
   #dueMs = Infinity;
+
+  constructor(saved?: SavedSums) {
+    if (saved === undefined) return;
+    this.#nowMs = saved.nowMs;
+    this.#sums.set(saved.sums);
+    for (const [id, slot, bytes] of saved.slots) {
+      this.#slots.set(id, { ...slot, bytes: Float64Array.from(bytes) });
+      this.#dueMs = Math.min(this.#dueMs, slot.endsAtMs);
+    }
+  }
+
+  save(): SavedSums {
+    return {
+      nowMs: this.#nowMs,
+      sums: [...this.#sums],
+      slots: [...this.#slots].map(([id, { bytes, ...slot }]) => [id, slot, [...bytes]]),
+    };
+  }
 
   of(partition: number): number {
     return this.#sums[partition] ?? 0;

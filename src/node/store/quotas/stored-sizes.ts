@@ -1,4 +1,4 @@
-import { compareBytes } from "../../../core/encoding/bytes.ts";
+import { compareBytes, latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import {
@@ -9,7 +9,7 @@ import {
 import { chargeOf, type Charge } from "../../../core/usage/quota.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import type { Clock } from "../../../ports/clock.ts";
-import { ExpiringSums } from "./expiring-sums.ts";
+import { ExpiringSums, type SavedSums } from "./expiring-sums.ts";
 
 /** After a larger step back of the wall clock, the values that are no longer expired are counted again. */
 const CLOCK_STEP_MS_MAX = 1_000;
@@ -17,12 +17,37 @@ const CLOCK_STEP_MS_MAX = 1_000;
 /** The records of a partition that are counted. A key means those up to and including it. */
 type Coverage = "none" | Uint8Array | "all";
 
+/** Identifies the records that a bucket has in a partition now; undefined if they are unknown. */
+export type Fingerprint = (bucket: BucketName, partition: number) => string | undefined;
+
+/** The sizes as JSON, taken between two commits. */
+export interface SavedSizes {
+  readonly latestMs: number;
+  readonly buckets: readonly (readonly [BucketName, SavedCount])[];
+}
+
+interface SavedCount {
+  readonly all: SavedSums;
+  readonly leases: SavedSums;
+  readonly partitions: readonly {
+    readonly fingerprint: string | undefined;
+    readonly covers: "none" | { readonly upTo: string } | "all";
+  }[];
+}
+
 /** The size of each partition of a bucket. */
 export class BucketCount {
   readonly covers: Coverage[] = Array.from({ length: PARTITION_COUNT }, () => "none");
-  readonly all = new ExpiringSums();
+  readonly all: ExpiringSums;
   /** The part of `all` that leases take. */
-  readonly leases = new ExpiringSums();
+  readonly leases: ExpiringSums;
+
+  constructor(saved?: SavedCount) {
+    this.all = new ExpiringSums(saved?.all);
+    this.leases = new ExpiringSums(saved?.leases);
+    for (const [partition, { covers }] of saved?.partitions.entries() ?? [])
+      this.covers[partition] = typeof covers === "string" ? covers : latin1(covers.upTo);
+  }
 
   add(partition: number, charge: Charge): void {
     if (charge.bytes > 0) this.all.add(partition, charge);
@@ -75,6 +100,39 @@ export class StoredSizes {
     count?.all.advance(nowMs);
     count?.leases.advance(nowMs);
     return count;
+  }
+
+  /** Call this between commits. */
+  save(fingerprintOf: Fingerprint): SavedSizes {
+    const buckets = [...this.#buckets].map(([name, count]): [BucketName, SavedCount] => {
+      const partitions = count.covers.map((covers, partition) => ({
+        fingerprint: fingerprintOf(name, partition),
+        covers: typeof covers === "string" ? covers : { upTo: latin1Text(covers) },
+      }));
+      return [name, { all: count.all.save(), leases: count.leases.save(), partitions }];
+    });
+    return { latestMs: this.#latestMs, buckets };
+  }
+
+  /**
+   * Replaces the counts of the tracked buckets with saved ones. Call this between commits.
+   *
+   * A saved sum holds only for the records that it was taken from, and commits do not update it on disk. Records may
+   * have changed after it was saved: before a crash, while the bucket had no quota, or under a release that ignores
+   * it. Later commits would then subtract charges that were never added. So a partition keeps its sum and its cursor
+   * only if its fingerprint is the same, and is otherwise counted again.
+   */
+  restore({ buckets, latestMs }: SavedSizes, fingerprintOf: Fingerprint): void {
+    this.#latestMs = Math.max(this.#latestMs, latestMs);
+    for (const [name, saved] of buckets) {
+      if (!this.#buckets.has(name)) continue;
+      const count = new BucketCount(saved);
+      for (const [partition, { fingerprint }] of saved.partitions.entries()) {
+        if (fingerprint === undefined || fingerprint !== fingerprintOf(name, partition))
+          count.reset(partition);
+      }
+      this.#buckets.set(name, count);
+    }
   }
 
   /** Whether a change of this record must be reported. The scan will find the others. */
