@@ -95,11 +95,11 @@ export class Certificates {
   }
 
   watch(): void {
-    this.#watched.watch();
+    this.#watched.start();
   }
 
   close(): void {
-    this.#watched.close();
+    this.#watched.stop();
   }
 
   /**

@@ -4,9 +4,10 @@ import {
   type DiskShortfall,
   type WriteClass,
 } from "../../core/limits/free-space.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
 import { storageErrorKind, type Storage, type StorageSpace } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { Worker } from "../background/worker.ts";
 
 export interface SpaceWatchOptions {
   readonly diskFreeBytesMin: number | undefined;
@@ -26,20 +27,16 @@ interface SpaceWatchModules {
  * Decides whether this node's disk can accept writes. It measures the free space every `diskPollMs`. After a batch has
  * failed for lack of space, it waits until a compaction fits and then reopens the storage.
  */
-export class SpaceWatch {
-  readonly #pollMs: number;
+export class SpaceWatch extends Worker {
   readonly #modules: SpaceWatchModules;
   readonly #space: FreeSpace;
   #last: StorageSpace | undefined;
   #full = false;
   #shown = false;
   #measurable = true;
-  #timer: Timer | undefined;
-  #stopped = false;
-  #polling: Promise<void> = Promise.resolve();
 
   private constructor(opts: SpaceWatchOptions, modules: SpaceWatchModules) {
-    this.#pollMs = opts.diskPollMs;
+    super(modules.clock, { run: () => this.#poll(), everyMs: opts.diskPollMs });
     this.#modules = modules;
     this.#space = new FreeSpace(opts);
   }
@@ -49,14 +46,6 @@ export class SpaceWatch {
     const watch = new SpaceWatch(opts, modules);
     await watch.#measure();
     return watch;
-  }
-
-  /** Measures periodically until `stop`. */
-  start(): void {
-    if (this.#stopped) return;
-    this.#timer = this.#modules.clock.after(this.#pollMs, () => {
-      this.#polling = this.#poll();
-    });
   }
 
   /** The last measurement; undefined if none has succeeded. */
@@ -104,17 +93,9 @@ export class SpaceWatch {
     this.#reportState();
   }
 
-  /** Waits for a measurement or recovery in progress. */
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    await this.#polling;
-  }
-
   async #poll(): Promise<void> {
     await this.#measure();
-    if (this.#full && this.#space.mayReopen && !this.#stopped) await this.#recover();
-    this.start();
+    if (this.#full && this.#space.mayReopen && !this.isStopped) await this.#recover();
   }
 
   async #measure(): Promise<void> {
@@ -145,7 +126,7 @@ export class SpaceWatch {
         telemetry.log.warn({ err: error }, "the storage cannot be opened: too little disk space");
         return;
       }
-      this.#stopped = true;
+      this.stop();
       onStorageError(error);
     }
   }

@@ -217,7 +217,7 @@ export class Store implements StoreParts {
    * fail; returns undefined if a version that this node created may not be on its disk
    */
   async close(lastAssigned: () => HlcTimestamp | undefined): Promise<void> {
-    await this.space.stop();
+    await this.space.close();
     const isCleanClose = await this.commits.close();
     const last = lastAssigned();
     if (isCleanClose && last !== undefined) {

@@ -1,5 +1,6 @@
-import type { Clock, Timer } from "../../../ports/clock.ts";
+import type { Clock } from "../../../ports/clock.ts";
 import type { LogFields, Telemetry } from "../../../ports/telemetry.ts";
+import { Worker } from "../../background/worker.ts";
 
 /** The polling interval, and so how long a revoked token is still accepted. Certificates are renewed well ahead. */
 const POLL_MS = 5_000;
@@ -18,42 +19,26 @@ interface Source<T> {
 }
 
 /** Reloads files that may change while the node runs. If new content is unusable, the old content stays in use. */
-export class WatchedFiles<T> {
+export class WatchedFiles<T> extends Worker {
   readonly #source: Source<T>;
   readonly #modules: { readonly clock: Clock; readonly telemetry: Telemetry };
   #applied: T;
   /** Why the current content of the files is not used; logged once. */
   #rejection = "";
-  #timer: Timer | undefined;
 
   constructor(
     source: Source<T>,
     applied: T,
     modules: { readonly clock: Clock; readonly telemetry: Telemetry },
   ) {
+    super(modules.clock, { run: () => this.#poll(), everyMs: POLL_MS });
     this.#source = source;
     this.#applied = applied;
     this.#modules = modules;
     this.#reportUnusable(0);
   }
 
-  /**
-   * Polls the files until {@link close}. It compares content instead of using modification times or file events,
-   * because files mounted by Kubernetes change behind a symbolic link.
-   */
-  watch(): void {
-    this.#timer = this.#modules.clock.after(POLL_MS, () => {
-      void this.#poll().then(() => {
-        if (this.#timer !== undefined) this.watch();
-      });
-    });
-  }
-
-  close(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-  }
-
+  /** Compares content, not modification times or file events: files mounted by Kubernetes change behind a symbolic link. */
   async #poll(): Promise<void> {
     const { what, read, isSame, apply } = this.#source;
     const { log } = this.#modules.telemetry;

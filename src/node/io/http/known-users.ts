@@ -71,11 +71,11 @@ export class KnownUsers {
   }
 
   watch(): void {
-    this.#watched.watch();
+    this.#watched.start();
   }
 
   close(): void {
-    this.#watched.close();
+    this.#watched.stop();
   }
 
   /**

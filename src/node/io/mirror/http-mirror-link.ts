@@ -90,13 +90,13 @@ export class HttpMirrorLink implements MirrorLink {
   }
 
   watch(): void {
-    this.#watched?.watch();
+    this.#watched?.start();
   }
 
   /** Aborts the requests in flight, and rejects later ones. */
   close(): void {
     this.#isClosed = true;
-    this.#watched?.close();
+    this.#watched?.stop();
     for (const { client } of [...this.#busy, ...this.#idle.splice(0)])
       client.destroy(new Error(STOPPING));
   }

@@ -1,5 +1,6 @@
-import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
+import type { Clock, Instant } from "../../../ports/clock.ts";
 import type { RequestTally } from "../../../ports/debug.ts";
+import { Worker } from "../../background/worker.ts";
 import { BOUNDS_MS, difference, type RequestCounts } from "./request-counts.ts";
 
 /** This node's client traffic in the last five minutes, for `GET /v1/nodes`. */
@@ -22,30 +23,18 @@ interface TrafficLogModules {
 }
 
 /** Records request counts for each of the most recent intervals. */
-export class TrafficLog {
+export class TrafficLog extends Worker {
   readonly #modules: TrafficLogModules;
   #samples: readonly RequestTally[] = [];
   /** What had been counted when the newest sample ended. */
   #counted: RequestTally;
   #endedAt: Instant;
-  #timer: Timer | undefined;
 
   constructor(modules: TrafficLogModules) {
+    super(modules.clock, { run: () => this.#sample(), firstMs: 0 });
     this.#modules = modules;
     this.#counted = modules.requests.total;
     this.#endedAt = modules.clock.now();
-  }
-
-  start(): void {
-    const { clock } = this.#modules;
-    this.#timer = clock.after(this.#endedAt + INTERVAL_MS - clock.now(), () => {
-      this.#catchUp();
-      this.start();
-    });
-  }
-
-  close(): void {
-    this.#timer?.cancel();
   }
 
   get recent(): Traffic {
@@ -58,6 +47,12 @@ export class TrafficLog {
       boundsMs: BOUNDS_MS,
       samples: this.#samples,
     };
+  }
+
+  /** @returns the rest of the current interval */
+  async #sample(): Promise<number> {
+    this.#catchUp();
+    return this.#endedAt + INTERVAL_MS - this.clock.now();
   }
 
   #catchUp(): void {

@@ -125,7 +125,7 @@ describe("the free-space watermark (below which a node is read-only)", () => {
 
   test("polling ends after stop()", async () => {
     const harness = await harnessWith(1_000_000);
-    await harness.time.settled(harness.store.space.stop());
+    await harness.time.settled(harness.store.space.close());
     harness.disk.capacityBytes = 0;
     await harness.time.advance(10 * DISK_POLL_MS);
     expect(harness.store.space.readOnly).toBe(false);
@@ -270,7 +270,7 @@ describe("after a batch fails for lack of space", () => {
 
   test("close() reports a clean stop only if the storage has recovered", async () => {
     const harness = await harnessWithFullDisk();
-    await harness.time.settled(harness.store.space.stop());
+    await harness.time.settled(harness.store.space.close());
     expect(await harness.time.settled(harness.close())).toBe(false);
     const recovered = await harnessWithFullDisk();
     recovered.disk.capacityBytes = 1_000_000;

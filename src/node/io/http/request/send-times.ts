@@ -1,6 +1,7 @@
 import type { Duplex } from "node:stream";
 import { RETRY_HORIZON_MS } from "../../../../core/attempts/attempt.ts";
-import type { Clock, Instant, Timer } from "../../../../ports/clock.ts";
+import type { Clock, Instant } from "../../../../ports/clock.ts";
+import { Worker } from "../../../background/worker.ts";
 
 const TICK_MS = 1_000;
 /** A longer interval between two ticks was a pause, during which connections may have piled up. */
@@ -12,27 +13,17 @@ const TICKS_AFTER_PAUSE = 5;
  * Gives each request an instant before which its client had not sent it. A request may have waited in a socket for
  * as long as this process was frozen, and its client may have retried it elsewhere (docs/design/017-write-ids.md).
  */
-export class SendTimes {
-  readonly #clock: Clock;
+export class SendTimes extends Worker {
   readonly #connections = new WeakMap<Duplex, Instant>();
   /** Everything that had reached this machine by then has been read. */
   #readAt: Instant;
   #tickedAt: Instant;
   #ticksToWait = 0;
-  #timer: Timer | undefined;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    super(clock, { run: async () => this.#tick(), everyMs: TICK_MS });
     this.#readAt = clock.now();
     this.#tickedAt = this.#readAt;
-  }
-
-  start(): void {
-    this.#timer = this.#clock.after(TICK_MS, () => this.#tick());
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
   }
 
   connected(socket: Duplex): void {
@@ -41,7 +32,7 @@ export class SendTimes {
 
   /** A client that does not pipeline sends its next request after this response. */
   responding(socket: Duplex): void {
-    this.#connections.set(socket, this.#clock.now());
+    this.#connections.set(socket, this.clock.now());
   }
 
   /** On an idle connection, this allows for a delay in the network as long as the one between two attempts. */
@@ -56,15 +47,14 @@ export class SendTimes {
   }
 
   now(): Instant {
-    return this.#clock.now();
+    return this.clock.now();
   }
 
   #tick(): void {
-    const now = this.#clock.now();
+    const now = this.clock.now();
     if (now - this.#tickedAt >= PAUSE_MS_MIN) this.#ticksToWait = TICKS_AFTER_PAUSE;
     else if (this.#ticksToWait > 0) this.#ticksToWait -= 1;
     else this.#readAt = this.#tickedAt;
     this.#tickedAt = now;
-    this.start();
   }
 }
