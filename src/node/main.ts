@@ -127,7 +127,8 @@ export async function startNode(input: Config, dev: DevNodes = NO_DEV): Promise<
     draining = true;
     telemetry.log.info({}, "node is draining");
     await drained(config, { api, node }, telemetry);
-    for (const followed of [certificates, users, mirrorLink, traffic]) followed?.close();
+    for (const followed of [certificates, users, mirrorLink]) followed?.close();
+    traffic.stop();
     await node.close();
     await storage?.close();
     await telemetry.tracer?.close();
