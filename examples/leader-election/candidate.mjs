@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { KvClient } from "quorate-client";
+import { KvClient, KvError } from "quorate-client";
 
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
@@ -31,8 +31,14 @@ async function lead() {
   // `leadership.signal` fires before another candidate can be elected.
   const signal = AbortSignal.any([leadership.signal, stopping.signal]);
   try {
-    for (;;) {
-      await writeReport(leadership.token, signal);
+    for (let wasStored = true; ;) {
+      const isStored = await writeReport(leadership.token, signal);
+      if (isStored && !wasStored) console.log(`${name} writes reports again`);
+      if (wasStored && !isStored)
+        console.error(
+          `${name} leads without reports: delete keys in '${bucket}' or raise its quota`,
+        );
+      wasStored = isStored;
       await sleep(1000, undefined, { signal });
     }
   } finally {
@@ -46,6 +52,7 @@ async function lead() {
  * therefore keeps its writer's fencing token, and a lower token cannot overwrite it.
  * @param {number} token
  * @param {AbortSignal} signal
+ * @returns {Promise<boolean>} false if the bucket is full
  */
 async function writeReport(token, signal) {
   /** @type {import("quorate-client").Merge<object>} */
@@ -54,5 +61,12 @@ async function writeReport(token, signal) {
     if (report !== undefined && report.token > token) throw new Error("there is a newer leader");
     return { leader: name, token, time: new Date() };
   };
-  await kv.update("report", fenced, { bucket, signal });
+  try {
+    await kv.update("report", fenced, { bucket, signal });
+    return true;
+  } catch (error) {
+    // A full bucket accepts the election, but no new or larger report. Another leader would do no better.
+    if (error instanceof KvError && error.code === "quota-exceeded") return false;
+    throw error;
+  }
 }

@@ -196,6 +196,22 @@ test("leader election: with one node down, a paused leader is replaced and canno
   expect((await cluster.client.get("report", { bucket })).json()).toEqual(newer);
 });
 
+test("leader election: in a full bucket, the leader keeps leading and reports once there is room", async () => {
+  const bucket = "elections";
+  const { client } = cluster;
+  await client.admin.putBucket(bucket, { mode: "strong" });
+  await client.delete("report", { bucket });
+  await client.put("filler", "x".repeat(2_000), { bucket });
+  await client.admin.putBucket(bucket, { mode: "strong", quotaBytes: 1_000 });
+  const readme = await Readme.of("leader-election");
+  const ada = await readme.start();
+  await ada.waitForOutput(/ada leads without reports: delete keys in 'elections'/);
+  await readme.start();
+  await client.delete("filler", { bucket });
+  await ada.waitForOutput(/ada writes reports again/);
+  expect(JSON.parse(await readme.run())).toHaveProperty("leader", "ada");
+});
+
 test("every example has a test here", () => {
   const source = readFileSync(import.meta.filename, "utf8");
   const tested = [...source.matchAll(/Readme\.of\("([\w-]+)"\)/g)].map(([, name]) => name);
