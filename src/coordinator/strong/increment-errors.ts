@@ -11,6 +11,9 @@ export type Rejection =
 
 const NEW_ID_ADVICE =
   "if the id is new, send it as a first attempt (KV-Attempt: 1; in the client, isRetry: false or exclusiveWriteIds)";
+/** The proposer does not learn which of these applies. */
+const NO_PROOF_CAUSES =
+  "their write histories do not cover the last 10 minutes, as happens above about 1,700 writes a second per node to busy keys, after a resync, a rebalance or a mirror's promotion, and around the upgrade to 0.8.0";
 
 /** @param expiresAt when the counter expires */
 export function incrementError(
@@ -53,6 +56,6 @@ export function incrementError(
       "this counter's replicas cannot recognise every retry at the moment, so KV-Write-Id needs KV-Attempt: send 'KV-Attempt: 1' with a first attempt, and 2 with a retry";
     return new KvError("header-invalid", detail, { writeId, outcome: "unknown" });
   }
-  const detail = `the key's replicas cannot tell whether '${writeId}' has been counted; ${NEW_ID_ADVICE}`;
+  const detail = `the key's replicas cannot tell whether '${writeId}' has been counted: ${NO_PROOF_CAUSES}; ${NEW_ID_ADVICE}`;
   return new KvError("increment-unknown", detail, { writeId });
 }
