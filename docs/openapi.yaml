@@ -3316,6 +3316,9 @@ components:
               node: { type: string }
               state: { type: string, enum: [verified, behind, unverified, unknown] }
               reason: { type: [string, "null"], description: Why the member is not verified. }
+              unsupported:
+                type: boolean
+                description: Present and true if the member runs a release without repairs on request.
               verifiedAgoMs:
                 type: [integer, "null"]
                 description: The member has every write that its peers had this long ago.

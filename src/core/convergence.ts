@@ -8,6 +8,8 @@ export interface MemberConvergence {
   readonly state: "verified" | "behind" | "unverified" | "unknown";
   /** Why it is not verified. */
   readonly reason: string | null;
+  /** Present if the member runs a release without repairs on request, so that no retry helps. */
+  readonly unsupported?: true;
   /** It has every write that its peers had this long ago; null if that was never verified since it started. */
   readonly verifiedAgoMs: number | null;
   /** The latest repair that an operator requested; null if there was none since the member started. */

@@ -169,8 +169,8 @@ function describe(error: unknown): Described {
   const mayRepeat =
     retry !== "no" || (BY_STATE.has(error.code) && error.data.reason !== "superseded");
   const inDoubt = error.outcome === "unknown" && mayRepeat;
-  const again =
-    writeId === undefined ? [] : inDoubt ? [repetition(writeId)] : earlierAttempt(error);
+  let again: readonly string[] = [];
+  if (writeId !== undefined) again = inDoubt ? [repetition(writeId)] : earlierAttempt(error);
   // Joins a server's lines, so that a second line cannot be mistaken for a message from kv.
   const line = `${title}: ${error.message.replaceAll(/\s*\n\s*/g, " ")} [${error.code}]`;
   // These are normal results and need no advice. Their docs describe fields that only the HTTP response has.

@@ -13,8 +13,6 @@ const POLL_MS_MAX = 1_000;
 export const SILENT_MS_MAX = 15_000;
 /** The pauses before the retries of a request or a repair: about 30 s, which outlasts a stall or a restart of a member. */
 const RETRY_PAUSES_MS = [500, 1_000, 2_000, 4_000, 8_000, 8_000, 8_000];
-/** The reason that a node gives for a member of an earlier release. No retry helps. */
-const UNSUPPORTED = /does not report or start repairs/;
 const CONTINUES =
   "The repair continues in the cluster. `kv status` shows which members are verified.";
 
@@ -50,8 +48,7 @@ export async function repairAndWait(
     for (let retries = 0; ; retries++) {
       const members = (await repairOnce(admin, output, options)).members.map(accumulate);
       const failed = members.filter(({ state }) => state !== "verified");
-      const isFinal =
-        failed.length === 0 || failed.some(({ reason }) => UNSUPPORTED.test(reason ?? ""));
+      const isFinal = failed.length === 0 || failed.some(({ unsupported }) => unsupported === true);
       const cause = failed.map(({ node, reason }) => `${node}: ${reason}`).join("; ");
       if (isFinal || !(await pauseForRetry({ cause, retries }, output, options)))
         return { members };

@@ -1,4 +1,8 @@
-import { earliestAttemptOf, type HistoryReport } from "../../core/attempts/attempt.ts";
+import {
+  CLOCK_MARGIN_MS,
+  earliestAttemptOf,
+  type HistoryReport,
+} from "../../core/attempts/attempt.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import {
   isFull,
@@ -27,9 +31,6 @@ export type RegisterHistory = (plan: ForwardPlan) => EarlierVerdict;
 type WallAndNow = Pick<Clock, "now" | "wallMs">;
 
 const ABSENT: EarlierVerdict = { kind: "absent" };
-
-/** Allows for the offset between the clock that dated a promotion and this node's. */
-const CLOCK_MARGIN_MS = 5_000;
 
 export const NOTHING_EVICTED: RegisterHistory = () => ABSENT;
 

@@ -6,6 +6,9 @@ import { RECENT_MS, type PastWrite } from "../version/recent-writes.ts";
 /** A retry is certain to find an earlier attempt that was applied up to this long before the retry was sent. */
 export const RETRY_HORIZON_MS = 60_000;
 
+/** Allows for the offset between the clock that dated a write or a promotion and this node's. */
+export const CLOCK_MARGIN_MS = 5_000;
+
 /** How far back replicas must know the key's writes to rule out that this attempt's write was applied. */
 export function earliestAttemptOf({
   sentAfter = Number.POSITIVE_INFINITY,

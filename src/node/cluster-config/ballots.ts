@@ -106,7 +106,7 @@ export class Ballots {
     if (!store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",
-        "this member has no disk space to store a new cluster configuration; free some space and retry",
+        "it has no disk space to store a new cluster configuration; free some space and retry",
       );
     }
     const accepted =

@@ -355,11 +355,12 @@ interface Attempt {
 }
 
 /**
- * @returns the message of an expected error.
+ * @returns an expected error as the text that follows a member's name.
  * @throws any other error, which is a bug
  */
 function notStored(error: unknown): string {
-  if (error instanceof KvError || error instanceof StorageError) return error.message;
+  if (error instanceof KvError || error instanceof StorageError)
+    return `could not vote: ${error.message}`;
   throw error;
 }
 

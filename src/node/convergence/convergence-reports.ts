@@ -18,10 +18,11 @@ export async function collectConvergence(
       feature: "convergence",
       ability: "report or start repairs",
       own: local && (() => local.handle(action)),
-      missing: (node, reason) => ({
+      missing: (node, reason, cause) => ({
         node,
         state: "unknown",
         reason,
+        ...cause,
         verifiedAgoMs: null,
         repair: null,
       }),

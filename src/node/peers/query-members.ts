@@ -27,7 +27,7 @@ interface MemberQuery<T> {
   readonly ability: string;
   /** undefined on a coordinator-only node. */
   readonly own: (() => T) | undefined;
-  readonly missing: (node: NodeId, reason: string) => T;
+  readonly missing: (node: NodeId, reason: string, cause?: { readonly unsupported: true }) => T;
 }
 
 /** Sends an operator's request to all members, and collects their JSON responses. */
@@ -41,7 +41,9 @@ export function queryMembers<T>(
     const { release } = membership.view(peer);
     if (release === undefined) return missing(peer, "it is unreachable");
     if (!isKnownTo(membership.nodeInfoOf(peer), feature))
-      return missing(peer, `it runs release ${release}, which does not ${ability}`);
+      return missing(peer, `it runs release ${release}, which does not ${ability}`, {
+        unsupported: true,
+      });
     const response = await requestPeer({ peer, request, deadline }, decodeReportResponse, {
       clock,
       clusterConfig,

@@ -1,4 +1,4 @@
-import { attemptAgeMsMax } from "../../../core/attempts/attempt.ts";
+import { attemptAgeMsMax, CLOCK_MARGIN_MS } from "../../../core/attempts/attempt.ts";
 import {
   keyedIdAt,
   keyedIdOf,
@@ -38,8 +38,6 @@ import {
 
 /** About 50 MiB of memory and 21 to 29 MiB on disk. It covers a retry's minute at 17,000 evictions a second. */
 const HISTORY_ENTRIES_MAX = 2 ** 20;
-/** Allows for the offset between the clock that assigned a timestamp and this node's. */
-const CLOCK_MARGIN_MS = 5_000;
 /** Spreads the removal of a burst's pages over later commits. */
 const PAGES_REMOVED_MAX = 64;
 

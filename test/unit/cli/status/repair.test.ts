@@ -119,7 +119,10 @@ test.each<[string, Reports]>([
 
 test("kv repair --wait exits with 9 at once if a member runs a release without repairs", async () => {
   const reason = "it runs release 0.6.0, which does not report or start repairs";
-  const { exitCode, stderr } = await repair([[{ ...DOWN, reason }], [DONE]], "--wait");
+  const { exitCode, stderr } = await repair(
+    [[{ ...DOWN, reason, unsupported: true }], [DONE]],
+    "--wait",
+  );
   expect(stderr).toContain("incomplete: n1 could not be verified");
   expect(exitCode).toBe(9);
 });

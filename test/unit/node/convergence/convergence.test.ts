@@ -93,6 +93,7 @@ test("a member that does not support on-demand repair is reported as unknown", a
   const members = await runRepair(cluster);
   expect(states(members)).toBe("unverified unverified unknown");
   expect(members[2]?.reason).toContain("does not report or start repairs");
+  expect(members.map(({ unsupported }) => unsupported)).toEqual([undefined, undefined, true]);
 });
 
 test.each([1, 3])("a coordinator-only node relays a repair to %i members", async (nodes) => {
