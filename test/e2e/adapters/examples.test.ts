@@ -1,6 +1,6 @@
 // Runs each example with the commands of its README, kills nodes meanwhile, and checks the example's guarantee.
 import assert from "node:assert/strict";
-import { mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
 import { freePorts } from "../../support/processes/free-ports.ts";
@@ -23,7 +23,7 @@ class Readme {
     this.#lines = block.replaceAll(/\b300(\d)\b/g, (_, i) => `${ports[Number(i)]}`).split("\n");
     this.urls = ports.map((port) => `http://127.0.0.1:${port}`);
     // Like a checkout after `npm start`, but with its own `data`.
-    this.#folder = join(cluster.processes.folder, name);
+    this.#folder = mkdtempSync(join(cluster.processes.folder, `${name}-`));
     mkdirSync(join(this.#folder, "data"), { recursive: true });
     for (const file of ["examples", "kv"])
       symlinkSync(join(PROJECT, file), join(this.#folder, file));

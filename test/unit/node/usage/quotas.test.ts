@@ -1,9 +1,10 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
 import { clusterConfigText } from "../../../../src/core/layout/config-json.ts";
 import { clusterUsage } from "../../../../src/core/usage/cluster-usage.ts";
 import { bucketSize } from "../../../../src/core/usage/quota.ts";
+import { BucketCount } from "../../../../src/node/store/quotas/stored-sizes.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,
@@ -233,6 +234,19 @@ test.each(["lww", "siblings", "strong"] as const)(
     expect(usage?.quota).toEqual({ bytes: 1e9, usedBytes: usage?.bytes });
   },
 );
+
+test("members that are stopped and started keep their quota usage without counting a record again", async () => {
+  const { cluster, n1 } = await openWithFullBucket();
+  expect((await usageOf(cluster))?.quota?.usedBytes).toBe(1_000);
+  await cluster.run(Promise.all(cluster.nodes.map((node) => node.stop())));
+  const add = vi.spyOn(BucketCount.prototype, "add");
+  onTestFinished(() => add.mockRestore());
+  await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
+  await cluster.untilConnected();
+  expect((await usageOf(cluster))?.quota?.usedBytes).toBe(1_000);
+  expect(await cluster.errorOf(n1.put("new", VALUE))).toMatchObject(QUOTA_EXCEEDED);
+  expect(add).not.toHaveBeenCalled();
+});
 
 test("quota usage and expiry survive a rebalance and a crash of all members", async () => {
   const { cluster, n1 } = await openWithFullBucket();
