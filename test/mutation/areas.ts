@@ -28,6 +28,7 @@ export const AREAS: readonly Area[] = [
       "node/repair/record-puller.ts",
       "node/repair/tree-",
       "node/background/",
+      "node/resumable-scan.ts",
       "node/resync/transfer-pace.ts",
       "node/store/trees/",
     ],

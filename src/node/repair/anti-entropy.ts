@@ -20,7 +20,7 @@ import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
-import { ResumableScan, type ResumableScanModules } from "../background/resumable-scan.ts";
+import { ResumableScan, type ResumableScanModules } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
 import type { SyncBarrier } from "./sync-barrier.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";

@@ -7,7 +7,7 @@ import type { ScanRange, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
-import { CHECKPOINT_EVERY_MS } from "../background/resumable-scan.ts";
+import { CHECKPOINT_EVERY_MS } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
 import { metadataPages } from "../replica/metadata-pages.ts";
 import { rangeOf } from "../resync/scan-server.ts";

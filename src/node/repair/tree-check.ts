@@ -3,7 +3,7 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pacer } from "../background/pacer.ts";
-import { ResumableScan } from "../background/resumable-scan.ts";
+import { ResumableScan } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
 import { rangeOf } from "../resync/scan-server.ts";
 import type { Store } from "../store/store.ts";

@@ -20,7 +20,7 @@ import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
-import { ResumableScan } from "../background/resumable-scan.ts";
+import { ResumableScan } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { nextMetadataPage, type KeyCursor } from "../replica/metadata-pages.ts";

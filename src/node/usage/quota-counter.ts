@@ -9,7 +9,7 @@ import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pacer } from "../background/pacer.ts";
-import { CHECKPOINT_EVERY_MS, ResumableScan } from "../background/resumable-scan.ts";
+import { CHECKPOINT_EVERY_MS, ResumableScan } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
 import type { Fingerprint, SavedSizes } from "../store/quotas/stored-sizes.ts";
 import type { Store } from "../store/store.ts";

@@ -4,7 +4,7 @@ import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
-import { CHECKPOINT_EVERY_MS } from "../../../../src/node/background/resumable-scan.ts";
+import { CHECKPOINT_EVERY_MS } from "../../../../src/node/resumable-scan.ts";
 import { QuotaCounter } from "../../../../src/node/usage/quota-counter.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { MemoryDisk } from "../../../../src/testing/memory-storage.ts";

@@ -1,7 +1,7 @@
-import { StorageError, type Storage } from "../../ports/storage.ts";
-import type { CommitQueue } from "../store/commit-queue.ts";
-import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
-import type { Worker } from "./worker.ts";
+import { StorageError, type Storage } from "../ports/storage.ts";
+import type { CommitQueue } from "./store/commit-queue.ts";
+import { decodeMeta, encodeMeta, metaKey } from "./store/meta.ts";
+import type { Worker } from "./background/worker.ts";
 
 /** The work that a crash can cost. A shorter scan writes nothing. */
 export const CHECKPOINT_EVERY_MS = 60_000;
