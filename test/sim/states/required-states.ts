@@ -34,7 +34,6 @@ const REQUIRED_STATES: readonly string[] = [
   "a message was delayed",
   "a link flapped",
   "two faults struck together",
-  ...REQUIRED_OF_RETRIES,
   "a value was stored separately from its metadata",
 ];
 
@@ -149,15 +148,17 @@ export function requiredStates({
   if (workload === "ranges") return REQUIRED_OF_RANGES;
   if (workload === "increment") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_COUNTERS];
   if (workload === "lock") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_LOCKS];
+  // Only the retries workload has long pauses and lost responses. A seed chooses it unless another one is named.
+  const common = [...REQUIRED_STATES, ...(workload === undefined ? REQUIRED_OF_RETRIES : [])];
   switch (mode) {
     case "lww":
-      return REQUIRED_STATES;
+      return common;
     case "siblings":
-      return [...REQUIRED_STATES, ...REQUIRED_AMONG_SIBLINGS];
+      return [...common, ...REQUIRED_AMONG_SIBLINGS];
     case "strong":
       return REQUIRED_OF_REGISTERS;
     case undefined:
-      return [...REQUIRED_STATES, ...REQUIRED_AMONG_SIBLINGS, ...REQUIRED_OF_REGISTERS];
+      return [...common, ...REQUIRED_AMONG_SIBLINGS, ...REQUIRED_OF_REGISTERS];
   }
 }
 
