@@ -59,6 +59,8 @@ export function mirrorModulesOf(
     ...environment,
     ...cluster.guards,
     clockOffsetMaxMs,
+    configLease: cluster.membership.configLease,
+    configManager: cluster.configManager,
     feed,
     local,
     peer,

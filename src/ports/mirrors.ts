@@ -43,7 +43,10 @@ export interface MirrorComparison {
 
 /** The mirrors of this cluster. Methods that take a bucket throw KvError `mirror-not-found` if it has none. */
 export interface Mirrors {
-  /** What this node last heard from the workers, for metrics and status reports. Empty on a coordinator-only node. */
+  /**
+   * What this node last heard from the workers, for metrics and status reports. Empty on a coordinator-only node, and
+   * until a majority has first confirmed this node's configuration. No mirror is `writable` without the configuration lease.
+   */
   latest(): readonly MirrorStatus[];
   /** Queries the members. */
   list(): Promise<readonly MirrorStatus[]>;

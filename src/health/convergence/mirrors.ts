@@ -21,7 +21,9 @@ export function mirrorsOf(statuses: readonly ClusterStatus[]): readonly MirrorSt
     const isFresher =
       other.worker === null || (view.lagSeconds ?? Infinity) < (other.lagSeconds ?? Infinity);
     const retainedBytes = Math.max(view.retainedBytes, other.retainedBytes);
-    merged.set(view.bucket, { ...(isFresher ? view : other), retainedBytes });
+    // A member without the configuration lease rejects writes, but its site may accept them.
+    const writable = view.writable || other.writable;
+    merged.set(view.bucket, { ...(isFresher ? view : other), retainedBytes, writable });
   }
   return [...merged.values()];
 }

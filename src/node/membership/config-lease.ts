@@ -53,6 +53,7 @@ export class ConfigLease {
    * has needed so far must have its lease confirmed.
    */
   #acceptedVersion = 0;
+  #hasHeld = false;
   readonly #waiting = new Set<() => void>();
 
   constructor(modules: ConfigLeaseModules) {
@@ -64,6 +65,11 @@ export class ConfigLease {
   get holds(): boolean {
     const { clock } = this.#modules;
     return clock.now() < this.#until.at && clock.wallMs() < this.#until.wallMs;
+  }
+
+  /** Whether the lease has been valid since this node started. Until then its configuration may be of any age. */
+  get hasHeld(): boolean {
+    return this.#hasHeld;
   }
 
   /**
@@ -117,6 +123,7 @@ export class ConfigLease {
   renew(): void {
     this.#until = this.#granted();
     if (!this.holds) return;
+    this.#hasHeld = true;
     for (const end of this.#waiting) end();
     this.#waiting.clear();
   }

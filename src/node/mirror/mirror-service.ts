@@ -25,6 +25,8 @@ const LEASE_MS_MAX = 2_000;
 
 export interface MirrorServiceModules
   extends ActionModules, Pick<AdmissionModules, "awaitLease" | "caughtUp"> {
+  readonly configLease: { readonly holds: boolean; readonly hasHeld: boolean };
+  readonly configManager: { readonly isBehind: boolean };
   readonly feed: RecordFeed;
   readonly telemetry: Telemetry;
 }
@@ -43,10 +45,15 @@ export class MirrorService implements Mirrors {
   }
 
   latest(): readonly MirrorStatus[] {
-    const { clock, local } = this.#modules;
+    const { clock, configLease, configManager, local } = this.#modules;
+    // The disk may be from before a promotion, so even the role is unknown.
+    if (!configLease.hasHeld) return [];
+    const isConfirmed = configLease.holds && !configManager.isBehind;
     return this.#all().flatMap(([bucket, mirror]) => {
       const summary = local.cached(bucket, mirror);
-      return summary === undefined ? [] : [statusOf(bucket, mirror, summary, clock.wallMs())];
+      if (summary === undefined) return [];
+      const status = statusOf(bucket, mirror, summary, clock.wallMs());
+      return { ...status, writable: status.writable && isConfirmed };
     });
   }
 

@@ -77,3 +77,8 @@ test.each(["member", "coordinator"])(
     expect(exitCode).toBe(9);
   },
 );
+
+test("kv status shows a mirror as writable although one member has lost its configuration lease", () => {
+  const members = [member("n1", { writable: false }), member("n2", { writable: true })];
+  expect(mirrorsOf(members)).toMatchObject([{ writable: true }]);
+});

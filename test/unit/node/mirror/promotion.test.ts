@@ -185,3 +185,33 @@ describe("reseeding a mirror's target (replacing its data with a full copy of th
     expect(await valuesAt(sites, "b", ...KEYS)).toEqual(KEYS);
   });
 });
+
+test("a member on a disk from before a promotion reports no mirror until a majority confirms its configuration", async () => {
+  const sites = await TwoSites.open({ b: { nodes: 1 } });
+  const { a } = sites;
+  const [n1, n2, n3] = [a.node(1), a.node(2), a.node(3)];
+  await sites.mirror();
+  const oldDisk = n3.disk.copy();
+  await sites.apply("b", { action: "promote" });
+  await sites.until("a", ({ role }) => role === "target");
+  n3.kill();
+  n3.disk = oldDisk;
+  a.cut([n3], [n1, n2]);
+  await a.run(n3.start());
+  await sites.time.advance(1_000);
+  expect(n3.mirrors.latest()).toEqual([]);
+
+  a.heal([n3], [n1, n2]);
+  await sites.time.advance(10_000);
+  expect(n3.mirrors.latest()).toMatchObject([{ role: "target", writable: false }]);
+});
+
+test("a member that has lost its configuration lease still reports its mirror, but not as writable", async () => {
+  const sites = await TwoSites.open({ b: { nodes: 1 } });
+  const [n1, n2, n3] = [sites.a.node(1), sites.a.node(2), sites.a.node(3)];
+  await sites.mirror();
+  sites.a.cut([n3], [n1, n2]);
+  await sites.time.advance(10_000);
+  expect(n3.mirrors.latest()).toMatchObject([{ role: "source", writable: false }]);
+  expect(n1.mirrors.latest()).toMatchObject([{ role: "source", writable: true }]);
+});
