@@ -1,16 +1,23 @@
 import { majority } from "../../core/buckets/bucket.ts";
+import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, WriteId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { BATCH_ITEMS_MAX, GROUP_BYTES_MAX } from "../../core/limits/batch-limits.ts";
-import { isReceiving, prunableUpTo, type Mirror } from "../../core/mirror/mirror.ts";
+import {
+  isReceiving,
+  prunableUpTo,
+  type InboundFence,
+  type Mirror,
+} from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
-import { inboundSiblings, needsLocalRecord } from "../../core/mirror/inbound-siblings.ts";
+import { admitted, needsLocalRecord } from "../../core/mirror/inbound-record.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { AdmissionModules } from "../admission/admission.ts";
 import { checkLease } from "../admission/lease-check.ts";
 import { replicateGroup, SubgroupWrite, type PlannedRecord } from "../batching/replicate-group.ts";
@@ -62,16 +69,35 @@ interface RecordWrite {
   readonly mirror: Mirror;
   /** `peer`: the records pass the mirror's fence instead of the write fence, and are not sent back. */
   readonly origin: "peer" | "local";
+  readonly page: PeerPage;
+}
+
+/** The response that carried the records. It tells late writes from superseded values, as core/mirror/inbound-record.ts explains. */
+export interface PeerPage {
+  readonly requestedAt: Instant;
+  /** When this site found no trace of a version. The writer adds to it, and it is kept until the page is complete. */
+  readonly unknownSince: Map<string, Instant>;
+  /** The writer clears it if it has left out a record. The page must then be requested again. */
+  isComplete: boolean;
+}
+
+type Fences = Pick<InboundFence, "start" | "fence">;
+
+interface RecordWriterOptions {
+  readonly requestTimeoutMaxMs: number;
+  readonly forgetAfterMs: number;
 }
 
 /** Stores records with their own timestamps, on a majority of their replicas and on at least W. */
 export class RecordWriter {
   readonly #timeoutMs: number;
+  readonly #forgetAfterMs: number;
   readonly #modules: RecordWriterModules;
 
-  constructor(options: { readonly requestTimeoutMaxMs: number }, modules: RecordWriterModules) {
+  constructor(options: RecordWriterOptions, modules: RecordWriterModules) {
     // Tombstone GC waits this long for copies in flight.
     this.#timeoutMs = Math.min(TIMEOUT_MS, options.requestTimeoutMaxMs);
+    this.#forgetAfterMs = options.forgetAfterMs;
     this.#modules = modules;
   }
 
@@ -111,19 +137,15 @@ export class RecordWriter {
 
   /** The fence is read in the same step as the records are sent, because the page may have waited for a long time. */
   async #merge(received: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
-    const fence = this.#fence(write);
-    let group = received;
-    if (received[0]?.record.mode === "siblings") {
-      group = await this.#admitSiblings(received, write, fence);
-      // Rare, because the fence rises once in minutes.
-      if (fence !== this.#fence(write)) return this.#merge(received, write);
-    }
+    const inbound = this.#inbound(write);
+    const group = await this.#admit(received, write, inbound);
+    // Rare, because the fence rises once in minutes.
+    if (inbound.fence !== this.#inbound(write).fence) return this.#merge(received, write);
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
     const { layout } = this.#modules.clusterConfig();
     const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
     const bySet = new Map<string, { plan: SequencerPlan; writes: PlannedRecord[] }>();
     for (const { key, record } of group) {
-      if (record.mode === "lww" && record.timestamp <= fence) continue;
       const { list, n, w } = layout.replicaSet(partitionOfRecordKey(key), properties);
       const id = `${n} ${w} ${list.join()}`;
       const subgroup = bySet.get(id) ?? { plan: this.#plan(key, write, deadline), writes: [] };
@@ -141,25 +163,45 @@ export class RecordWriter {
   }
 
   /** The records without the versions that this site has superseded, and of which it may have no trace left. */
-  async #admitSiblings(
+  async #admit(
     records: readonly KeyedRecord[],
     write: RecordWrite,
-    fence: HlcTimestamp,
+    { start, fence }: Fences,
   ): Promise<readonly KeyedRecord[]> {
     const { clock, clusterConfig, pruningWatermark } = this.#modules;
     const pruneUpTo = prunableUpTo(clusterConfig().mirrors?.get(write.bucket), pruningWatermark());
+    const inbound = { start, fence, pruneUpTo };
     const deadline = new Deadline(clock, this.#timeoutMs);
-    const admitted: KeyedRecord[] = [];
+    const group: KeyedRecord[] = [];
     const admit = async ({ key, record }: KeyedRecord): Promise<void> => {
-      if (record.mode !== "siblings") return;
-      const local = needsLocalRecord(record, fence)
+      if (record.mode === "strong") return;
+      const local = needsLocalRecord(record, inbound)
         ? await this.#readMajority(this.#plan(key, write, deadline))
         : undefined;
-      const left = inboundSiblings(key, record, { fence, local, pruneUpTo });
-      if (left !== undefined) admitted.push({ key, record: left });
+      const { record: left, unknown } = admitted(key, record, local, inbound);
+      const ids = unknown.map((dot) => `${fence} ${dot.actor} ${dot.timestamp} ${latin1Text(key)}`);
+      if (left !== undefined && this.#areLate(ids, write)) group.push({ key, record: left });
     };
     await allFinished(records.map(admit)).finally(() => deadline.cancel());
-    return admitted;
+    return group;
+  }
+
+  /**
+   * Whether the peer has sent these versions again after this site found no trace of them. The finding expires with
+   * its fence and after `forgetAfterMs`. By then another worker could have stored a version, a client superseded it,
+   * and this site collected the proof.
+   */
+  #areLate(ids: readonly string[], { page }: RecordWrite): boolean {
+    const now = this.#modules.clock.now();
+    let areLate = true;
+    for (const id of ids) {
+      const since = page.unknownSince.get(id) ?? -Infinity;
+      const isValid = now - since < this.#forgetAfterMs;
+      if (!isValid) page.unknownSince.set(id, now);
+      areLate &&= isValid && since <= page.requestedAt;
+    }
+    page.isComplete &&= areLate;
+    return areLate;
   }
 
   /** Finds everything up to the fence, because each page was stored on a majority. */
@@ -175,8 +217,10 @@ export class RecordWriter {
     const { clock, sequencer } = this.#modules;
     const deadline = new Deadline(clock, this.#timeoutMs);
     try {
-      await sequencer.proposeMirrored(this.#plan(key, write, deadline), record, () =>
-        this.#fence(write),
+      await sequencer.proposeMirrored(
+        this.#plan(key, write, deadline),
+        record,
+        () => this.#inbound(write).fence,
       );
     } finally {
       deadline.cancel();
@@ -210,11 +254,11 @@ export class RecordWriter {
   }
 
   /** @throws KvError `mirror-refused` if the records are no longer wanted */
-  #fence({ bucket, mirror: { id, epoch }, origin }: RecordWrite): HlcTimestamp {
+  #inbound({ bucket, mirror: { id, epoch }, origin }: RecordWrite): Fences {
     const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
     if (mirror?.id === id && mirror.epoch === epoch) {
-      if (origin === "local") return NO_TIMESTAMP;
-      if (isReceiving(mirror) && mirror.inbound !== undefined) return mirror.inbound.fence;
+      if (origin === "local") return { start: NO_TIMESTAMP, fence: NO_TIMESTAMP };
+      if (isReceiving(mirror) && mirror.inbound !== undefined) return mirror.inbound;
     }
     throw new KvError("mirror-refused", `the mirror of '${bucket}' has just changed; retry`);
   }

@@ -16,7 +16,8 @@ export function mirroredRegister(
     const fenced = fence();
     if (held === undefined || held.timestamp <= (prepared.held?.timestamp ?? NO_TIMESTAMP))
       return undefined;
-    return held.isDeleted || held.timestamp > fenced
+    // An older version here proves that no newer one was collected, so a value below the fence is a late write.
+    return held.isDeleted || held.timestamp > fenced || prepared.held !== undefined
       ? { held, ...(window && { window }) }
       : undefined;
   };

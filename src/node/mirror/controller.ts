@@ -1,3 +1,4 @@
+import type { PeerPage } from "../../coordinator/mirror/record-writer.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
@@ -36,7 +37,9 @@ export class Controller {
   readonly #modules: ControllerModules;
   readonly #fenceStep: number;
   #clearing: { readonly id: string; readonly since: number } | undefined;
-  #merge: { readonly id: string; after: Key | undefined } | undefined;
+  #merge:
+    | ({ readonly id: string; after: Key | undefined } & Pick<PeerPage, "unknownSince">)
+    | undefined;
 
   constructor(bucket: BucketName, options: TombstoneGcOptions, modules: ControllerModules) {
     this.#bucket = bucket;
@@ -139,9 +142,11 @@ export class Controller {
     const { clock, local, peer, writer } = this.#modules;
     const bucket = this.#bucket;
     const id = [own.id, own.revision, frozen.id, frozen.revision].join();
-    if (this.#merge?.id !== id) this.#merge = { id, after: undefined };
+    if (this.#merge?.id !== id) this.#merge = { id, after: undefined, unknownSince: new Map() };
     const until = clock.now() + MERGE_MS_MAX;
     do {
+      const { unknownSince } = this.#merge;
+      const received = { requestedAt: clock.now(), unknownSince, isComplete: true };
       const scanned = await peer.scan(bucket, own, this.#merge.after);
       if (scanned.mirror.id !== frozen.id || scanned.mirror.revision !== frozen.revision)
         return false;
@@ -160,7 +165,9 @@ export class Controller {
       });
       // Siblings keep their timestamps, so they must pass the mirror's fence instead of the write fence.
       const origin = scanned.properties.mode === "siblings" ? "peer" : "local";
-      await writer.write(records, { bucket, mirror: own, origin });
+      await writer.write(records, { bucket, mirror: own, origin, page: received });
+      if (!received.isComplete) continue;
+      unknownSince.clear();
       if (page.next === undefined) return true;
       this.#merge.after = page.next;
     } while (clock.now() < until);

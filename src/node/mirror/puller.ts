@@ -1,12 +1,12 @@
 import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
-import type { RecordWriter } from "../../coordinator/mirror/record-writer.ts";
+import type { PeerPage, RecordWriter } from "../../coordinator/mirror/record-writer.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteResponse } from "../../core/mirror/site-messages.ts";
 import { canReplicate, enter, highest, promoted } from "../../core/mirror/transitions.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
 import type { LocalSite } from "./local-site.ts";
 import type { MirrorMember } from "./mirror-member.ts";
 import type { PeerSite } from "./peer-site.ts";
@@ -27,7 +27,7 @@ export interface PullerModules {
   readonly writer: RecordWriter;
 }
 
-interface Pulled extends SiteResponse {
+interface Pulled extends SiteResponse, PeerPage {
   /** When the request was sent, by the local wall clock. */
   readonly requestedMs: number;
 }
@@ -42,6 +42,8 @@ export class Puller {
   #position: Pick<Checkpoint, "cursor"> | undefined;
   /** The next page, which is requested while the current one is stored. */
   #prefetched: Promise<Pulled> | undefined;
+  /** As in `PeerPage`. It has only versions from the page at the current cursor. */
+  readonly #unknownSince = new Map<string, Instant>();
   #storedCeiling = NO_TIMESTAMP;
   #receivedAt: number;
 
@@ -77,6 +79,11 @@ export class Puller {
       this.#prefetched.catch(() => {});
     }
     await this.#store(page);
+    if (!page.isComplete) {
+      this.#prefetched = undefined;
+      return 1;
+    }
+    this.#unknownSince.clear();
     const checkpoint = this.#advance(page);
     this.#position = checkpoint;
     if (page.records.length > 0) this.#receivedAt = begun;
@@ -91,15 +98,22 @@ export class Puller {
 
   async #request(after: string | undefined): Promise<Pulled> {
     const { clock, local, peer } = this.#modules;
-    const requestedMs = clock.wallMs();
+    const [requestedAt, requestedMs] = [clock.now(), clock.wallMs()];
     const page = await peer.request(this.#bucket, local.mirror(this.#bucket), {
       kind: this.#mirror.phase === "promoting" ? "drain" : "changes",
       after,
     });
-    return { ...page, requestedMs };
+    return {
+      ...page,
+      requestedAt,
+      requestedMs,
+      unknownSince: this.#unknownSince,
+      isComplete: true,
+    };
   }
 
-  async #store({ records }: Pulled): Promise<void> {
+  async #store(page: Pulled): Promise<void> {
+    const { records } = page;
     const { local, member, writer } = this.#modules;
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.timestamp), 0);
@@ -112,7 +126,7 @@ export class Puller {
       await local.quorum(mirror, { bucket, checkpoint });
       this.#storedCeiling = checkpoint.ceiling;
     }
-    await writer.write(records, { bucket, mirror, origin: "peer" });
+    await writer.write(records, { bucket, mirror, origin: "peer", page });
   }
 
   #advance({ records, next, end, requestedMs }: Pulled): Checkpoint {

@@ -1,4 +1,4 @@
-import { latin1Text } from "../../core/encoding/bytes.ts";
+import { copyBytes, latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
@@ -15,7 +15,8 @@ import {
 import { bucketOfBoth, isSourceOf, type Copy } from "../../core/resync/sources.ts";
 import { hasNoValue } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
-import type { KvRecord } from "../../core/version/record.ts";
+import { merge } from "../../core/version/merge.ts";
+import { recordOf, type KvRecord } from "../../core/version/record.ts";
 import {
   correctionOf,
   mergeCorrections,
@@ -28,7 +29,7 @@ import { metadataPages } from "../replica/metadata-pages.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { MaintenanceTask } from "../store/commit-requests.ts";
 import { rangeOf } from "./scan-server.ts";
-import { keyWatermark } from "../../core/mirror/mirror.ts";
+import { keyWatermark, mirrorOfKey } from "../../core/mirror/mirror.ts";
 import { changedAt } from "../../core/merkle/record-hash.ts";
 
 /** The page size for reading the local data directory. */
@@ -66,6 +67,8 @@ interface Source {
 interface Lacked {
   readonly key: RecordKey;
   correction?: Correction | undefined;
+  /** In a mirrored `lww` bucket: the source lacks the local version, but has this earlier one. */
+  older?: KvRecord | undefined;
 }
 
 /** What is stored locally, but not on any of the sources in `by`. */
@@ -110,16 +113,18 @@ export class MissedKeys {
 
   /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
   async note(page: Page, { peer, watermark }: Source): Promise<boolean> {
-    for await (const { key, correction } of this.#notIn(page)) {
+    for await (const { key, correction, older } of this.#notIn(page)) {
       const clusterConfig = this.#modules.clusterConfig();
       if (!isSourceOf(clusterConfig, key, peer)) continue;
       const mode = bucketOfBoth(clusterConfig, key, [this.#self, peer])?.mode;
       if (mode === undefined) continue;
       if (mode === "siblings" && !isFinal(clusterConfig, FEATURES["siblings-gc"].since)) continue;
+      if (watermark === undefined && older !== undefined) continue;
       if (watermark === undefined) return false;
       const id = latin1Text(key);
       const known: Missed = this.#missed.get(id) ?? { key, mode, by: new Set(), watermark };
       known.correction = correction && mergeCorrections(known.correction ?? correction, correction);
+      if (older !== undefined) known.older = merge(key, known.older, older);
       known.by.add(peer);
       known.watermark = Math.max(known.watermark, watermark) as HlcTimestamp;
       this.#missed.set(id, known);
@@ -131,6 +136,10 @@ export class MissedKeys {
    * Purges the local records that no source has, if their timestamp is not above the sources' GC watermarks. Such a key
    * was deleted, and its tombstone has been garbage-collected. A register keeps its promise. A `siblings` record
    * loses each such value, even if the key has been written again, and gets back what such a value superseded.
+   *
+   * In a mirrored bucket, an `lww` version up to the watermark that no source has gives way to the sources' older one.
+   * The pass behind the watermark would have spread it, so it was on no running replica. As a tombstone it would be
+   * collected at once, possibly before the peer has it, and the peer would keep the value for ever.
    * @param isInbound the copy is an inbound transfer, not a resync
    * @returns false if a purge failed.
    */
@@ -177,9 +186,16 @@ export class MissedKeys {
         const theirs = stored.get(latin1Text(key));
         const fence = Math.max(highestFence(), creationOf(clusterConfig(), key)) as HlcTimestamp;
         const hasKey = theirs !== undefined && theirs.mode !== "siblings";
-        if (hasKey && !isEmptyRegister(theirs, highestFence())) continue;
+        const mayRevert = theirs?.mode === "lww" && mirrorOfKey(clusterConfig(), key) !== undefined;
+        if (hasKey && !mayRevert && !isEmptyRegister(theirs, highestFence())) continue;
         const decoded = decodeMetadataRecord(key, value);
         const own = decoded.kind === "metadata" ? decoded.record : undefined;
+        if (mayRevert) {
+          // The bytes are copied, so that the record does not keep its whole page in memory.
+          if (own?.mode === "lww" && own.timestamp > theirs.timestamp && own.timestamp <= fence)
+            yield { key, older: recordOf(key, copyBytes(theirs.bytes)) };
+          continue;
+        }
         if (own?.mode === "siblings") {
           const correction = correctionOf(own, theirs, fence);
           if (correction !== undefined) yield { key, correction };
@@ -213,7 +229,8 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
   return record?.mode === "strong" ? record.accepted : NO_BALLOT;
 }
 
-function removalOf({ key, mode, correction, watermark }: Missed): MaintenanceTask {
+function removalOf({ key, mode, correction, older, watermark }: Missed): MaintenanceTask {
+  if (older !== undefined) return { kind: "revert", key, record: older, watermark };
   if (correction !== undefined) return { kind: "correct", key, correction, watermark };
   const isOld = (record: KvRecord): boolean =>
     record.mode === mode && mode !== "siblings" && changedAt(record) <= watermark;

@@ -32,6 +32,12 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       readonly canDiscard: (stored: StrongRecord) => boolean;
     }
   | {
+      /** Replaces an `lww` record up to the watermark with the older one that the sources of a copy have. */
+      readonly kind: "revert";
+      readonly record: KvRecord;
+      readonly watermark: HlcTimestamp;
+    }
+  | {
       /** Gives the local `siblings` record the values that the sources of a copy have up to the watermark. */
       readonly kind: "correct";
       readonly correction: Correction;
@@ -146,6 +152,16 @@ export function queuedMaintenanceOf(
                 accepted: NO_BALLOT,
                 held: undefined,
               })
+            : stored,
+      };
+    case "revert":
+      return {
+        ...common,
+        next: (stored) =>
+          stored?.mode === "lww" &&
+          stored.timestamp > task.record.timestamp &&
+          stored.timestamp <= task.watermark
+            ? task.record
             : stored,
       };
     case "correct":

@@ -10,8 +10,8 @@ const SEEDS = 300;
 const FIRST_SEEDS: ReadonlyMap<Rule | undefined, number> = new Map([
   ["a record is collected only if no write is above the watermark", 1881],
   ["a write during a resync corrects the record before it is merged", 422],
-  ["a site does so even in a record with a newer write", 978],
-  ["a site keeps its entries until the peer has them", 444],
+  ["a site does so even in a record with a newer write", 58],
+  ["a site keeps its entries until the peer has them", 814],
 ]);
 
 function firstViolation(omitted?: Rule): string | undefined {

@@ -2,7 +2,7 @@ import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/ca
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, type ActorId, type WriteId } from "../../../../src/core/ids.ts";
-import { inboundSiblings } from "../../../../src/core/mirror/inbound-siblings.ts";
+import { admitted } from "../../../../src/core/mirror/inbound-record.ts";
 import { hasNoValue, isCollectable } from "../../../../src/core/version/gc-eligibility.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { clientContext } from "../../../../src/core/version/siblings/client-context.ts";
@@ -17,6 +17,7 @@ import {
   correctedBy,
   correctionOf,
   staleSiblings,
+  withOmitted,
 } from "../../../../src/core/version/siblings/stale-siblings.ts";
 import { seenBy } from "../../../../src/core/version/siblings/successor.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
@@ -37,6 +38,7 @@ export const RULES = [
   "a write during a resync corrects the record before it is merged",
   "a site ignores the values up to its inbound fence",
   "a site does so even in a record with a newer write",
+  "a site stores such a value if the peer sends it again",
   "a bucket's watermark waits for the settled inbound fence",
   "a site keeps its entries until the peer has them",
   "a record's watermark stays at its site",
@@ -131,8 +133,8 @@ export class SiblingsModel {
       (site) => this.#sweep(site),
       (site) => this.#fault(site),
     ];
-    if (this.#sites.length === 1) steps.push((site) => this.#writeUnacknowledged(site));
-    else
+    steps.push((site) => this.#writeUnacknowledged(site));
+    if (this.#sites.length > 1)
       steps.push(
         (site) => this.#pull(site),
         (site) => this.#pull(site),
@@ -334,17 +336,17 @@ export class SiblingsModel {
   }
 
   /** Usually applies the page at once. */
-  #pull(site: Site, isDelayed = this.#rng.below(3) === 0): void {
+  #pull(site: Site, isDelayed = this.#rng.below(3) === 0, isRepeated = false): void {
     const peer = this.#peerOf(site);
     if (peer === undefined) return;
     let record = this.#readRecord(peer);
     if (record?.prunedUpTo !== undefined && this.#has("a record's watermark stays at its site"))
       record = amended(KEY, record, { prunedUpTo: NO_TIMESTAMP });
     site.pages.push({ record, watermark: peer.watermark });
-    if (!isDelayed) this.#apply(site, site.pages.length - 1);
+    if (!isDelayed) this.#apply(site, site.pages.length - 1, isRepeated);
   }
 
-  #apply(site: Site, at = this.#rng.below(site.pages.length || 1)): void {
+  #apply(site: Site, at = this.#rng.below(site.pages.length || 1), isRepeated = false): void {
     const [page] = site.pages.splice(at, 1);
     if (page === undefined) return;
     const { record } = page;
@@ -354,12 +356,17 @@ export class SiblingsModel {
         (record?.lastWriteAt ?? 0) <= site.inboundFence);
     const inbound = {
       fence: (isFenced ? site.inboundFence : 0) as HlcTimestamp,
-      local: this.#readRecord(site),
+      start: NO_TIMESTAMP,
       pruneUpTo: Math.max(this.#prunable(site), record?.prunedUpTo ?? 0) as HlcTimestamp,
     };
-    const admitted = record && inboundSiblings(KEY, record, inbound);
+    const local = this.#readRecord(site);
+    const { record: left, unknown = [] } = record ? admitted(KEY, record, local, inbound) : {};
+    let stored = left?.mode === "siblings" ? left : undefined;
+    if (!this.#has("a site stores such a value if the peer sends it again"))
+      stored &&= withOmitted(KEY, stored, unknown);
+    else if (unknown.length > 0 && !isRepeated) return this.#pull(site, false, true);
     for (const replica of this.#shuffled(site).slice(1))
-      replica.record = merged(replica.record, admitted);
+      replica.record = merged(replica.record, stored);
     site.checkpoint = Math.max(site.checkpoint, page.watermark);
   }
 
