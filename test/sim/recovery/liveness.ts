@@ -98,10 +98,16 @@ async function success(
   world: World,
   { plan, ...by }: Parameters<typeof attempt>[1],
 ): Promise<Operation | undefined> {
+  // As in the client, an attempt counts as a retry only if an earlier one may have been applied.
+  let mayBeApplied = false;
   for (let number = 1; number <= HEALTHY_ATTEMPTS_MAX; number++) {
-    const again = { ...by, plan: { ...plan, attempt: number } };
+    const again: Parameters<typeof attempt>[1] = {
+      ...by,
+      plan: { ...plan, attempt: mayBeApplied ? number : 1 },
+    };
     const operation = await world.time.settled(attempt(world, again));
     if (operation.outcome === "ok") return operation;
+    mayBeApplied ||= operation.outcome === "unknown";
     await world.time.settled(world.pause(BACKOFF_MS));
   }
   return undefined;
