@@ -1420,6 +1420,32 @@ paths:
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
+    post:
+      operationId: changeMirrors
+      tags: [mirrors]
+      summary: Promote several mirrors together, or list the mirrors of another site
+      description: Requires the role `operator`. Repeating an action has no further effect.
+      requestBody:
+        required: true
+        content:
+          "*/*":
+            schema: { $ref: "#/components/schemas/SiteAction" }
+      responses:
+        "200": { $ref: "#/components/responses/SiteResult" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "424": { $ref: "#/components/responses/Problem424" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
   /v1/mirrors/{bucket}:
     parameters:
       - $ref: "#/components/parameters/Bucket"
@@ -2405,6 +2431,19 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Mirrors" }
+    SiteResult:
+      description: The mirrors of the given buckets, or for `list-peer` those of the other site
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - $ref: "#/components/schemas/Mirrors"
+              - $ref: "#/components/schemas/PeerBuckets"
     Mirror:
       description: The mirror
       headers:
@@ -3439,6 +3478,17 @@ components:
         retainedBytesMax: { type: integer, description: The site detaches above this. }
         clockOffsetMs: { type: [number, "null"], description: How far the peer's clock is ahead. }
         worker: { type: [string, "null"], description: The member that runs the mirror. }
+        propertyDifferences:
+          description: The bucket properties that clients would notice after a failover.
+          type: array
+          items:
+            type: object
+            required: [name, local, peer]
+            additionalProperties: false
+            properties:
+              name: { type: string }
+              local: { type: [string, number, "null"] }
+              peer: { type: [string, number, "null"] }
         problem: { type: [string, "null"], description: Why the mirror makes no progress. }
     PeerUrls:
       description: The other site's nodes or proxies, as `http(s)://HOST[:PORT]`.
@@ -3446,6 +3496,44 @@ components:
       minItems: 1
       maxItems: 16
       items: { type: string }
+    PeerBuckets:
+      type: object
+      required: [buckets]
+      additionalProperties: false
+      properties:
+        buckets:
+          type: array
+          items:
+            type: object
+            required: [bucket, role]
+            additionalProperties: false
+            properties:
+              bucket: { type: string }
+              role: { enum: [source, target, two-way] }
+    SiteAction:
+      oneOf:
+        - description: Applies to all of the buckets, or to none. Without `force`, this only starts the promotion.
+          type: object
+          required: [action, buckets]
+          additionalProperties: false
+          properties:
+            action: { const: promote }
+            buckets: { type: array, minItems: 1, maxItems: 64, items: { type: string } }
+            force: { type: boolean }
+        - description: Also cancels the promotion of the buckets that were to switch together with these.
+          type: object
+          required: [action, buckets]
+          additionalProperties: false
+          properties:
+            action: { const: cancel-promotion }
+            buckets: { type: array, minItems: 1, maxItems: 64, items: { type: string } }
+        - description: Changes nothing. It needs a token for the peer's bucket `default`.
+          type: object
+          required: [action, peerUrls]
+          additionalProperties: false
+          properties:
+            action: { const: list-peer }
+            peerUrls: { $ref: "#/components/schemas/PeerUrls" }
     MirrorAction:
       oneOf:
         - description: Add the mirror with `to` at the site that has the data, and then with `from` at the other.

@@ -1,5 +1,6 @@
 import type { BucketName, Key } from "../core/ids.ts";
-import type { MirrorAction, MirrorStatus } from "../core/mirror/status.ts";
+import type { PeerBucket } from "../core/mirror/site-messages.ts";
+import type { MirrorAction, MirrorStatus, PromotionAction } from "../core/mirror/status.ts";
 import type { KvRecord } from "../core/version/record.ts";
 
 /** Limits on the messages between two sites. A response may hold one `siblings` record of the maximum size. */
@@ -53,10 +54,24 @@ export interface Mirrors {
   status(bucket: BucketName): Promise<MirrorStatus>;
   /** @throws KvError `mirror-refused`, `mirror-peer-failed`, `parameter-invalid`, and as a configuration change */
   apply(bucket: BucketName, action: MirrorAction): Promise<MirrorStatus>;
+  /** Applies the action to all of the buckets, or to none. @throws KvError as `apply` */
+  promote(
+    buckets: readonly BucketName[],
+    action: PromotionAction,
+  ): Promise<readonly MirrorStatus[]>;
+  /** The mirrors of the site at these URLs. @throws KvError `mirror-peer-failed`, `parameter-invalid` */
+  peerBuckets(peerUrls: readonly string[]): Promise<readonly PeerBucket[]>;
   /** Removes this site's half. The bucket keeps its keys, and becomes writable. */
   remove(bucket: BucketName): Promise<void>;
   /** Compares one page of keys with the peer's. */
   compare(bucket: BucketName, after: Key | undefined): Promise<MirrorComparison>;
-  /** Responds to the peer's `MirrorLink`. It changes nothing, so a reader of the bucket may call it. */
-  serve(bucket: BucketName, request: Uint8Array): Promise<Uint8Array>;
+  /**
+   * Responds to the peer's `MirrorLink`. It changes nothing, so a reader of the bucket may call it.
+   * @param mayRead selects the other buckets that the response may name
+   */
+  serve(
+    bucket: BucketName,
+    request: Uint8Array,
+    mayRead?: (bucket: BucketName) => boolean,
+  ): Promise<Uint8Array>;
 }

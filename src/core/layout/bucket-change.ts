@@ -15,7 +15,7 @@ export const BUCKETS_MAX = 4_096;
 /** Limit on the names of removed buckets that are reserved until their data has been deleted. */
 const REMOVED_MAX = 4 * BUCKETS_MAX;
 /** Each mirror polls its peer, and reports to every member. */
-const MIRRORS_MAX = 64;
+export const MIRRORS_MAX = 64;
 
 /** Set by the first node that gets a change, which may then be delayed. Releases up to 0.7.0 ignore it. */
 interface Stamped {
@@ -52,6 +52,14 @@ export interface MirrorChange extends Stamped {
   readonly next: Mirror | undefined;
   /** Creates the bucket in the same change, so that it is never writable. */
   readonly create?: Partial<BucketProperties> | undefined;
+  /** Gives the existing bucket these properties in the same change. */
+  readonly adopt?: Partial<BucketProperties> | undefined;
+}
+
+/** Changes several mirrors in one version, or none of them. The member that creates it also proposes it. */
+export interface MirrorsChange {
+  readonly kind: "mirrors";
+  readonly changes: readonly MirrorChange[];
 }
 
 /** Releases the names of the removals up to this number, whose records all members have deleted. Only nodes create it. */
@@ -217,7 +225,7 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
 /** @throws KvError `mirror-refused`, `upgrade-incomplete`, and as `changedBuckets` */
 export function changedMirror(
   config: ClusterConfig,
-  { name, expected, next, create }: MirrorChange,
+  { name, expected, next, create, adopt }: MirrorChange,
 ): ClusterConfig {
   if (!isFinal(config, FEATURES.mirrors.since)) throw notFinal("mirrors are available", "mirrors");
   const current = config.mirrors?.get(name);
@@ -232,7 +240,7 @@ export function changedMirror(
   if (next === undefined || next.phase === "removed") return { ...changed, version };
   if ([...mirrors.values()].filter(({ phase }) => phase !== "removed").length > MIRRORS_MAX)
     throw new KvError("mirror-refused", `a cluster has at most ${MIRRORS_MAX} mirrors`);
-  const properties = { ...create, changes: "on" } as const;
+  const properties = { ...create, ...adopt, changes: "on" } as const;
   const expect = create === undefined ? "present" : "absent";
   const buckets = new Map(
     changedBuckets(changed, { kind: "put", name, properties, expect }).buckets,
@@ -248,7 +256,12 @@ export function changedMirror(
 function textOf(mirror: Mirror | undefined): string {
   return JSON.stringify(
     mirror ?? null,
-    Object.keys({ ...mirror, ...mirror?.inbound, ...mirror?.collected }).toSorted(),
+    Object.keys({
+      ...mirror,
+      ...mirror?.inbound,
+      ...mirror?.collected,
+      ...mirror?.promotion,
+    }).toSorted(),
   );
 }
 

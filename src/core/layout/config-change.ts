@@ -11,6 +11,7 @@ import {
   type BucketChange,
   type NamesChange,
   type MirrorChange,
+  type MirrorsChange,
 } from "./bucket-change.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { propertiesJson } from "./config-json.ts";
@@ -51,6 +52,7 @@ export type ConfigChange =
   | FinaliseChange
   | LaterChange
   | MirrorChange
+  | MirrorsChange
   | TransferLimitChange;
 
 /**
@@ -65,6 +67,7 @@ export function changedConfig(
   change: ConfigChange,
   away: readonly NodeId[] = [],
 ): ClusterConfig {
+  if (change.kind === "mirrors") return changedTogether(config, change);
   const next = changedOnce(config, change, away);
   if (next === config || !isFinal(next, FEATURES.removals.since)) return next;
   const isOfBucket = change.kind === "put" || change.kind === "remove" || change.kind === "mirror";
@@ -73,9 +76,19 @@ export function changedConfig(
   return removals === undefined ? next : { ...next, removals };
 }
 
+function changedTogether(config: ClusterConfig, { changes }: MirrorsChange): ClusterConfig {
+  const { version } = config;
+  // Each step starts from the same version, so that whatever it dates gets the version of the result.
+  return changes.reduce((before, change) => {
+    const base = { ...before, version };
+    const after = changedConfig(base, change);
+    return after === base ? before : after;
+  }, config);
+}
+
 function changedOnce(
   config: ClusterConfig,
-  change: ConfigChange,
+  change: Exclude<ConfigChange, MirrorsChange>,
   away: readonly NodeId[],
 ): ClusterConfig {
   switch (change.kind) {

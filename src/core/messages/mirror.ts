@@ -7,16 +7,22 @@ import { NO_TIMESTAMP } from "../hlc.ts";
 import { parseJson } from "./error.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
 import { recordOf } from "../version/record.ts";
-import type { KeyedRecord, SiteRequest, SiteResponse } from "../mirror/site-messages.ts";
+import type {
+  KeyedRecord,
+  PeerBucket,
+  SiteRequest,
+  SiteResponse,
+} from "../mirror/site-messages.ts";
 import type { RecordKey } from "../record-key.ts";
 import { NO_RETRIES } from "../version/siblings/retried-writes.ts";
 import { encodeSiblings } from "../version/siblings/siblings-record.ts";
 
-// The messages between two sites. A request is JSON. A response is:
+// The messages between two sites. A request is JSON, and so is a list of buckets. Any other response is:
 //
 //     format | header length, 4 | its CRC-32, 4 | header: JSON | number of records, 4 | each: key, length, record
 
 const FORMAT = 1;
+const KINDS: readonly SiteRequest["kind"][] = ["state", "changes", "drain", "scan", "buckets"];
 
 export function encodeSiteRequest(request: SiteRequest): Uint8Array {
   return utf8(JSON.stringify({ format: FORMAT, ...request }));
@@ -31,10 +37,25 @@ export function decodeSiteRequest(bytes: Uint8Array): SiteRequest {
     // Reported below.
   }
   const [format, kind, after] = ["format", "kind", "after"].map((name) => fields?.get(name));
-  const isKnown = kind === "state" || kind === "changes" || kind === "drain" || kind === "scan";
-  if (format === FORMAT && isKnown && (after === undefined || typeof after === "string"))
-    return { kind, after, ...(fields?.get("prunes") === true && { prunes: true }) };
+  const known = KINDS.find((each) => each === kind);
+  if (
+    format === FORMAT &&
+    known !== undefined &&
+    (after === undefined || typeof after === "string")
+  )
+    return { kind: known, after, ...(fields?.get("prunes") === true && { prunes: true }) };
   throw new KvError("request-invalid", `the body is not a mirror request of format ${FORMAT}`);
+}
+
+export function encodePeerBuckets(buckets: readonly PeerBucket[]): Uint8Array {
+  return utf8(JSON.stringify(buckets));
+}
+
+/** @throws DecodeError */
+export function decodePeerBuckets(bytes: Uint8Array): readonly PeerBucket[] {
+  const json = parseJson(bytes);
+  if (Array.isArray(json)) return json as readonly PeerBucket[];
+  throw new DecodeError("not a list of buckets");
 }
 
 export function encodeSiteResponse(

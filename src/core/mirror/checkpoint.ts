@@ -15,6 +15,7 @@ export interface Checkpoint {
   readonly watermark: HlcTimestamp;
   /** The revision of the promotion in which this site last reached the end of every replica's log. */
   readonly drainedRevision?: number | undefined;
+  readonly drained?: Drained | undefined;
   readonly receivedRecords: number;
   /** Of this site's copy, and of the peer's. */
   readonly complete?: CompletePoint | undefined;
@@ -22,6 +23,16 @@ export interface Checkpoint {
   /** How far the peer's wall clock, and its timestamps, are ahead of this site's wall clock. */
   readonly clockOffsetMs?: number | undefined;
   readonly timestampOffsetMs?: number | undefined;
+}
+
+/** The source is read-only, and this site has all of its writes. */
+export interface Drained {
+  /** The revisions of the promotion at both sites. */
+  readonly revision: number;
+  readonly peerRevision: number;
+  /** For the fields of `Mirror` with these names. */
+  readonly startCursor: string;
+  readonly timestampFloor: HlcTimestamp;
 }
 
 /** A copy has every write that was acknowledged before this moment. */

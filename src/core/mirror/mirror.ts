@@ -79,6 +79,8 @@ export interface Mirror {
   readonly completeUpToMs?: number | undefined;
   /** When this site last changed from a target to accepting writes, by its wall clock. */
   readonly promotedAtMs?: number | undefined;
+  /** While promoting: the id that the buckets of one promotion share, and their number. Absent for a single bucket. */
+  readonly promotion?: { readonly id: string; readonly size: number } | undefined;
 }
 
 /** The part of the cluster configuration that lists the mirrors. */
@@ -95,6 +97,17 @@ export function mirrorOfKey({ mirrors }: MirrorConfig, key: RecordKey): Mirror |
 export function mirrorOf({ mirrors }: MirrorConfig, bucket: BucketName): Mirror | undefined {
   const mirror = mirrors?.get(bucket);
   return mirror?.phase === "removed" ? undefined : mirror;
+}
+
+/** The mirrors that become writable together with this one, itself included. Empty unless it is being promoted. */
+export function promotedWith(
+  { mirrors = new Map() }: MirrorConfig,
+  bucket: BucketName,
+): ReadonlyMap<BucketName, Mirror> {
+  const own = mirrors.get(bucket);
+  if (own?.phase !== "promoting") return new Map();
+  if (own.promotion === undefined) return new Map([[bucket, own]]);
+  return new Map([...mirrors].filter(([, { promotion }]) => promotion?.id === own.promotion?.id));
 }
 
 export function isWritable(mirror: Mirror | undefined): boolean {
@@ -169,4 +182,8 @@ export function checkWritable(config: MirrorConfig, bucket: BucketName, outcome:
       ? `bucket '${bucket}' is read-only, because its mirror at ${peer} is being promoted; send writes there`
       : `bucket '${bucket}' is a read-only mirror; send writes to its source at ${peer}`;
   throw new KvError("bucket-read-only", detail, { outcome });
+}
+
+export function refused(detail: string): KvError {
+  return new KvError("mirror-refused", detail);
 }

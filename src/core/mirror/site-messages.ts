@@ -3,19 +3,26 @@ import type { HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { KvRecord } from "../version/record.ts";
 import type { Checkpoint } from "./checkpoint.ts";
-import type { Mirror } from "./mirror.ts";
+import type { Mirror, MirrorRole } from "./mirror.ts";
 
 // The messages between two sites. `messages/mirror.ts` encodes them.
 
 export interface SiteRequest {
   /**
    * `changes` reads the change feed from a cursor, and `drain` does so from every replica if all are available. `scan`
-   * reads all keys in order, after a key in base64url.
+   * reads all keys in order, after a key in base64url. `buckets`, which releases up to 0.7.0 reject, lists all mirrors
+   * whichever bucket it is sent for.
    */
-  readonly kind: "state" | "changes" | "drain" | "scan";
+  readonly kind: "state" | "changes" | "drain" | "scan" | "buckets";
   readonly after?: string | undefined;
   /** The requesting site may store prunable and marked `siblings` records. Releases up to 0.7.0 have neither. */
   readonly prunes?: boolean | undefined;
+}
+
+/** A mirror of the other site. */
+export interface PeerBucket {
+  readonly bucket: string;
+  readonly role: MirrorRole;
 }
 
 export interface KeyedRecord {

@@ -1,4 +1,5 @@
 import type { MirrorPhase, MirrorRole } from "./mirror.ts";
+import type { PropertyDifference } from "./properties.ts";
 
 /** One site's view of a mirror. It is the JSON of `/v1/mirrors/{bucket}`. */
 export interface MirrorStatus {
@@ -34,7 +35,21 @@ export interface MirrorStatus {
   readonly worker: string | null;
   /** Why the mirror makes no progress. */
   readonly problem: string | null;
+  /** The bucket properties that clients would notice after a failover. Releases up to 0.7.0 omit it. */
+  readonly propertyDifferences?: readonly PropertyDifference[];
 }
+
+export type PromotionAction =
+  /** Without `force` this only starts the promotion. It has finished when `role` is `source`. */
+  | { readonly action: "promote"; readonly force?: boolean | undefined }
+  | { readonly action: "cancel-promotion" };
+
+/** A request about several buckets. It is the body of `POST /v1/mirrors`. */
+export type SiteAction =
+  /** Applies to all of the buckets, or to none. */
+  | (PromotionAction & { readonly buckets: readonly string[] })
+  /** Lists the buckets that have a mirror at the other site. */
+  | { readonly action: "list-peer"; readonly peerUrls: readonly string[] };
 
 /** An operator's request. Repeating one has no further effect. */
 export type MirrorAction =
@@ -53,9 +68,8 @@ export type MirrorAction =
       readonly peerUrls?: readonly string[] | undefined;
       readonly retainedBytesMax?: number | undefined;
     }
-  | { readonly action: "pause" | "resume" | "cancel-promotion" }
-  /** Without `force` this only starts the promotion. It has finished when `role` is `source`. */
-  | { readonly action: "promote"; readonly force?: boolean | undefined }
+  | { readonly action: "pause" | "resume" }
+  | PromotionAction
   /** Makes this site `diverged`, and responds once no replica accepts a write. The differences can then be saved. */
   | { readonly action: "freeze" }
   /** Replaces the frozen copy with the peer's. `revision` is the one that `freeze` returned. */

@@ -1,5 +1,5 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
-import type { Checkpoint } from "./checkpoint.ts";
+import type { Checkpoint, Drained } from "./checkpoint.ts";
 import {
   isReceiving,
   isSending,
@@ -48,11 +48,21 @@ export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
 /** Enters a phase. A pass that began in the earlier phase settles nothing. */
 export function enter(mirror: Mirror, phase: MirrorPhase, changes: Partial<Mirror> = {}): Mirror {
   const inbound = mirror.inbound && { ...mirror.inbound, settlesAt: undefined };
-  return { ...mirror, inbound, ...changes, phase, revision: mirror.revision + 1 };
+  return {
+    ...mirror,
+    inbound,
+    promotion: undefined,
+    ...changes,
+    phase,
+    revision: mirror.revision + 1,
+  };
 }
 
 /** The fields with which a site begins to exchange records with its peer. */
-function newEpoch(epoch: number, peer: Mirror): Partial<Mirror> {
+function newEpoch(
+  epoch: number,
+  peer: { readonly id: string | undefined; readonly revision: number },
+): Partial<Mirror> {
   return {
     epoch,
     peerId: peer.id,
@@ -119,19 +129,31 @@ export function demoting(own: Mirror, peer: Mirror, timestamp: HlcTimestamp): Mi
   return enter(own, "demoting", { peerRevision: peer.revision, inbound });
 }
 
-/** The target, once it has drained the source. */
-export function promoted(
+/** What a target that has reached the end of a demoting source's logs needs for its promotion. */
+export function drainedFrom(
   own: Mirror,
   peer: SiteState,
-  checkpoint: Checkpoint,
+  ceiling: HlcTimestamp,
   startCursor: string,
-): Mirror {
-  return enter(own, "active", {
-    ...newEpoch(own.epoch + 1, peer.mirror),
-    role: "source",
+): Drained {
+  const timestampFloor = floorAbove(own, peer, ceiling);
+  return {
+    revision: own.revision,
+    peerRevision: peer.mirror.revision,
     startCursor,
-    completeUpToMs: checkpoint.complete?.localMs,
-    timestampFloor: floorAbove(own, peer, checkpoint.ceiling),
+    timestampFloor,
+  };
+}
+
+/** The target as the new source; undefined until it has drained the old one. */
+export function promoted(own: Mirror, { drained, complete }: Checkpoint): Mirror | undefined {
+  if (own.phase !== "promoting" || drained?.revision !== own.revision) return undefined;
+  return enter(own, "active", {
+    ...newEpoch(own.epoch + 1, { id: own.peerId, revision: drained.peerRevision }),
+    role: "source",
+    startCursor: drained.startCursor,
+    completeUpToMs: complete?.localMs,
+    timestampFloor: highest(own.timestampFloor, drained.timestampFloor),
   });
 }
 
@@ -184,7 +206,7 @@ export function obstacleOf(own: Mirror, peer: Mirror | undefined): string | unde
   }
   if (peer === undefined) return undefined;
   if (own.peerId !== peer.id || peer.peerId !== own.id)
-    return `the peer's mirror is not paired with this one; check both addresses. If a site was rebuilt, see 'Replace a lost site' in docs/operate/mirrors.md; otherwise ${reseed} ${where}`;
+    return `the peer's mirror is not paired with this one; check both addresses. If a site was rebuilt, see 'Replace a lost site' in docs/operate/failover.md; otherwise ${reseed} ${where}`;
   if (own.role === "source" && peer.role === "source" && own.epoch === peer.epoch)
     return `both sites were promoted; ${reseed} at the one that should follow`;
   return undefined;

@@ -4,7 +4,13 @@ import { hasCode } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { reconciled } from "../../core/mirror/differences.ts";
-import { isReceiving, isSending, isPurging, type Mirror } from "../../core/mirror/mirror.ts";
+import {
+  isReceiving,
+  isSending,
+  isPurging,
+  promotedWith,
+  type Mirror,
+} from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import {
   accepted,
@@ -51,7 +57,10 @@ export class Controller {
   /** Clears the bucket or advances its fence. @returns `own` if none is due, and undefined to delete a removed mirror */
   async advance(own: Mirror): Promise<Mirror | undefined> {
     if (own.phase === "clearing") return this.#clear(own);
-    const { clusterWatermark, local, member } = this.#modules;
+    const { clusterConfig, clusterWatermark, local, member } = this.#modules;
+    // A bucket has left the promotion, for example by force, so the others can no longer finish it.
+    if (promotedWith(clusterConfig(), this.#bucket).size < (own.promotion?.size ?? 0))
+      return enter(own, "active");
     const { inbound } = own;
     if (inbound === undefined)
       return own.phase === "removed" && clusterWatermark() >= own.timestampFloor ? undefined : own;

@@ -16,6 +16,7 @@ import { highest } from "../../core/mirror/transitions.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import type { ConfigChanges } from "../cluster-config/config-changes.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
+import { ChangeQueue } from "./change-queue.ts";
 import type { MemberRequest, MemberState, MirrorMember } from "./mirror-member.ts";
 import { decodeMeta } from "../store/meta.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
@@ -30,6 +31,8 @@ interface LocalSiteModules extends PeerRequestModules {
   readonly member: MirrorMember | undefined;
 }
 
+export type MirrorUpdate = Omit<MirrorChange, "kind" | "stamp">;
+
 /** The combined state of the members that responded. */
 export interface SiteSummary extends MemberState {
   readonly checkpoint: Checkpoint;
@@ -38,9 +41,11 @@ export interface SiteSummary extends MemberState {
 /** This site's state of its mirrors: the part in the cluster configuration, and the part on the members. */
 export class LocalSite {
   readonly #modules: LocalSiteModules;
+  readonly #queue: ChangeQueue;
 
   constructor(modules: LocalSiteModules) {
     this.#modules = modules;
+    this.#queue = new ChangeQueue(modules.changes);
   }
 
   /** @throws KvError `mirror-not-found` */
@@ -51,24 +56,37 @@ export class LocalSite {
   }
 
   /** @throws KvError `mirror-refused` if the mirror is no longer `expected`, and as a configuration change */
-  async change(
+  change(
     name: BucketName,
     expected: Mirror | undefined,
     next: Mirror | undefined,
-    create?: MirrorChange["create"],
+    properties?: Pick<MirrorChange, "create" | "adopt">,
   ): Promise<void> {
-    const { changes, clock, clusterConfig } = this.#modules;
-    const isPromotion = !isWritable(expected) && expected?.role === "target" && isWritable(next);
-    const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
-    const dated = next && promotedAtMs !== undefined ? { ...next, promotedAtMs } : next;
-    const change = { kind: "mirror", name, expected, next: dated, create } as const;
-    await changes.change(stamped(change, clusterConfig(), clock.wallMs()));
+    return this.changeAll([{ name, expected, next, ...properties }]);
+  }
+
+  /** Applies all of the updates, or none. @throws KvError as `change` */
+  async changeAll(updates: readonly MirrorUpdate[]): Promise<void> {
+    const { clock, clusterConfig } = this.#modules;
+    const changes = updates.map(({ expected, next, ...rest }) => {
+      const isPromotion = expected?.role === "target" && !isWritable(expected) && isWritable(next);
+      const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
+      const dated = next && promotedAtMs !== undefined ? { ...next, promotedAtMs } : next;
+      const change = { kind: "mirror", ...rest, expected, next: dated } as const;
+      return stamped(change, clusterConfig(), clock.wallMs());
+    });
+    await this.#queue.apply(changes);
   }
 
   /** What this member knows without a request; undefined on a coordinator-only node. */
   cached(bucket: BucketName, mirror: Mirror): SiteSummary | undefined {
     const state = this.#modules.member?.state(bucket);
     return state && summaryOf(mirror, [state]);
+  }
+
+  /** The checkpoint in this member's memory, or else the newest of a majority. */
+  async checkpoint(bucket: BucketName, mirror: Mirror): Promise<Checkpoint> {
+    return (this.cached(bucket, mirror) ?? (await this.quorum(mirror, { bucket }))).checkpoint;
   }
 
   /** Sends the request to all members, and waits for a majority. @throws KvError `members-missing` */

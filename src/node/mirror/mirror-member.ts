@@ -5,6 +5,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { parseJson } from "../../core/messages/error.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
+import type { CopiedProperties } from "../../core/mirror/properties.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import {
   parseRecordKey,
@@ -37,6 +38,7 @@ export interface WorkerReport {
   readonly warning?: string | undefined;
   readonly peer?: Mirror | undefined;
   readonly peerProblem?: string | undefined;
+  readonly peerProperties?: CopiedProperties | undefined;
 }
 
 /** A request between the nodes of one site, as JSON. */

@@ -5,17 +5,22 @@ import { propertiesOf } from "../../coordinator/target.ts";
 import { EMPTY_BYTES, fromBase64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { parseKey, type BucketName, type Key } from "../../core/ids.ts";
-import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
-import { checkReadable, isSending, isWritable, type Mirror } from "../../core/mirror/mirror.ts";
-import { decodeSiteRequest, encodeSiteResponse } from "../../core/messages/mirror.ts";
-import type { RecordPage, SiteRequest } from "../../core/mirror/site-messages.ts";
-import type { MirrorAction, MirrorStatus } from "../../core/mirror/status.ts";
-import { arePaired, obstacleOf } from "../../core/mirror/transitions.ts";
+import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { checkReadable, isSending, promotedWith, type Mirror } from "../../core/mirror/mirror.ts";
+import {
+  decodeSiteRequest,
+  encodePeerBuckets,
+  encodeSiteResponse,
+} from "../../core/messages/mirror.ts";
+import type { PeerBucket, RecordPage, SiteRequest } from "../../core/mirror/site-messages.ts";
+import type { MirrorAction, MirrorStatus, PromotionAction } from "../../core/mirror/status.ts";
 import { keyOfRecordKey } from "../../core/record-key.ts";
 import type { MirrorComparison, Mirrors } from "../../ports/mirrors.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { SiteSummary } from "./local-site.ts";
-import { applyAction, removeMirror, type ActionModules } from "./operator-actions.ts";
+import type { ActionModules } from "./action-modules.ts";
+import { originsOf } from "./add-mirror.ts";
+import { statusOf } from "./mirror-status.ts";
+import { applyAction, applyPromotion, removeMirror } from "./operator-actions.ts";
 
 /** Limit on the pages of records that a node builds concurrently. */
 const PAGES_MAX = 64;
@@ -45,14 +50,14 @@ export class MirrorService implements Mirrors {
   }
 
   latest(): readonly MirrorStatus[] {
-    const { clock, configLease, configManager, local } = this.#modules;
+    const { configLease, configManager, local } = this.#modules;
     // The disk may be from before a promotion, so even the role is unknown.
     if (!configLease.hasHeld) return [];
     const isConfirmed = configLease.holds && !configManager.isBehind;
     return this.#all().flatMap(([bucket, mirror]) => {
       const summary = local.cached(bucket, mirror);
       if (summary === undefined) return [];
-      const status = statusOf(bucket, mirror, summary, clock.wallMs());
+      const status = statusOf(bucket, mirror, summary, this.#modules);
       return { ...status, writable: status.writable && isConfirmed };
     });
   }
@@ -68,12 +73,25 @@ export class MirrorService implements Mirrors {
   }
 
   async apply(bucket: BucketName, action: MirrorAction): Promise<MirrorStatus> {
-    await this.#retrying(bucket, () => applyAction(bucket, action, this.#modules));
+    await this.#retrying([bucket], () => applyAction(bucket, action, this.#modules));
     return this.#status(bucket, this.#modules.local.mirror(bucket));
   }
 
+  async promote(
+    buckets: readonly BucketName[],
+    action: PromotionAction,
+  ): Promise<readonly MirrorStatus[]> {
+    const { local } = this.#modules;
+    await this.#retrying(buckets, () => applyPromotion(buckets, action, this.#modules));
+    return Promise.all(buckets.map((bucket) => this.#status(bucket, local.mirror(bucket))));
+  }
+
+  peerBuckets(peerUrls: readonly string[]): Promise<readonly PeerBucket[]> {
+    return this.#modules.peer.buckets(originsOf(peerUrls));
+  }
+
   remove(bucket: BucketName): Promise<void> {
-    return this.#retrying(bucket, () => removeMirror(bucket, this.#modules));
+    return this.#retrying([bucket], () => removeMirror(bucket, this.#modules));
   }
 
   async compare(bucket: BucketName, after: Key | undefined): Promise<MirrorComparison> {
@@ -90,10 +108,18 @@ export class MirrorService implements Mirrors {
     return { differences, compared: page.compared, next: page.next };
   }
 
-  async serve(bucket: BucketName, bytes: Uint8Array): Promise<Uint8Array> {
+  async serve(
+    bucket: BucketName,
+    bytes: Uint8Array,
+    mayRead: (bucket: BucketName) => boolean = () => true,
+  ): Promise<Uint8Array> {
     const { clock, clusterConfig, local } = this.#modules;
     const request = decodeSiteRequest(bytes);
     await this.#awaitConfig();
+    if (request.kind === "buckets") {
+      const readable = this.#all().filter(([name]) => mayRead(name));
+      return encodePeerBuckets(readable.map(([name, { role }]) => ({ bucket: name, role })));
+    }
     const mirror = local.mirror(bucket);
     // The peer takes its timestamp floor and its recovery point from this node's clock.
     this.#modules.checkClock();
@@ -120,12 +146,25 @@ export class MirrorService implements Mirrors {
         properties,
         wallMs,
         timestamp,
-        checkpoint,
+        checkpoint: await this.#forPeer(bucket, checkpoint),
         problem,
         ...page,
       },
       request,
     );
+  }
+
+  /** The source stops accepting writes when it sees `drainedRevision`, so no bucket of a promotion shows it before all do. */
+  async #forPeer(bucket: BucketName, checkpoint: Checkpoint): Promise<Checkpoint> {
+    const { clusterConfig, local } = this.#modules;
+    const others = [...promotedWith(clusterConfig(), bucket)].filter(([name]) => name !== bucket);
+    const areReady = await Promise.all(
+      others.map(
+        async ([name, other]) =>
+          (await local.checkpoint(name, other)).drainedRevision === other.revision,
+      ),
+    );
+    return areReady.includes(false) ? { ...checkpoint, drainedRevision: undefined } : checkpoint;
   }
 
   async #page(
@@ -146,9 +185,9 @@ export class MirrorService implements Mirrors {
     );
   }
 
-  async #retrying(bucket: BucketName, act: () => Promise<void>): Promise<void> {
+  async #retrying(buckets: readonly BucketName[], act: () => Promise<void>): Promise<void> {
     const text = (): string =>
-      JSON.stringify(this.#modules.clusterConfig().mirrors?.get(bucket) ?? null);
+      JSON.stringify(buckets.map((bucket) => this.#modules.clusterConfig().mirrors?.get(bucket)));
     for (let attempt = 1; ; attempt++) {
       await this.#awaitConfig();
       const before = text();
@@ -169,9 +208,8 @@ export class MirrorService implements Mirrors {
   }
 
   async #status(bucket: BucketName, mirror: Mirror): Promise<MirrorStatus> {
-    const { clock, local } = this.#modules;
-    const summary = await local.quorum(mirror, { bucket });
-    return statusOf(bucket, mirror, summary, clock.wallMs());
+    const summary = await this.#modules.local.quorum(mirror, { bucket });
+    return statusOf(bucket, mirror, summary, this.#modules);
   }
 
   #all(): readonly (readonly [BucketName, Mirror])[] {
@@ -183,49 +221,3 @@ export class MirrorService implements Mirrors {
 }
 
 const NO_RECORDS: RecordPage = { records: [] };
-
-function statusOf(
-  bucket: BucketName,
-  mirror: Mirror,
-  summary: SiteSummary,
-  wallMs: number,
-): MirrorStatus {
-  const { role, phase, peerUrls, epoch, revision, retainedBytesMax } = mirror;
-  const { checkpoint, report, retainedBytes } = summary;
-  const lagOf = (point: CompletePoint | undefined): number | null =>
-    point === undefined ? null : Math.max(0, Math.round(wallMs - point.localMs)) / 1_000;
-  const complete = role === "source" ? checkpoint.peerComplete : checkpoint.complete;
-  const sites =
-    report?.peer !== undefined && arePaired(mirror, report.peer) ? [mirror, report.peer] : [mirror];
-  let state: MirrorStatus["state"] = phase === "removed" ? "waiting" : phase;
-  if (phase === "active" || phase === "copying") {
-    if (sites.some(({ isDetached }) => isDetached)) state = "detached";
-    else if (sites.some(({ isPaused }) => isPaused)) state = "paused";
-  }
-  const wasReplaced = role === "source" && phase === "diverged";
-  const current = report?.revision === revision ? report : undefined;
-  const peerProblem = current?.peerProblem && `the peer reports: ${current.peerProblem}`;
-  return {
-    bucket,
-    role,
-    state,
-    writable: isWritable(mirror),
-    peerUrls,
-    epoch,
-    revision,
-    lagSeconds: lagOf(complete),
-    peerLagSeconds: lagOf(checkpoint.peerComplete),
-    completeUpToMs: (wasReplaced ? undefined : complete?.senderMs) ?? mirror.completeUpToMs ?? null,
-    receivedRecords: checkpoint.receivedRecords,
-    retainedBytes,
-    retainedBytesMax,
-    clockOffsetMs: checkpoint.clockOffsetMs ?? null,
-    worker: report?.node ?? null,
-    problem:
-      obstacleOf(mirror, current?.peer) ??
-      current?.problem ??
-      current?.warning ??
-      peerProblem ??
-      null,
-  };
-}

@@ -1,9 +1,9 @@
 import { crc32OfText } from "../../core/encoding/hash.ts";
 import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { isReceiving, type Mirror } from "../../core/mirror/mirror.ts";
+import { copiedProperties } from "../../core/mirror/properties.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import { arePaired, canReplicate, enter } from "../../core/mirror/transitions.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -23,7 +23,6 @@ const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface MirrorWorkerModules extends ControllerModules {
   readonly self: NodeId;
-  readonly clusterConfig: () => ClusterConfig;
   readonly checkClock: () => void;
   readonly isUp: (member: NodeId) => boolean;
   readonly isDiskLow: () => boolean;
@@ -210,6 +209,7 @@ export class MirrorWorker {
       warning: this.#warning,
       peer: peer?.mirror,
       peerProblem: peer?.problem,
+      peerProperties: peer && copiedProperties(peer.properties),
     };
     const checkpoint = newestCheckpoint(own, [member.state(bucket).checkpoint]);
     member.remember(bucket, (await local.quorum(own, { bucket, checkpoint, report })).checkpoint);

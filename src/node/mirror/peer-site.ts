@@ -1,5 +1,5 @@
 import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
-import type { BucketProperties } from "../../core/buckets/bucket.ts";
+import { DEFAULT_BUCKET, type BucketProperties } from "../../core/buckets/bucket.ts";
 import { base64url, compareBytes, fromBase64url } from "../../core/encoding/bytes.ts";
 import { DecodeError } from "../../core/encoding/codec.ts";
 import { KvError } from "../../core/errors.ts";
@@ -15,11 +15,15 @@ import {
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import { FEATURES } from "../../core/releases/features.ts";
-import { decodeSiteResponse, encodeSiteRequest } from "../../core/messages/mirror.ts";
-import type { SiteRequest, SiteResponse } from "../../core/mirror/site-messages.ts";
+import {
+  decodePeerBuckets,
+  decodeSiteResponse,
+  encodeSiteRequest,
+} from "../../core/messages/mirror.ts";
+import type { PeerBucket, SiteRequest, SiteResponse } from "../../core/mirror/site-messages.ts";
 import { isInBucket, isPlacedBy } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { MirrorLink } from "../../ports/mirrors.ts";
+import type { MirrorLink, MirrorPeer } from "../../ports/mirrors.ts";
 
 const STATE_TIMEOUT_MS = 3_000;
 const PAGE_TIMEOUT_MS = 10_000;
@@ -51,14 +55,8 @@ export class PeerSite {
     { peerUrls: urls }: Pick<Mirror, "peerUrls">,
     request: SiteRequest = { kind: "state" },
   ): Promise<SiteResponse> {
-    const { clusterConfig, mirrorLink } = this.#modules;
-    if (mirrorLink === undefined)
-      throw new KvError("mirror-peer-failed", "this node cannot connect to other sites");
-    const timeoutMs = request.kind === "state" ? STATE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
-    const prunes = isFinal(clusterConfig(), FEATURES["siblings-gc"].since);
-    const body = encodeSiteRequest({ ...request, prunes });
-    const bytes = await mirrorLink.request({ bucket, urls }, body, timeoutMs);
-    try {
+    const { clusterConfig } = this.#modules;
+    return this.#send({ bucket, urls }, request, (bytes) => {
       const response = decodeSiteResponse(bytes);
       const own = clusterConfig().buckets.get(bucket) ?? response.properties;
       checkSameKind(bucket, own, response.properties);
@@ -67,11 +65,33 @@ export class PeerSite {
           throw new DecodeError("a record of another bucket");
       }
       return response;
+    });
+  }
+
+  /** Proxies forward only a bucket's replication route, so this uses that of the bucket that always exists. */
+  buckets(urls: readonly string[]): Promise<readonly PeerBucket[]> {
+    return this.#send({ bucket: DEFAULT_BUCKET, urls }, { kind: "buckets" }, decodePeerBuckets);
+  }
+
+  async #send<T>(
+    peer: MirrorPeer,
+    request: SiteRequest,
+    decode: (bytes: Uint8Array) => T,
+  ): Promise<T> {
+    const { clusterConfig, mirrorLink } = this.#modules;
+    if (mirrorLink === undefined)
+      throw new KvError("mirror-peer-failed", "this node cannot connect to other sites");
+    const timeoutMs = request.kind === "state" ? STATE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
+    const prunes = isFinal(clusterConfig(), FEATURES["siblings-gc"].since);
+    const body = encodeSiteRequest({ ...request, prunes });
+    const bytes = await mirrorLink.request(peer, body, timeoutMs);
+    try {
+      return decode(bytes);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       throw new KvError(
         "mirror-peer-failed",
-        `${urls.join(", ")} sent an invalid response: ${error.message}`,
+        `${peer.urls.join(", ")} sent an invalid response: ${error.message}`,
       );
     }
   }

@@ -2,10 +2,17 @@ import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
 import type { PeerPage, RecordWriter } from "../../coordinator/mirror/record-writer.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
-import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { promotedWith, type Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteResponse } from "../../core/mirror/site-messages.ts";
-import { canReplicate, enter, highest, promoted } from "../../core/mirror/transitions.ts";
+import {
+  canReplicate,
+  drainedFrom,
+  enter,
+  highest,
+  promoted,
+} from "../../core/mirror/transitions.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { LocalSite } from "./local-site.ts";
 import type { MirrorMember } from "./mirror-member.ts";
@@ -20,6 +27,7 @@ const CEILING_STEP = timestampOfMs(2_000);
 
 export interface PullerModules {
   readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
   readonly feed: RecordFeed;
   readonly local: LocalSite;
   readonly member: MirrorMember;
@@ -143,25 +151,44 @@ export class Puller {
 
   /** Ends the first copy, or the drain of a planned promotion. */
   async #onCaughtUp(page: Pulled, checkpoint: Checkpoint): Promise<void> {
-    const { feed, local } = this.#modules;
-    const bucket = this.#bucket;
-    const { phase, revision, role } = this.#mirror;
+    const { feed, local, member } = this.#modules;
+    const [bucket, mirror] = [this.#bucket, this.#mirror];
     const isDrained =
       page.end?.isDrain === true &&
       page.mirror.phase === "demoting" &&
-      page.mirror.peerRevision === revision;
-    if (phase !== "copying" && !isDrained) return;
-    await local.quorum(this.#mirror, { bucket, checkpoint });
+      page.mirror.peerRevision === mirror.revision;
+    if (mirror.phase !== "copying" && !isDrained) return;
+    await local.quorum(mirror, { bucket, checkpoint });
     // No client has written here yet, so the peer needs nothing before this cursor.
     const cursor = await feed.end(bucket);
     const own = local.mirror(bucket);
     if (!this.isFor(own)) return;
+    if (isDrained) {
+      const drained = drainedFrom(own, page, checkpoint.ceiling, cursor);
+      return this.#promote(member.updateCheckpoint(bucket, own, () => ({ drained })));
+    }
     const copied = {
       completeUpToMs: page.end?.wallMs,
-      startCursor: role === "two-way" ? cursor : undefined,
+      startCursor: own.role === "two-way" ? cursor : undefined,
     };
-    const next =
-      phase === "copying" ? enter(own, "active", copied) : promoted(own, page, checkpoint, cursor);
-    await local.change(bucket, own, next);
+    await local.change(bucket, own, enter(own, "active", copied));
+  }
+
+  /**
+   * Whichever worker finds every bucket of the promotion drained makes all of them writable, in one change.
+   *
+   * Invariant: a bucket becomes writable only while the source is read-only and this site has all of its writes.
+   * Another worker's checkpoint proves that however old it is, provided that it names the bucket's current revision:
+   * the source leaves `demoting` only when it sees a later revision, or when an operator forces it.
+   */
+  async #promote(checkpoint: Checkpoint): Promise<void> {
+    const { clusterConfig, local, member } = this.#modules;
+    const group = promotedWith(clusterConfig(), this.#bucket);
+    const updates = [...group].flatMap(([name, expected]) => {
+      const next = promoted(expected, newestCheckpoint(expected, [member.state(name).checkpoint]));
+      return next === undefined ? [] : [{ name, expected, next }];
+    });
+    if (updates.length === (this.#mirror.promotion?.size ?? 1)) return local.changeAll(updates);
+    await local.quorum(this.#mirror, { bucket: this.#bucket, checkpoint });
   }
 }

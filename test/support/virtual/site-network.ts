@@ -10,6 +10,7 @@ export type SiteName = "a" | "b";
 export interface SiteMessage {
   /** The site that sends the request and receives the response. */
   readonly caller: SiteName;
+  readonly bucket: BucketName;
   readonly leg: "request" | "response";
   readonly bytes: Uint8Array;
 }
@@ -74,10 +75,10 @@ export class SiteNetwork {
 
   /** @returns the response, or the cause of the failure */
   #call(url: string, call: Call): Promise<Uint8Array | string> {
-    const { caller, clock, request, timeoutMs } = call;
+    const { bucket, caller, clock, request, timeoutMs } = call;
     const delayOf = (leg: SiteMessage["leg"], bytes: Uint8Array | string): number | undefined => {
       if (this.#cut.has(caller)) return undefined;
-      return typeof bytes === "string" ? LATENCY_MS : this.delayOf({ caller, leg, bytes });
+      return typeof bytes === "string" ? LATENCY_MS : this.delayOf({ bucket, caller, leg, bytes });
     };
     return new Promise((resolve, reject) => {
       const timeout = clock.after(timeoutMs, () => resolve("timed out"));

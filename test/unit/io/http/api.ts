@@ -65,6 +65,8 @@ const NO_MIRRORS: Mirrors = {
   list: () => Promise.resolve([]),
   status: noMirror,
   apply: noMirror,
+  promote: noMirror,
+  peerBuckets: noMirror,
   remove: noMirror,
   compare: noMirror,
   serve: noMirror,

@@ -107,6 +107,8 @@ function bodyOf({ method, path }: Operation): string | undefined {
   if (path === "/v1/batch") return '{"operations": []}';
   if (path.endsWith("/replication")) return utf8Text(encodeSiteRequest({ kind: "state" }));
   if (path === "/v1/mirrors/{bucket}" && method === "POST") return '{"action": "pause"}';
+  if (path === "/v1/mirrors" && method === "POST")
+    return '{"action": "cancel-promotion", "buckets": ["default"]}';
   if (method !== "PUT") return undefined;
   if (path.includes("{release}")) return undefined;
   if (path.includes("{id}")) return '{"address": "127.0.0.1:2"}';
@@ -635,19 +637,37 @@ describe("a real node", () => {
     await using on = await realNode();
     const [change, replicate] = [operationById("changeMirror"), operationById("replicateMirror")];
     const [compare, drop] = [operationById("compareMirror"), operationById("removeMirror")];
+    const together = operationById("changeMirrors");
     const reads = [operationById("getMirror"), operationById("headMirror"), replicate, compare];
     await expectResponse(operationById("finaliseUpgrade"), 200, { on });
-    for (const operation of [...reads, change, drop]) await expectResponse(operation, 404, { on });
+    for (const operation of [...reads, change, together, drop])
+      await expectResponse(operation, 404, { on });
     // The node is its own peer, which is enough for a comparison.
     const add = { action: "add", direction: "to", peerUrls: [`http://127.0.0.1:${on.port}`] };
     await expectResponse(change, 200, { on, body: JSON.stringify(add) });
-    for (const operation of [...reads, operationById("listMirrors"), operationById("headMirrors")])
+    for (const operation of [
+      ...reads,
+      together,
+      operationById("listMirrors"),
+      operationById("headMirrors"),
+    ])
       await expectResponse(operation, 200, { on });
-    for (const operation of [change, replicate])
+    const listPeer = JSON.stringify({ action: "list-peer", peerUrls: add.peerUrls });
+    expect(JSON.parse((await expectResponse(together, 200, { on, body: listPeer })).body)).toEqual({
+      buckets: [{ bucket: "default", role: "source" }],
+    });
+    for (const operation of [change, together, replicate])
       await expectResponse(operation, 413, { on, body: OVERSIZED_BODY });
     await expectResponse(drop, 204, { on });
     await using refusing = await failingNode(new KvError("mirror-refused", "it has just changed"));
-    for (const operation of [change, replicate, compare, drop, operationById("deleteBucket")])
+    for (const operation of [
+      change,
+      together,
+      replicate,
+      compare,
+      drop,
+      operationById("deleteBucket"),
+    ])
       await expectResponse(operation, 409, { on: refusing });
   });
 

@@ -1,6 +1,7 @@
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { excerpt, KvError } from "../../../../core/errors.ts";
-import type { MirrorAction } from "../../../../core/mirror/status.ts";
+import { MIRRORS_MAX } from "../../../../core/layout/bucket-change.ts";
+import type { MirrorAction, SiteAction } from "../../../../core/mirror/status.ts";
 
 interface FieldType {
   readonly expected: string;
@@ -42,18 +43,37 @@ const ACTIONS: ReadonlyMap<string, FieldTypes> = new Map(
     reseed: { revision: COUNT },
   } satisfies Record<MirrorAction["action"], FieldTypes>),
 );
+const BUCKETS: FieldType = {
+  expected: `a list of 1 to ${MIRRORS_MAX} bucket names`,
+  accepts: (value) =>
+    Array.isArray(value) && URLS.accepts(value) && value.length > 0 && value.length <= MIRRORS_MAX,
+};
+const SITE_ACTIONS: ReadonlyMap<string, FieldTypes> = new Map(
+  Object.entries<FieldTypes>({
+    promote: { buckets: BUCKETS, force: FLAG },
+    "cancel-promotion": { buckets: BUCKETS },
+    "list-peer": { peerUrls: URLS },
+  } satisfies Record<SiteAction["action"], FieldTypes>),
+);
 
-/**
- * Checks the fields and their types. Errors quote no value, because a URL may contain credentials.
- * @throws KvError `request-invalid`
- */
+/** @throws KvError `request-invalid` */
 export function checkMirrorAction(json: unknown): asserts json is MirrorAction {
+  checkAction(json, ACTIONS);
+}
+
+/** @throws KvError `request-invalid` */
+export function checkSiteAction(json: unknown): asserts json is SiteAction {
+  checkAction(json, SITE_ACTIONS);
+}
+
+/** Checks the fields and their types. Errors quote no value, because a URL may contain credentials. */
+function checkAction(json: unknown, actions: ReadonlyMap<string, FieldTypes>): void {
   const fields = fieldsOf(json) ?? new Map<string, unknown>();
   const action = textIn(fields, "action") ?? "";
-  const types = ACTIONS.get(action);
+  const types = actions.get(action);
   if (types === undefined)
     throw invalid(
-      `the body must be an object whose 'action' is one of ${[...ACTIONS.keys()].join(", ")}`,
+      `the body must be an object whose 'action' is one of ${[...actions.keys()].join(", ")}`,
     );
   for (const name of fields.keys()) {
     if (name === "action" || Object.hasOwn(types, name)) continue;

@@ -17,7 +17,7 @@ import type { Exchange } from "../exchange.ts";
 import { readBody } from "../request/body.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
-import { checkMirrorAction } from "../request/mirror-action.ts";
+import { checkMirrorAction, checkSiteAction } from "../request/mirror-action.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 import { listBody } from "../response/list-body.ts";
@@ -32,19 +32,40 @@ export interface MirrorRouteModules {
   readonly telemetry: Pick<Telemetry, "log">;
 }
 
-/** `GET /v1/mirrors` */
-export async function showMirrors(
+/** `GET | POST /v1/mirrors` */
+export async function handleMirrors(
   exchange: Exchange,
-  { mirrors }: MirrorRouteModules,
+  modules: MirrorRouteModules,
 ): Promise<void> {
+  if (exchange.request.method === "POST") return changeMirrors(exchange, modules);
   parseConfigRequest(exchange);
   exchange.respondOverBudget();
-  const all = await mirrors.list();
+  const all = await modules.mirrors.list();
   const { access } = exchange;
   access.recheck();
   respondJson(exchange, {
     mirrors: all.filter(({ bucket }) => mayUse(access.user, parseBucketName(bucket))),
   });
+}
+
+async function changeMirrors(exchange: Exchange, modules: MirrorRouteModules): Promise<void> {
+  const { mirrors, operations } = modules;
+  const { access, request, sentAfter } = exchange;
+  access.authorize({ role: "operator" });
+  checkKvHeaders(request);
+  parseQuery(splitTarget(request.url ?? "").query, "document");
+  checkConditionals(request, "write");
+  const action = await readJson(exchange, "request-invalid");
+  checkSiteAction(action);
+  if (action.action === "list-peer")
+    return respondJson(exchange, { buckets: await mirrors.peerBuckets(action.peerUrls) });
+  const buckets = [...new Set(action.buckets)].map(parseBucketName);
+  await Promise.all(
+    buckets.map((bucket) => operations.checkNotDelayed({ bucket, sentAfter, arrival: exchange })),
+  );
+  const statuses = await mirrors.promote(buckets, action);
+  logChange(exchange, modules, { change: action });
+  respondJson(exchange, { mirrors: statuses });
 }
 
 /** `GET | POST | DELETE /v1/mirrors/{bucket}` */
@@ -97,7 +118,7 @@ export async function handleReplication(
   checkDigests(exchange.request, request);
   exchange.access.charge(1);
   exchange.checkCapacity();
-  const body = await mirrors.serve(bucket, request);
+  const body = await mirrors.serve(bucket, request, (name) => mayUse(exchange.access.user, name));
   // This POST only reads, so it gets the checks that `respond` makes for a GET.
   exchange.access.recheck();
   exchange.checkCapacity();

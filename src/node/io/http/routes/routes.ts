@@ -17,7 +17,7 @@ import {
   handleMirror,
   handleReplication,
   showDifferences,
-  showMirrors,
+  handleMirrors,
   type MirrorRouteModules,
 } from "./mirror-routes.ts";
 import {
@@ -78,7 +78,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/mirrors/{bucket}/replication", methods: ["POST"], handle: handleReplication },
   { path: "/v1/mirrors/{bucket}/differences", methods: ["GET"], handle: showDifferences },
   { path: "/v1/mirrors/{bucket}", methods: [...READ, "POST", "DELETE"], handle: handleMirror },
-  { path: "/v1/mirrors", methods: READ, handle: showMirrors },
+  { path: "/v1/mirrors", methods: [...READ, "POST"], handle: handleMirrors },
   { path: "/v1/plan", methods: ["GET", "HEAD", "POST", "DELETE"], handle: handlePlan },
   { path: "/v1/plan/limit", methods: [...READ, "PUT"], handle: handleTransferLimit },
   { path: "/v1/upgrade/{release}", methods: ["PUT"], handle: handleUpgrade },

@@ -1,0 +1,160 @@
+import { propertiesOf } from "../../coordinator/target.ts";
+import { EMPTY_BYTES, hex } from "../../core/encoding/bytes.ts";
+import { KvError } from "../../core/errors.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { BucketName } from "../../core/ids.ts";
+import { isWritable, mirrorOf, refused, type Mirror } from "../../core/mirror/mirror.ts";
+import { copiedProperties } from "../../core/mirror/properties.ts";
+import type { SiteState } from "../../core/mirror/site-messages.ts";
+import type { MirrorAction } from "../../core/mirror/status.ts";
+import { enter } from "../../core/mirror/transitions.ts";
+import type { ActionModules } from "./action-modules.ts";
+
+const RETAINED_BYTES_MAX = 1024 ** 3;
+const PEER_URLS_MAX = 16;
+const URL_LENGTH_MAX = 300;
+/** A peer message holds the siblings of this many replicas. */
+const SIBLINGS_REPLICAS_MAX = 7;
+
+type Add = Extract<MirrorAction, { action: "add" }>;
+
+export async function add(bucket: BucketName, action: Add, modules: ActionModules): Promise<void> {
+  const { clusterConfig, local, rng } = modules;
+  const config = clusterConfig();
+  const before = config.mirrors?.get(bucket);
+  const mirror: Mirror = {
+    id: hex(rng.bytes(8)),
+    role: action.twoWay === true ? "two-way" : action.direction === "to" ? "source" : "target",
+    phase: "waiting",
+    revision: 1,
+    epoch: 0,
+    peerRevision: 0,
+    peerFence: NO_TIMESTAMP,
+    isPaused: false,
+    isDetached: false,
+    timestampFloor: before?.timestampFloor ?? NO_TIMESTAMP,
+    inbound: before?.inbound,
+    ...settingsOf(action, { peerUrls: [], retainedBytesMax: RETAINED_BYTES_MAX }),
+  };
+  const existing = mirrorOf(config, bucket);
+  if (existing !== undefined) {
+    const isOtherDirection = existing.phase === "waiting" && action.direction === "from";
+    if (
+      isOtherDirection ||
+      existing.role !== mirror.role ||
+      existing.peerUrls.join() !== mirror.peerUrls.join()
+    )
+      throw refused(
+        `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
+      );
+    if (
+      action.direction === "from" &&
+      (await modules.peer.request(bucket, existing)).mirror.id !== existing.peerId
+    )
+      throw refused(
+        `bucket '${bucket}' follows an earlier mirror of the peer; run 'kv mirror reseed'`,
+      );
+    if (action.retainedBytesMax !== undefined)
+      await local.change(bucket, existing, { ...existing, ...settingsOf(action, existing) });
+    return joinIfEmpty(bucket, modules);
+  }
+  if (action.direction === "to") {
+    if (propertiesOf(config, bucket).mode === "strong" && mirror.role === "two-way")
+      throw refused(
+        "a strong bucket cannot have a two-way mirror: both sites could grant the same lock or meet the same condition. Use a one-way mirror, and promote it to move the writes",
+      );
+    return local.change(bucket, before, mirror);
+  }
+  const source = await writablePeer(bucket, mirror, modules);
+  const paired = { ...mirror, peerId: source.mirror.id };
+  const properties = copiedProperties(source.properties);
+  if (!config.buckets.has(bucket))
+    return local.change(bucket, before, enter(paired, "joining"), { create: properties });
+  if (action.replace !== true && (await hasKeys(bucket, modules)))
+    throw refused(
+      `bucket '${bucket}' already has keys at this site; add the mirror with --replace, and then run 'kv mirror reseed' to save them`,
+    );
+  await local.barrier(bucket, mirror);
+  await local.change(bucket, before, enter(paired, "diverged"), { adopt: properties });
+  await joinIfEmpty(bucket, modules);
+}
+
+/** An existing bucket is made read-only first, so that no write arrives between the check and the deletion. */
+async function joinIfEmpty(bucket: BucketName, modules: ActionModules): Promise<void> {
+  const { local } = modules;
+  const own = local.mirror(bucket);
+  if (own.phase !== "diverged" || own.epoch > 0) return;
+  await local.barrier(bucket, own);
+  if (!(await hasKeys(bucket, modules))) await local.change(bucket, own, enter(own, "joining"));
+}
+
+async function hasKeys(bucket: BucketName, { operations }: ActionModules): Promise<boolean> {
+  let cursor: string | undefined;
+  do {
+    const request = {
+      bucket,
+      prefix: EMPTY_BYTES,
+      cursor,
+      limit: 1,
+      r: undefined,
+      timeoutMs: undefined,
+    };
+    const page = await operations.list(request);
+    if (page.keys.length > 0) return true;
+    ({ cursor } = page);
+  } while (cursor !== undefined);
+  return false;
+}
+
+/** The peer's state, provided that this site can be seeded from it. */
+export async function writablePeer(
+  bucket: BucketName,
+  own: Mirror,
+  { clusterConfig, peer }: ActionModules,
+): Promise<SiteState> {
+  const state = await peer.request(bucket, own);
+  const { mirror, properties } = state;
+  if (mirror.id === own.id) throw refused("the peer's address is this cluster's own");
+  if (!isWritable(mirror))
+    throw refused(
+      `the peer is not a writable source (it is ${mirror.role}, ${mirror.phase}), so this site cannot be copied from it`,
+    );
+  if ((mirror.role === "two-way") !== (own.role === "two-way"))
+    throw refused(
+      "one site's mirror is two-way and the other's is not; use --two-way at both or at neither",
+    );
+  const { buckets, layout } = clusterConfig();
+  const replicas = properties.n + (buckets.get(bucket)?.n ?? Math.min(3, layout.members.length));
+  if (own.role === "two-way" && properties.mode === "siblings" && replicas > SIBLINGS_REPLICAS_MAX)
+    throw refused(
+      `a two-way siblings bucket has at most ${SIBLINGS_REPLICAS_MAX} replicas at both sites together, not ${replicas}`,
+    );
+  return state;
+}
+
+type Settings = Pick<Mirror, "peerUrls" | "retainedBytesMax">;
+
+/** @throws KvError `parameter-invalid` */
+export function settingsOf(
+  action: Extract<MirrorAction, { action: "add" | "set" }>,
+  current: Settings,
+): Settings {
+  const { peerUrls = current.peerUrls, retainedBytesMax = current.retainedBytesMax } = action;
+  if (!Number.isSafeInteger(retainedBytesMax) || retainedBytesMax < 1)
+    throw new KvError("parameter-invalid", "retainedBytesMax must be a positive number of bytes");
+  return { peerUrls: originsOf(peerUrls), retainedBytesMax };
+}
+
+/** @throws KvError `parameter-invalid`, which does not quote a URL, because it may contain a password */
+export function originsOf(peerUrls: readonly string[]): readonly string[] {
+  if (peerUrls.length === 0 || peerUrls.length > PEER_URLS_MAX)
+    throw new KvError("parameter-invalid", `a mirror needs 1 to ${PEER_URLS_MAX} URLs of its peer`);
+  const origins = peerUrls.map((text, at) => {
+    const url = text.length <= URL_LENGTH_MAX && URL.canParse(text) ? new URL(text) : undefined;
+    if (url !== undefined && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`)
+      return url.origin;
+    const detail = `URL ${at + 1} of the peer must have the form http(s)://HOST[:PORT], without a path or credentials; tokens belong in the file of --mirror-tokens`;
+    throw new KvError("parameter-invalid", detail);
+  });
+  return [...new Set(origins)];
+}

@@ -1,0 +1,61 @@
+import type { BucketName } from "../../core/ids.ts";
+import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
+import { isWritable, type Mirror } from "../../core/mirror/mirror.ts";
+import { propertyDifferences } from "../../core/mirror/properties.ts";
+import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { arePaired, obstacleOf } from "../../core/mirror/transitions.ts";
+import type { ActionModules } from "./action-modules.ts";
+import type { SiteSummary } from "./local-site.ts";
+
+export function statusOf(
+  bucket: BucketName,
+  mirror: Mirror,
+  summary: SiteSummary,
+  { clock, clusterConfig }: Pick<ActionModules, "clock" | "clusterConfig">,
+): MirrorStatus {
+  const wallMs = clock.wallMs();
+  const { role, phase, peerUrls, epoch, revision, retainedBytesMax } = mirror;
+  const { checkpoint, report, retainedBytes } = summary;
+  const lagOf = (point: CompletePoint | undefined): number | null =>
+    point === undefined ? null : Math.max(0, Math.round(wallMs - point.localMs)) / 1_000;
+  const complete = role === "source" ? checkpoint.peerComplete : checkpoint.complete;
+  const sites =
+    report?.peer !== undefined && arePaired(mirror, report.peer) ? [mirror, report.peer] : [mirror];
+  let state: MirrorStatus["state"] = phase === "removed" ? "waiting" : phase;
+  if (phase === "active" || phase === "copying") {
+    if (sites.some(({ isDetached }) => isDetached)) state = "detached";
+    else if (sites.some(({ isPaused }) => isPaused)) state = "paused";
+  }
+  const wasReplaced = role === "source" && phase === "diverged";
+  const current = report?.revision === revision ? report : undefined;
+  const peerProblem = current?.peerProblem && `the peer reports: ${current.peerProblem}`;
+  const [properties, peerProperties] = [
+    clusterConfig().buckets.get(bucket),
+    report?.peerProperties,
+  ];
+  return {
+    bucket,
+    role,
+    state,
+    writable: isWritable(mirror),
+    peerUrls,
+    epoch,
+    revision,
+    lagSeconds: lagOf(complete),
+    peerLagSeconds: lagOf(checkpoint.peerComplete),
+    completeUpToMs: (wasReplaced ? undefined : complete?.senderMs) ?? mirror.completeUpToMs ?? null,
+    receivedRecords: checkpoint.receivedRecords,
+    retainedBytes,
+    retainedBytesMax,
+    clockOffsetMs: checkpoint.clockOffsetMs ?? null,
+    worker: report?.node ?? null,
+    problem:
+      obstacleOf(mirror, current?.peer) ??
+      current?.problem ??
+      current?.warning ??
+      peerProblem ??
+      null,
+    propertyDifferences:
+      properties && peerProperties ? propertyDifferences(properties, peerProperties) : [],
+  };
+}

@@ -1,0 +1,154 @@
+import { propertiesOf } from "../../coordinator/target.ts";
+import { hex } from "../../core/encoding/bytes.ts";
+import { KvError } from "../../core/errors.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
+import type { BucketName } from "../../core/ids.ts";
+import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
+import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { isWritable, promotedWith, refused, type Mirror } from "../../core/mirror/mirror.ts";
+import { canReplicate, enter, forced, highest, obstacleOf } from "../../core/mirror/transitions.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import type { ActionModules } from "./action-modules.ts";
+import type { MirrorUpdate } from "./local-site.ts";
+
+// An operator's part in a promotion. Each action is one change of the cluster configuration, so it applies to all of
+// its buckets or to none. The workers do the rest (`Puller`).
+
+/** Neither site accepts writes while a planned promotion drains the backlog. */
+const PROMOTION_LAG_MS_MAX = 30_000;
+/** An error names this many of the buckets that cannot be promoted. */
+const CAUSES_SHOWN_MAX = 5;
+
+/** Starts a planned promotion of those buckets that this site cannot write yet, once all have passed their checks. */
+export async function startPromotion(
+  buckets: readonly BucketName[],
+  modules: ActionModules,
+): Promise<void> {
+  const { clusterConfig, local, rng } = modules;
+  const targets = await checkAll(buckets, async (name) => {
+    const own = local.mirror(name);
+    if (!needsPromotion(own)) return undefined;
+    if (own.phase !== "promoting") await checkCaughtUp(name, own, modules);
+    return { name, own };
+  });
+  const started = targets.filter(({ own }) => own.phase === "promoting");
+  if (started.length === targets.length) return;
+  if (started.length > 0)
+    throw refused(
+      `a promotion of ${started.map(({ name }) => `'${name}'`).join(", ")} is in progress without the other buckets; wait for it, or cancel it`,
+    );
+  const isGroup = targets.length > 1;
+  if (isGroup && !isFinal(clusterConfig(), FEATURES["site-promotions"].since))
+    throw notFinal("several buckets can be promoted together", "site-promotions");
+  const promotion = isGroup ? { id: hex(rng.bytes(8)), size: targets.length } : undefined;
+  await local.changeAll(
+    targets.map(({ name, own }) => ({
+      name,
+      expected: own,
+      next: enter(own, "promoting", { promotion }),
+    })),
+  );
+}
+
+export async function forcePromotion(
+  buckets: readonly BucketName[],
+  modules: ActionModules,
+): Promise<void> {
+  const { local } = modules;
+  const updates = await checkAll(buckets, async (name) => {
+    const own = local.mirror(name);
+    if (!needsPromotion(own)) return undefined;
+    const { checkpoint } = await local.quorum(own, { bucket: name });
+    const next = forced(own, checkpoint, extrapolatedFloor(name, own, checkpoint, modules));
+    return { name, expected: own, next };
+  });
+  await local.changeAll(updates);
+}
+
+/** Also cancels it for the buckets that are being promoted together with these. */
+export async function cancelPromotion(
+  buckets: readonly BucketName[],
+  { clusterConfig, local }: Pick<ActionModules, "clusterConfig" | "local">,
+): Promise<void> {
+  if (buckets.some((bucket) => local.mirror(bucket).phase === "demoting"))
+    throw refused(
+      "cancel the promotion at the target; if that site is gone, run 'kv mirror promote --force' here",
+    );
+  const group = new Map(buckets.flatMap((bucket) => [...promotedWith(clusterConfig(), bucket)]));
+  await local.changeAll(
+    [...group].map(([name, own]): MirrorUpdate => ({
+      name,
+      expected: own,
+      next: enter(own, "active"),
+    })),
+  );
+}
+
+/** @throws KvError `mirror-refused` if it cannot be promoted, even by force */
+function needsPromotion(own: Mirror): boolean {
+  if (own.role === "two-way") throw refused("both sites of a two-way mirror already accept writes");
+  if (isWritable(own)) return false;
+  const hasCopy = own.role === "source" || own.completeUpToMs !== undefined;
+  if (hasCopy && own.phase !== "joining") return true;
+  throw refused("this site has no complete copy; 'kv mirror rm' makes what it has writable");
+}
+
+async function checkCaughtUp(
+  bucket: BucketName,
+  own: Mirror,
+  { clock, local, peer }: ActionModules,
+): Promise<void> {
+  const { checkpoint } = await local.quorum(own, { bucket });
+  const { mirror: source } = await peer.request(bucket, own);
+  if (!canReplicate(source, own)) {
+    const why =
+      own.isPaused || source.isPaused ? "the mirror is paused" : "another promotion is in progress";
+    throw refused(
+      `a planned promotion needs a running mirror, but ${obstacleOf(own, source) ?? why}`,
+    );
+  }
+  const lagMs = clock.wallMs() - (checkpoint.complete?.localMs ?? clock.wallMs());
+  if (lagMs > PROMOTION_LAG_MS_MAX)
+    throw refused(
+      `this site is ${Math.round(lagMs / 1_000)} s behind, and neither site would accept writes until it has caught up; retry when the lag is under ${PROMOTION_LAG_MS_MAX / 1_000} s`,
+    );
+}
+
+/** @throws the failure of a single bucket as it is, and otherwise one that names the failed buckets by cause */
+async function checkAll<T>(
+  buckets: readonly BucketName[],
+  check: (bucket: BucketName) => Promise<T | undefined>,
+): Promise<readonly T[]> {
+  const results = await Promise.allSettled(buckets.map(check));
+  const failed = new Map<string, { readonly error: KvError; readonly names: string[] }>();
+  for (const [at, result] of results.entries()) {
+    if (result.status === "fulfilled") continue;
+    const error: unknown = result.reason;
+    if (!(error instanceof KvError) || buckets.length === 1) throw error;
+    const names = [...(failed.get(error.message)?.names ?? []), `'${buckets[at]}'`];
+    failed.set(error.message, { error, names });
+  }
+  const [first] = failed.values();
+  if (first === undefined)
+    return results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
+  const causes = [...failed].map(([cause, { names }]) => `${names.join(", ")}: ${cause}`);
+  const more = causes.length > CAUSES_SHOWN_MAX ? [`${causes.length - CAUSES_SHOWN_MAX} more`] : [];
+  const detail = [...causes.slice(0, CAUSES_SHOWN_MAX), ...more].join(". ");
+  throw new KvError(first.error.code, `no bucket was promoted. ${detail}`);
+}
+
+/** A floor above the fencing tokens of a source that cannot be queried, unless its clocks have jumped since. */
+export function extrapolatedFloor(
+  bucket: BucketName,
+  own: Mirror,
+  checkpoint: Checkpoint,
+  modules: ActionModules,
+): HlcTimestamp {
+  const { checkClock, clock, clockOffsetMaxMs, clusterConfig } = modules;
+  if (propertiesOf(clusterConfig(), bucket).mode !== "strong") return own.timestampFloor;
+  checkClock();
+  // The members of each site may differ by the maximum offset.
+  const sourceMs =
+    clock.wallMs() + Math.max(0, checkpoint.timestampOffsetMs ?? 0) + 2 * clockOffsetMaxMs;
+  return highest(own.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
+}
