@@ -6,7 +6,7 @@ import { absentOf, effectsOf } from "./effects.ts";
 import { endpointProblems } from "./endpoint-problems.ts";
 import { about, type EndpointReport, type Health, type Problem } from "./report.ts";
 import { memberProblems, peerViewsOf } from "./member-problems.ts";
-import { mirrorFindings, mirrorsOf } from "./convergence/mirrors.ts";
+import { mirrorFindings, mirrorsOf, unmirroredNotes } from "./convergence/mirrors.ts";
 import { diskProblems, fullParticipants } from "./limits/disks.ts";
 import { quotaNotes, restrictionsOf } from "./limits/restrictions.ts";
 import { blockedCopyProblems, tombstoneGcNotes } from "./limits/stalls.ts";
@@ -73,6 +73,7 @@ export function assessHealth(
     notes: [
       ...suspected.notes,
       ...mirrors.notes,
+      ...unmirroredNotes(newest?.buckets.map(({ name }) => name) ?? [], mirrorViews),
       ...(newest === undefined ? [] : quotaNotes(newest, usage)),
       ...(newest === undefined ? [] : tombstoneGcNotes(all, newest, absent.down)),
       ...(isStarting ? [] : upgradeNotes(statuses)),

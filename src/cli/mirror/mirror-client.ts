@@ -4,7 +4,13 @@ import type { KvClient } from "../../client/client.ts";
 import { refusalOf } from "../../client/responses/response.ts";
 import { hasCode } from "../../core/errors.ts";
 import { parseBucketName } from "../../core/ids.ts";
-import type { MirrorAction, MirrorStatus } from "../../core/mirror/status.ts";
+import type { PeerBucket } from "../../core/mirror/site-messages.ts";
+import type {
+  MirrorAction,
+  MirrorStatus,
+  PromotionAction,
+  SiteAction,
+} from "../../core/mirror/status.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
 
@@ -33,6 +39,10 @@ export interface ComparedPage {
   readonly differences: readonly Difference[];
 }
 
+interface MirrorList {
+  readonly mirrors: readonly MirrorStatus[];
+}
+
 /** The routes under `/v1/mirrors`, which are not part of the client's interface. */
 export class MirrorClient {
   readonly #client: KvClient;
@@ -48,12 +58,32 @@ export class MirrorClient {
     return new MirrorClient(this.#client, { timeoutMs: this.#options.timeoutMs });
   }
 
-  list(): Promise<{ readonly mirrors: readonly MirrorStatus[] }> {
+  list(): Promise<MirrorList> {
     return this.#send(getCall("/v1/mirrors", "mirrors"));
   }
 
   status(bucket: string): Promise<MirrorStatus> {
     return this.#send(getCall(pathOf(bucket), "role"));
+  }
+
+  /** In the order of `buckets`. */
+  async statuses(buckets: readonly string[]): Promise<readonly MirrorStatus[]> {
+    const { mirrors } = buckets.length > 1 ? await this.list() : { mirrors: [] };
+    return Promise.all(
+      buckets.map(
+        async (name) => mirrors.find(({ bucket }) => bucket === name) ?? this.status(name),
+      ),
+    );
+  }
+
+  async bucketNames(): Promise<readonly string[]> {
+    return (await this.#client.buckets(this.#options)).buckets.map(({ name }) => name);
+  }
+
+  async peerBuckets(peerUrls: readonly string[]): Promise<readonly PeerBucket[]> {
+    const action = { action: "list-peer", peerUrls } as const;
+    const call = postCall<{ buckets: readonly PeerBucket[] }>("/v1/mirrors", action, "buckets");
+    return (await this.#send(call)).buckets;
   }
 
   compare(bucket: string, after: string | null): Promise<ComparedPage> {
@@ -62,13 +92,19 @@ export class MirrorClient {
   }
 
   apply(bucket: string, action: MirrorAction): Promise<MirrorStatus> {
-    return this.#change({
-      method: "POST",
-      target: pathOf(bucket),
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify(action),
-      interpret: (response) => interpretObject<MirrorStatus>(response, "role"),
-    });
+    return this.#change(postCall(pathOf(bucket), action, "role"));
+  }
+
+  /** Applies to all of the buckets, or to none. A single bucket uses the route that release 0.7.0 has too. */
+  async applyTogether(
+    buckets: readonly string[],
+    action: PromotionAction,
+  ): Promise<readonly MirrorStatus[]> {
+    const [first, ...others] = buckets;
+    if (first === undefined) return [];
+    if (others.length === 0) return [await this.apply(first, action)];
+    const call = postCall<MirrorList>("/v1/mirrors", { ...action, buckets }, "mirrors");
+    return (await this.#change(call)).mirrors;
   }
 
   remove(bucket: string): Promise<undefined> {
@@ -90,8 +126,9 @@ export class MirrorClient {
     try {
       return await this.#client[IDEMPOTENT](call, this.#options);
     } catch (error) {
-      if (!hasCode(error, "route-not-found")) throw error;
-      const cause = "the endpoint is a proxy, or a node with a release before 0.7.0";
+      if (!hasCode(error, "route-not-found", "method-not-allowed")) throw error;
+      const release = error.code === "route-not-found" ? "0.7.0" : "0.8.0";
+      const cause = `the endpoint is a proxy, or a node with a release before ${release}`;
       throw new CliError(EXIT.conflict, cause, "Pass an upgraded node with -e.");
     }
   }
@@ -108,4 +145,13 @@ function pathOf(bucket: string): string {
 function getCall<T>(target: string, field: string): ConfigCall<T> {
   const interpret: ConfigCall<T>["interpret"] = (response) => interpretObject(response, field);
   return { method: "GET", target, headers: {}, body: undefined, interpret };
+}
+
+function postCall<T>(
+  target: string,
+  action: MirrorAction | SiteAction,
+  field: string,
+): ConfigCall<T> {
+  const headers = { "content-type": "application/json" };
+  return { ...getCall<T>(target, field), method: "POST", headers, body: JSON.stringify(action) };
 }

@@ -3,57 +3,65 @@ import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { CliError, EXIT, exitCodeOf, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
 import { errorLine } from "../output/output.ts";
-import { waitFor, type MirrorContext } from "./wait.ts";
+import type { MirrorContext } from "./context.ts";
+import { isAfter, waitFor } from "./wait.ts";
 
 const CANCELLED = "The promotion is cancelled. The source accepts writes as soon as it sees that.";
 const SPLIT_BRAIN =
   "A forced promotion cannot stop a source that is merely partitioned: until that site can reach this one, both " +
   "accept writes and may grant the same lock. Stop that site or its clients.";
 
-/** An unfinished promotion leaves both sites read-only, so it is cancelled however the wait ends. */
-export async function promote(context: MirrorContext): Promise<MirrorStatus> {
-  const { bucket } = context;
+/**
+ * An unfinished promotion leaves both sites read-only, so it is cancelled however the wait ends. If `kv` is killed, the
+ * nodes finish it, and the same command waits for that.
+ */
+export async function promote(context: MirrorContext): Promise<readonly MirrorStatus[]> {
+  const { buckets, selection } = context;
   // An aborted request could take effect after its cancellation.
   const client = context.client.uninterruptible();
-  let revision: number | undefined;
+  let hasStarted = false;
   try {
-    const started = await client.apply(bucket, { action: "promote" });
-    ({ revision } = started);
-    const status = await waitFor(context, {
+    const started = await client.applyTogether(buckets, { action: "promote" });
+    hasStarted = true;
+    const statuses = await waitFor(context, {
       what: "the promotion",
-      isReached: (now) => now.revision >= started.revision && now.state !== "promoting",
+      isReached: (now) => isAfter(now, started) && now.state !== "promoting",
     });
-    if (status.writable) return status;
+    const ended = statuses.find(({ writable }) => !writable);
+    if (ended === undefined) return statuses;
     throw new CliError(
       EXIT.conflict,
-      `the promotion was ended elsewhere; the mirror is ${status.state}`,
+      `the promotion was ended elsewhere; the mirror of '${ended.bucket}' is ${ended.state}`,
     );
   } catch (error) {
     if (hasCode(error, "mirror-peer-failed") && error.outcome === "not-applied") {
       const advice = "A planned promotion needs the source. If that site is lost, add --force.";
       throw new CliError(EXIT.unavailable, errorLine(error), advice);
     }
-    if (revision === undefined && exitCodeOf(error) !== EXIT.unknown) throw error;
-    const status = await client
-      .apply(bucket, { action: "cancel-promotion" })
+    if (!hasStarted && exitCodeOf(error) !== EXIT.unknown) throw error;
+    const statuses = await client
+      .applyTogether(buckets, { action: "cancel-promotion" })
       .catch((cause: unknown) => {
         throw new CliError(
           EXIT.unknown,
           `the promotion could not be cancelled, so both sites may be read-only: ${messageOf(cause)}`,
-          `Run \`kv mirror promote ${bucket} --cancel\`.`,
+          `Run \`kv mirror promote ${selection} --cancel\`.`,
         );
       });
-    if (status.writable) return status;
+    if (statuses.every(({ writable }) => writable)) return statuses;
     // Without a response, the first request may still take effect.
-    if (revision === undefined) throw error;
+    if (!hasStarted) throw error;
     if (isTransient(error)) throw new CliError(EXIT.unavailable, messageOf(error), CANCELLED);
     throw withConsequence(error, CANCELLED);
   }
 }
 
-export async function cancelPromotion({ bucket, client }: MirrorContext): Promise<MirrorStatus> {
-  const status = await client.apply(bucket, { action: "cancel-promotion" });
-  if (status.role !== "source") return status;
+export async function cancelPromotion({
+  buckets,
+  client,
+}: MirrorContext): Promise<readonly MirrorStatus[]> {
+  const statuses = await client.applyTogether(buckets, { action: "cancel-promotion" });
+  if (statuses.some(({ role }) => role !== "source")) return statuses;
   const advice = "To move the source, run `kv mirror promote` at the other site.";
   throw new CliError(
     EXIT.conflict,
@@ -63,25 +71,32 @@ export async function cancelPromotion({ bucket, client }: MirrorContext): Promis
 }
 
 export async function forcePromotion(
-  { bucket, client, output }: MirrorContext,
+  { buckets, client, output, selection }: MirrorContext,
   isConfirmed: boolean,
-): Promise<MirrorStatus> {
+): Promise<readonly MirrorStatus[]> {
   if (!isConfirmed)
-    throw new CliError(EXIT.usage, riskText(await client.status(bucket)), "To confirm, add --yes.");
-  const status = await client.apply(bucket, { action: "promote", force: true });
-  // This site already was the source.
-  if (status.state !== "waiting") return status;
-  await output.warn(riskText(status));
+    throw new CliError(
+      EXIT.usage,
+      riskText(await client.statuses(buckets)),
+      "To confirm, add --yes.",
+    );
+  const statuses = await client.applyTogether(buckets, { action: "promote", force: true });
+  // This site already was the source of the others.
+  const forced = statuses.filter(({ state }) => state === "waiting");
+  if (forced.length === 0) return statuses;
+  await output.warn(riskText(forced));
   await output.note(
-    `when the other site is back, run there: kv mirror reseed ${bucket} --save FILE --yes`,
+    `when the other site is back, run there: kv mirror reseed ${selection} --save FILE --yes`,
   );
-  return status;
+  return statuses;
 }
 
-function riskText({ completeUpToMs }: MirrorStatus): string {
-  const loss =
-    completeUpToMs === null
-      ? "it is unknown up to when this copy is complete"
-      : `this copy is complete up to ${new Date(completeUpToMs).toISOString()}; later writes at the other site may be missing`;
+function riskText(statuses: readonly MirrorStatus[]): string {
+  const oldestMs = Math.min(...statuses.map(({ completeUpToMs }) => completeUpToMs ?? -Infinity));
+  const oldest = statuses.find(({ completeUpToMs }) => (completeUpToMs ?? -Infinity) === oldestMs);
+  const copy = statuses.length === 1 ? "this copy" : `the oldest copy, of '${oldest?.bucket}',`;
+  const loss = Number.isFinite(oldestMs)
+    ? `${copy} is complete up to ${new Date(oldestMs).toISOString()}; later writes at the other site may be missing`
+    : `it is unknown up to when ${copy} is complete`;
   return `${loss}. ${SPLIT_BRAIN}`;
 }

@@ -3,70 +3,144 @@ import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { removeOnExit } from "../backup/remove-on-exit.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { openSink, PART_SUFFIX } from "../rows/sink.ts";
+import { bucketsText, forEachBucket, type MirrorContext } from "./context.ts";
 import type { ComparedPage } from "./mirror-client.ts";
-import { savedKindOf, savedLine, type SavedKind } from "./saved-key.ts";
-import { isCopying, type MirrorContext } from "./wait.ts";
+import { savedKindOf, savedLine, KINDS, type SavedKind } from "./saved-key.ts";
+import { isCopying, waitForCopy } from "./wait.ts";
 
-interface Saved {
-  readonly status: MirrorStatus;
-  /** The keys in the file; null if no file was written. */
-  readonly saved: Readonly<Record<SavedKind, number>> | null;
+/** How long a reseed without `--yes` compares keys before it reports what it has found so far. */
+const PREVIEW_MS = 10_000;
+
+type Counts = Record<SavedKind, number>;
+
+interface Reseeded extends MirrorStatus {
+  /** The keys in the file; null if the copy was already in progress. */
+  readonly saved: Readonly<Counts> | null;
 }
 
-/** Starts a reseed once everything that it could lose is on disk. */
-export async function reseed(context: MirrorContext, file: string): Promise<Saved> {
-  const { bucket, client, output } = context;
+interface Frozen {
+  readonly status: MirrorStatus;
+  readonly saved: Counts;
+  /** The keys that have a value at either site. */
+  compared: number;
+}
+
+/** With `--all`, a site's healthy mirrors are left alone. */
+export function needsReseed(status: MirrorStatus): boolean {
+  const { role, state } = status;
+  return state === "diverged" || (state === "detached" && role !== "source") || isCopying(status);
+}
+
+/** Invariant: no bucket's reseed starts before everything that any of them could lose is in the file, and synced. */
+export async function reseed(
+  context: MirrorContext,
+  { save: file, wait }: { readonly save: string; readonly wait?: boolean },
+): Promise<readonly Reseeded[]> {
+  const { buckets, client, output } = context;
   if (file === "-" || file === "")
     throw new CliError(EXIT.usage, "--save needs the path of a new file");
-  const before = await client.status(bucket);
+  const before = await client.statuses(buckets);
   // A copy that is stuck can be restarted with a new file.
-  if (isCopying(before) && (before.problem === null || existsSync(file))) {
-    await output.note(`a copy is already in progress, so nothing is written to '${file}'`);
-    return { status: before, saved: null };
-  }
-  checkAbsent(file, before);
-  const { status, saved } = await freezeAndSave(context, file);
-  return {
-    status: await client.apply(bucket, { action: "reseed", revision: status.revision }),
-    saved,
-  };
+  const running = before.filter(
+    (status) => isCopying(status) && (status.problem === null || existsSync(file)),
+  );
+  if (running.length > 0)
+    await output.note(
+      `a copy of ${bucketsText(running.map(({ bucket }) => bucket))} is already in progress, so nothing of it is written to '${file}'`,
+    );
+  const due = before.filter((status) => !running.includes(status));
+  const dueContext = { ...context, buckets: due.map(({ bucket }) => bucket) };
+  for (const status of due) checkAbsent(file, status);
+  const frozen =
+    due.length === 0 ? new Map<string, Frozen>() : await freezeAndSave(dueContext, file);
+  const started = await forEachBucket(context, async (bucket) => {
+    const revision = frozen.get(bucket)?.status.revision;
+    if (revision !== undefined) return client.apply(bucket, { action: "reseed", revision });
+    return running.find((status) => status.bucket === bucket) ?? client.status(bucket);
+  });
+  const statuses = wait === true ? await waitForCopy(context, started) : started;
+  return statuses.map((status) => ({ ...status, saved: frozen.get(status.bucket)?.saved ?? null }));
+}
+
+/** Says what a reseed would discard. It changes nothing, so writes that are still being replicated count too. */
+export async function previewReseed(context: MirrorContext): Promise<string> {
+  const until = performance.now() + PREVIEW_MS;
+  const found = await forEachBucket(context, async (bucket) =>
+    compare(await context.client.status(bucket), context, { until }),
+  );
+  const isPartial = performance.now() >= until;
+  return `it would discard ${discardedText(found)}${isPartial ? `, in the first ${PREVIEW_MS / 1_000} s of the comparison` : ""}`;
 }
 
 async function freezeAndSave(
-  { bucket, client, output, shell }: MirrorContext,
+  context: MirrorContext,
   file: string,
-): Promise<Saved> {
-  // Opened first, so that a wrong path does not leave the bucket read-only.
+): Promise<ReadonlyMap<string, Frozen>> {
+  const { client, output, shell } = context;
+  // Opened first, so that a wrong path does not leave the buckets read-only.
   const sink = await openSink(file, shell, { isNew: true });
   using _part = removeOnExit(`${file}${PART_SUFFIX}`);
-  const saved = { unreplicated: 0, conflict: 0, superseded: 0, "local-only": 0, "peer-only": 0 };
-  let status: MirrorStatus | undefined;
+  const readOnly: string[] = [];
+  const frozen = new Map<string, Frozen>();
   try {
-    status = await client.apply(bucket, { action: "freeze" });
-    let after: string | null = null;
-    do {
-      const page: ComparedPage = await client.compare(bucket, after);
-      for (const difference of page.differences) {
-        const kind = savedKindOf(difference, status);
-        if (kind === undefined) continue;
-        saved[kind] += 1;
-        await sink.write(savedLine(bucket, kind, difference));
-      }
-      after = page.next;
-    } while (after !== null);
-    checkAbsent(file, status);
+    const statuses = await forEachBucket(context, async (bucket) => {
+      const status = await client.apply(bucket, { action: "freeze" });
+      readOnly.push(bucket);
+      return status;
+    });
+    for (const status of statuses) {
+      frozen.set(
+        status.bucket,
+        await compare(status, context, { write: (line) => sink.write(line) }),
+      );
+      checkAbsent(file, status);
+    }
     await sink.commit();
   } catch (error) {
     await sink.discard();
-    if (status !== undefined)
+    if (readOnly.length > 0)
       await output.warn(
-        `nothing was deleted, but '${bucket}' stays read-only here until you repeat the command`,
+        `nothing was deleted, but this site's copy of ${bucketsText(readOnly)} stays read-only until you repeat the command`,
       );
     throw error;
   }
-  const counts = Object.entries(saved).map(([kind, count]) => `${kind} ${count}`);
+  const counts = KINDS.map((kind) => `${kind} ${total([...frozen.values()], [kind])}`);
   await output.note(`saved to '${file}': ${counts.join(", ")}`);
-  return { status, saved };
+  await output.note(`the reseed discards ${discardedText([...frozen.values()])}`);
+  return frozen;
+}
+
+async function compare(
+  status: MirrorStatus,
+  { client }: MirrorContext,
+  { write, until = Infinity }: { write?: (line: string) => Promise<void>; until?: number },
+): Promise<Frozen> {
+  const { bucket } = status;
+  const saved = { unreplicated: 0, conflict: 0, superseded: 0, "local-only": 0, "peer-only": 0 };
+  const found = { status, saved, compared: 0 };
+  let after: string | null = null;
+  do {
+    const page: ComparedPage = await client.compare(bucket, after);
+    found.compared += page.compared;
+    for (const difference of page.differences) {
+      const kind = savedKindOf(difference, status);
+      if (kind === undefined) continue;
+      saved[kind] += 1;
+      await write?.(savedLine(bucket, kind, difference));
+    }
+    after = page.next;
+  } while (after !== null && performance.now() < until);
+  return found;
+}
+
+function discardedText(found: readonly Frozen[]): string {
+  const compared = found.reduce((sum, each) => sum + each.compared, 0);
+  const lacking = total(found, ["unreplicated", "conflict", "local-only"]);
+  return `this site's version of ${lacking} of ${compared} keys, which the peer does not have`;
+}
+
+function total(found: readonly Frozen[], kinds: readonly SavedKind[]): number {
+  return found.flatMap(({ saved }) => kinds.map((kind) => saved[kind])).reduce((a, b) => a + b, 0);
 }
 
 function checkAbsent(file: string, { state }: MirrorStatus): void {

@@ -2,8 +2,10 @@ import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { rowText, type Content } from "../rows/row.ts";
 import { differenceKey, type ComparedVersion, type Difference } from "./mirror-client.ts";
 
-/** See "Reseed" in docs/operate/mirrors.md. */
-export type SavedKind = "unreplicated" | "conflict" | "superseded" | "local-only" | "peer-only";
+/** See "Reseed" in docs/operate/failover.md. */
+export const KINDS = ["unreplicated", "conflict", "superseded", "local-only", "peer-only"] as const;
+
+export type SavedKind = (typeof KINDS)[number];
 
 /** A write gets its timestamp before it is acknowledged, so one from just before the last pull may have missed it. */
 const IN_FLIGHT_MS = 5_000;

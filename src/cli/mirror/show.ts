@@ -1,6 +1,8 @@
+import { differencesText } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { bytesText } from "../../health/usage-text.ts";
 import type { Output } from "../output/output.ts";
+import { namesByText } from "./context.ts";
 
 export async function showMirrors(output: Output, mirrors: readonly MirrorStatus[]): Promise<void> {
   const rows = mirrors.map(({ bucket, role, state, lagSeconds, peerUrls }) => [
@@ -11,8 +13,12 @@ export async function showMirrors(output: Output, mirrors: readonly MirrorStatus
     peerUrls.join(","),
   ]);
   await output.table(["BUCKET", "ROLE", "STATE", "LAG", "PEER"], rows);
-  for (const { bucket, problem } of mirrors)
-    if (problem !== null) await output.note(`${bucket}: ${problem}`);
+  const notes = mirrors.flatMap(({ bucket, problem, propertyDifferences = [] }) =>
+    [problem ?? "", differencesText(propertyDifferences)]
+      .filter((text) => text !== "")
+      .map((text) => [bucket, text] as const),
+  );
+  for (const line of namesByText(notes)) await output.note(line);
 }
 
 export function showDetails(output: Output, status: MirrorStatus): Promise<void> {
@@ -31,6 +37,7 @@ export function showDetails(output: Output, status: MirrorStatus): Promise<void>
     "clock offset": clockOffsetMs === null ? "-" : `${clockOffsetMs} ms`,
     worker: status.worker ?? "-",
     problem: status.problem ?? "-",
+    "differing properties": differencesText(status.propertyDifferences ?? []) || "-",
   });
   return output.table(["PROPERTY", "VALUE"], rows);
 }

@@ -2,8 +2,9 @@ import { hash } from "../../core/encoding/native/hashes.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { EXIT } from "../exit-code.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
+import { forEachBucket, type MirrorContext } from "./context.ts";
 import { differenceKey, type ComparedVersion, type Difference } from "./mirror-client.ts";
-import { checkActive, waitFor, type MirrorContext } from "./wait.ts";
+import { checkActive, waitFor } from "./wait.ts";
 
 /** The scan stops for a re-check when it has collected this many differences. */
 const SUSPECTS_MAX = 20_000;
@@ -11,6 +12,18 @@ const SUSPECTS_MAX = 20_000;
 const LISTED_MAX = 1_000;
 /** Allows for writes that were visible but not yet acknowledged, and for clock offsets among members. */
 const MARGIN_MS = 2_000;
+
+interface BucketContext extends MirrorContext {
+  readonly bucket: string;
+}
+
+interface Verified {
+  readonly bucket: string;
+  readonly compared: number;
+  readonly different: number;
+  readonly changing: number;
+  readonly differences: readonly object[];
+}
 
 /** A page whose differences may be due to lag. */
 interface SuspectPage {
@@ -21,7 +34,17 @@ interface SuspectPage {
 
 /** Reports the keys that still have the same differing versions after the mirror has caught up. @returns the exit code */
 export async function verify(context: MirrorContext): Promise<number> {
-  const { bucket, output } = context;
+  const { isSingle, output } = context;
+  const buckets = await forEachBucket(context, (bucket) => verifyBucket({ ...context, bucket }));
+  if (output.format === "json") await output.json(isSingle ? buckets[0] : { buckets });
+  if (buckets.every(({ different }) => different === 0)) return EXIT.ok;
+  await output.note("write these keys again, or run `kv mirror reseed` at the site to replace");
+  return EXIT.checkFailed;
+}
+
+async function verifyBucket(context: BucketContext): Promise<Verified> {
+  const { bucket, isSingle, output } = context;
+  const label = isSingle ? "" : `${bucket}: `;
   const differences: object[] = [];
   let [compared, suspected, different] = [0, 0, 0];
   let after: string | null = null;
@@ -34,19 +57,17 @@ export async function verify(context: MirrorContext): Promise<number> {
       different += 1;
       const [key, kind] = [differenceKey(difference), kindOf(difference)];
       const item = { ...keyFields(key), kind };
-      if (output.format === "table") await output.data(`${kind} ${output.plain(keyName(key))}\n`);
-      else if (output.format === "jsonl") await output.json(item);
+      if (output.format === "table")
+        await output.data(`${label}${kind} ${output.plain(keyName(key))}\n`);
+      else if (output.format === "jsonl") await output.json(isSingle ? item : { bucket, ...item });
       else if (different <= LISTED_MAX) differences.push(item);
     }
   } while (after !== null);
   const changing = suspected - different;
-  const summary = `compared ${compared}, different ${different}, changing ${changing}`;
+  const summary = `${label}compared ${compared}, different ${different}, changing ${changing}`;
   if (output.format === "table") await output.data(`${summary}\n`);
   else if (output.format === "jsonl") await output.note(summary);
-  else await output.json({ bucket, compared, different, changing, differences });
-  if (different > 0)
-    await output.note("write these keys again, or run `kv mirror reseed` at the site to replace");
-  return different === 0 ? EXIT.ok : EXIT.checkFailed;
+  return { bucket, compared, different, changing, differences };
 }
 
 interface Batch {
@@ -56,7 +77,7 @@ interface Batch {
   next: string | null;
 }
 
-async function scan({ bucket, client }: MirrorContext, after: string | null): Promise<Batch> {
+async function scan({ bucket, client }: BucketContext, after: string | null): Promise<Batch> {
   const batch: Batch = { pages: [], compared: 0, suspected: 0, next: after };
   do {
     const { compared, differences, next } = await client.compare(bucket, batch.next);
@@ -72,18 +93,21 @@ async function scan({ bucket, client }: MirrorContext, after: string | null): Pr
 }
 
 async function* recheck(
-  context: MirrorContext,
+  context: BucketContext,
   pages: readonly SuspectPage[],
 ): AsyncGenerator<Difference> {
   if (pages.length === 0) return;
   const since = performance.now() + MARGIN_MS;
-  await waitFor(context, {
-    what: "the mirror to catch up",
-    isReached(status, requestedAt) {
-      checkActive(status, "some keys differ, but cannot be re-checked");
-      return requestedAt - lagMsOf(status) >= since;
+  await waitFor(
+    { ...context, buckets: [context.bucket] },
+    {
+      what: "the mirror to catch up",
+      isReached(status, requestedAt) {
+        checkActive(status, "some keys differ, but cannot be re-checked");
+        return requestedAt - lagMsOf(status) >= since;
+      },
     },
-  });
+  );
   for (const { after: start, lastKey, digests } of pages) {
     let after = start;
     // New keys may have split the page.

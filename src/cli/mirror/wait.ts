@@ -3,25 +3,13 @@ import { messageOf } from "../../core/errors.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
-import type { Output } from "../output/output.ts";
-import type { Shell } from "../shell.ts";
-import type { MirrorClient } from "./mirror-client.ts";
+import type { MirrorContext } from "./context.ts";
 
 const POLL_INTERVAL_MS = 250;
 const PROGRESS_EVERY_MS = 5_000;
 const WAIT_MS_MAX = 60_000;
 const COPY_MS_MAX = 24 * 3_600_000;
 const COPY_CONTINUES = "The copy continues in the background; `kv mirror ls` shows its state.";
-
-/** What a command needs to work on one mirror. */
-export interface MirrorContext {
-  readonly bucket: string;
-  readonly client: MirrorClient;
-  readonly output: Output;
-  readonly shell: Shell;
-  /** `--timeout`, if it is on the command line. */
-  readonly waitMs: number | undefined;
-}
 
 interface Goal {
   /** Completes "waiting for". */
@@ -31,20 +19,24 @@ interface Goal {
   readonly advice?: string;
 }
 
-/** Polls the status, also across transient failures, and prints the progress. */
+/** Polls the statuses until every bucket has reached the goal, also across transient failures, and prints the progress. */
 export async function waitFor(
-  { bucket, client, output, shell, waitMs = WAIT_MS_MAX }: MirrorContext,
+  { buckets, client, output, shell, waitMs = WAIT_MS_MAX }: MirrorContext,
   { what, isReached, advice }: Goal,
-): Promise<MirrorStatus> {
+): Promise<readonly MirrorStatus[]> {
   const deadline = performance.now() + waitMs;
   let noted = { progress: "", at: -Infinity };
   for (;;) {
     const at = performance.now();
     let progress: string;
     try {
-      const status = await client.status(bucket);
-      if (isReached(status, at)) return status;
-      progress = status.problem ?? `${status.state}, records received: ${status.receivedRecords}`;
+      const statuses = await client.statuses(buckets);
+      const pending = statuses.filter((status) => !isReached(status, at));
+      const shown = pending.find(({ problem }) => problem !== null) ?? pending[0];
+      if (shown === undefined) return statuses;
+      progress = shown.problem ?? `${shown.state}, records received: ${shown.receivedRecords}`;
+      if (buckets.length > 1)
+        progress = `${pending.length} of ${buckets.length} buckets are left; ${shown.bucket}: ${progress}`;
     } catch (error) {
       if (!isTransient(error)) throw error;
       progress = messageOf(error);
@@ -63,24 +55,34 @@ export function isCopying({ state }: MirrorStatus): boolean {
   return state === "joining" || state === "clearing" || state === "copying";
 }
 
+/** Whether the status is not from a node that has yet to learn of the change that returned `changed`. */
+export function isAfter(status: MirrorStatus, changed: readonly MirrorStatus[]): boolean {
+  return changed.every(
+    ({ bucket, revision }) => bucket !== status.bucket || revision <= status.revision,
+  );
+}
+
 export async function waitForCopy(
   context: MirrorContext,
-  started: MirrorStatus,
-): Promise<MirrorStatus> {
+  started: readonly MirrorStatus[],
+): Promise<readonly MirrorStatus[]> {
   const isReached = (status: MirrorStatus): boolean =>
-    status.revision >= started.revision && !isCopying(status);
-  const status = await waitFor(
+    isAfter(status, started) && !isCopying(status);
+  const statuses = await waitFor(
     { ...context, waitMs: context.waitMs ?? COPY_MS_MAX },
     { what: "the copy", isReached, advice: COPY_CONTINUES },
   ).catch((error: unknown) => {
     throw withConsequence(error, COPY_CONTINUES);
   });
-  checkActive(status, "the copy cannot continue");
-  return status;
+  for (const status of statuses) checkActive(status, "the copy cannot continue");
+  return statuses;
 }
 
-export function checkActive({ state, problem }: MirrorStatus, consequence: string): void {
+export function checkActive({ bucket, state, problem }: MirrorStatus, consequence: string): void {
   if (state === "active") return;
   const cause = problem === null ? "" : `: ${problem}`;
-  throw new CliError(EXIT.conflict, `${consequence}, because the mirror is ${state}${cause}`);
+  throw new CliError(
+    EXIT.conflict,
+    `${consequence}, because the mirror of '${bucket}' is ${state}${cause}`,
+  );
 }

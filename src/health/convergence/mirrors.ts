@@ -1,4 +1,5 @@
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
+import { differencesText } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import type { Health, Problem } from "../report.ts";
 import { bytesText, durationText } from "../usage-text.ts";
@@ -7,6 +8,8 @@ import { bytesText, durationText } from "../usage-text.ts";
 const LAG_SECONDS_MAX = 60;
 const RETAINED_RATIO_MAX = 0.8;
 const CLOCK_OFFSET_MS_MAX = 500;
+
+const NAMES_MAX = 10;
 
 /** Merges the members' views. An isolated member's lag keeps growing, so the view with the least lag counts. */
 export function mirrorsOf(statuses: readonly ClusterStatus[]): readonly MirrorStatus[] {
@@ -49,8 +52,33 @@ export function mirrorFindings(
     } else if (lagSeconds === null)
       notes.push(`the mirror of '${bucket}' has no complete copy yet`);
     problems.push(...limitProblems(mirror));
+    const differences = differencesText(mirror.propertyDifferences ?? []);
+    if (differences !== "")
+      notes.push(
+        `the properties of '${bucket}' differ between the sites: ${differences}. Repeat \`kv bucket set\` at both`,
+      );
   }
   return { problems, notes };
+}
+
+/** The buckets that a failover would leave behind. Empty on a site without mirrors. */
+export function unmirroredOf(
+  buckets: readonly string[],
+  mirrors: readonly MirrorStatus[],
+): readonly string[] {
+  if (mirrors.length === 0) return [];
+  return buckets.filter((name) => !mirrors.some(({ bucket }) => bucket === name));
+}
+
+export function unmirroredNotes(
+  buckets: readonly string[],
+  mirrors: readonly MirrorStatus[],
+): readonly string[] {
+  const names = unmirroredOf(buckets, mirrors);
+  if (names.length === 0) return [];
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : "";
+  const shown = `${names.slice(0, NAMES_MAX).join(", ")}${more}`;
+  return [`buckets without a mirror, which a failover does not move: ${shown}`];
 }
 
 function replicationProblem(mirror: MirrorStatus): Problem | undefined {

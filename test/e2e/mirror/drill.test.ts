@@ -41,7 +41,7 @@ test.skipIf(!needs("jq"))(
       expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr });
       return stdout.toString();
     };
-    const [failover, failback] = documentedScripts("operate/mirrors.md", "Failover drill");
+    const [failover, failback] = documentedScripts("operate/failover.md", "Failover drill");
     const bothSites = await startKvDev("--sites", "2");
     expect(await runScript(failover)).toMatch(/\nfirst\nthird\n$/);
     // kv dev prints the command that restarts site a.

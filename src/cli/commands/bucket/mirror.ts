@@ -1,36 +1,45 @@
 import { Option, type Command } from "commander";
-import type { MirrorStatus } from "../../../core/mirror/status.ts";
+import { parseBucketName } from "../../../core/ids.ts";
+import type { MirrorAction, MirrorStatus } from "../../../core/mirror/status.ts";
 import { MIRROR_RESPONSE_BYTES_MAX } from "../../../ports/mirrors.ts";
 import { byteSize } from "../../../core/config/byte-size.ts";
-import { CliError, EXIT } from "../../exit-code.ts";
+import { unmirroredNotes, unmirroredOf } from "../../../health/convergence/mirrors.ts";
+import { CliError, EXIT, Interrupted } from "../../exit-code.ts";
 import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
+import { add, bucketsToAdd, type AddFlags } from "../../mirror/add.ts";
+import { bucketsText, forEachBucket, type MirrorContext } from "../../mirror/context.ts";
 import { MirrorClient } from "../../mirror/mirror-client.ts";
 import { cancelPromotion, forcePromotion, promote } from "../../mirror/promote.ts";
-import { reseed } from "../../mirror/reseed.ts";
+import { needsReseed, previewReseed, reseed } from "../../mirror/reseed.ts";
 import { showDetails, showMirrors } from "../../mirror/show.ts";
 import { verify } from "../../mirror/verify.ts";
-import { waitForCopy, type MirrorContext } from "../../mirror/wait.ts";
+import { errorLine } from "../../output/output.ts";
 import { openClient } from "../../open-client.ts";
-import { shellWord } from "../../output/quoting.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
-import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
-type Switch = "twoWay" | "replace" | "wait" | "force" | "cancel" | "yes";
+type Switch = "all" | "force" | "cancel" | "yes";
 
-interface MirrorFlags extends GlobalFlags, Partial<Record<Switch, boolean>> {
-  readonly to?: readonly string[];
-  readonly from?: readonly string[];
+interface MirrorFlags extends AddFlags, Partial<Record<Switch, boolean>> {
   readonly peer?: readonly string[];
-  readonly retainedBytesMax?: number;
-  readonly save?: string;
+  readonly save: string;
   readonly timeout?: number;
 }
 
-/** @returns the exit code, or a status to print */
-type Run = (context: MirrorContext, flags: MirrorFlags) => Promise<number | MirrorStatus>;
-type Define = (usage: string, run: Run) => KvCommand;
+/** @returns the exit code, or the statuses to print */
+type Run = (
+  context: MirrorContext,
+  flags: MirrorFlags,
+) => Promise<number | readonly MirrorStatus[]>;
+
+/** What `--all` stands for in one command. */
+interface All {
+  readonly doc: string;
+  readonly select: (client: MirrorClient, flags: MirrorFlags) => Promise<readonly string[]>;
+}
+
+type Define = (name: string, run: Run, all?: All) => KvCommand;
 
 /** A page of differences holds the records of both sites in base64. */
 const RESPONSE_BYTES_MAX = 3 * MIRROR_RESPONSE_BYTES_MAX;
@@ -46,11 +55,20 @@ export function addMirrorCommands(program: KvCommand, shell: Shell): void {
         "one site, which -e or --profile selects.",
     )
     .examples("kv mirror add orders --to https://west.example:8443", "kv mirror ls");
-  const define: Define = (usage, run) => {
-    const command = group.command(usage);
-    return command.run(async (output) => execute(command, run, { output, shell }));
+  const define: Define = (name, run, all = mirrorsWhere("mirror", () => true)) => {
+    const command = group.command(`${name} [BUCKET...]`).option("--all", all.doc);
+    return command.run(async (output) => execute(command, { run, all }, { output, shell }));
   };
   addSetUp(define);
+  addReplication(define);
+  const ls = group.command("ls");
+  ls.run(async (output) => execute(ls, { run: list }, { output, shell }))
+    .summary("list the mirrors")
+    .description(
+      "Lists this site's mirrors with their role, state and lag. It also names buckets without a mirror, and " +
+        "properties that differ between the sites.",
+    )
+    .examples("kv mirror ls");
   addChecks(define);
   addFailover(define);
   for (const command of group.commands as readonly KvCommand[]) addTimeout(command);
@@ -58,28 +76,49 @@ export function addMirrorCommands(program: KvCommand, shell: Shell): void {
 
 async function execute(
   command: Command,
-  run: Run,
+  { run, all }: { readonly run: Run; readonly all?: All },
   { output, shell }: Pick<MirrorContext, "output" | "shell">,
 ): Promise<number> {
   const flags = command.optsWithGlobals<MirrorFlags>();
+  const named = [...new Set(command.args)].map(parseBucketName);
+  if (all !== undefined && named.length > 0 === (flags.all === true))
+    throw new CliError(EXIT.usage, "give either one or more buckets, or --all");
   await using kv = await openClient(flags, { responseBytesMax: RESPONSE_BYTES_MAX });
   const waitMs = explicitTimeout(command);
   // Where --timeout limits a wait, each request keeps the default. Otherwise a short one would fail the cancellation.
   const isWait = flags.wait === true || ["promote", "verify"].includes(command.name());
   const timeoutMs = (isWait ? undefined : flags.timeout) ?? CHANGE_MS_MAX;
   const client = new MirrorClient(kv, { timeoutMs, signal: shell.signal });
-  const result = await run({ bucket: command.args[0] ?? "", client, output, shell, waitMs }, flags);
-  if (typeof result === "number") return result;
-  await output.list(result, [result], () => showMirrors(output, [result]));
+  const buckets = flags.all === true && all ? await all.select(client, flags) : named;
+  const [isSingle, selection] = [named.length === 1, named.join(" ") || "--all"];
+  const mirrors = await run({ buckets, isSingle, selection, client, output, shell, waitMs }, flags);
+  if (typeof mirrors === "number") return mirrors;
+  const json = (isSingle ? mirrors[0] : undefined) ?? { mirrors };
+  await output.list(json, mirrors, () => showMirrors(output, mirrors));
   return EXIT.ok;
 }
 
+/** @param what completes "every" */
+function mirrorsWhere(what: string, isSelected: (status: MirrorStatus) => boolean): All {
+  return {
+    doc: `every ${what}`,
+    async select(client) {
+      const selected = (await client.list()).mirrors.filter(isSelected);
+      if (selected.length > 0) return selected.map(({ bucket }) => bucket);
+      throw new CliError(EXIT.notFound, `this site has no ${what}`, "`kv mirror ls` lists them.");
+    },
+  };
+}
+
 function addSetUp(define: Define): void {
-  define("add <BUCKET>", add)
+  define("add", add, {
+    doc: "every bucket here, or with --from every mirror of the peer",
+    select: bucketsToAdd,
+  })
     .summary("add this site's half of a mirror")
     .description(
       "Run it with --to at the site that has the data, and then with --from at the other site, which creates the " +
-        "bucket and copies it.",
+        "bucket with the source's properties, and copies it.",
     )
     .addOption(
       new Option("--to <URL,…>", "nodes or proxies of the site that gets the copy")
@@ -94,41 +133,47 @@ function addSetUp(define: Define): void {
     .examples(
       "kv mirror add orders --to https://west.example:8443",
       "kv mirror add orders --from https://east.example:8443 --wait",
+      "kv mirror add --all --to https://west.example:8443",
     );
-  define("set <BUCKET>", ({ bucket, client }, { peer, retainedBytesMax }) => {
+  define("set", (context, { peer, retainedBytesMax }) => {
     if (peer === undefined && retainedBytesMax === undefined)
       throw new CliError(EXIT.usage, "nothing to change", "Add --peer or --retained-bytes-max.");
-    return client.apply(bucket, { action: "set", peerUrls: peer, retainedBytesMax });
+    return applyToEach(context, { action: "set", peerUrls: peer, retainedBytesMax });
   })
     .summary("change the peer's URLs or the retention limit")
     .description("Changes the given settings at this site. The peer must remain the same cluster.")
     .option("--peer <URL,…>", "nodes or proxies of the other site", urls)
     .option("--retained-bytes-max <SIZE>", RETAINED_DOC, size)
     .examples("kv mirror set orders --retained-bytes-max 10GiB");
-  define("pause <BUCKET>", ({ bucket, client }) => client.apply(bucket, { action: "pause" }))
+}
+
+function addReplication(define: Define): void {
+  define("pause", (context) => applyToEach(context, { action: "pause" }))
     .summary("pause replication")
     .description(
       "Stops replication in both directions. Tombstones are kept for the peer meanwhile.",
     )
     .examples("kv mirror pause orders");
-  define("resume <BUCKET>", async ({ bucket, client, output }) => {
-    const status = await client.apply(bucket, { action: "resume" });
-    if (status.state === "paused")
-      await output.warn("the other site has paused the mirror; resume it there");
-    return status;
+  define("resume", async (context) => {
+    const statuses = await applyToEach(context, { action: "resume" });
+    if (statuses.some(({ state }) => state === "paused"))
+      await context.output.warn("the other site has paused the mirror; resume it there");
+    return statuses;
   })
     .summary("resume replication")
     .description("Continues from where the mirror was paused. Run it at the site that paused it.")
     .examples("kv mirror resume orders");
-  define("rm <BUCKET>", async ({ bucket, client, output }, flags) => {
-    confirm(
-      flags,
-      `this ends the replication of '${bucket}', and makes it writable here; a new mirror needs a full copy`,
-    );
-    await client.remove(bucket);
-    if (output.forPrograms) await output.json({ bucket, removed: true });
+  define("rm", async (context, flags) => {
+    const { buckets, client, isSingle, output } = context;
+    if (flags.yes !== true)
+      throw unconfirmed(
+        `this ends the replication of ${bucketsText(buckets)}, and allows writes here; a new mirror needs a full copy`,
+      );
+    await forEachBucket(context, (bucket) => client.remove(bucket));
+    const mirrors = buckets.map((bucket) => ({ bucket, removed: true }));
+    await output.list((isSingle ? mirrors[0] : undefined) ?? { mirrors }, mirrors, async () => {});
     await output.note(
-      `removed the mirror of '${bucket}' here; the other site's half must be removed there`,
+      `removed the mirror of ${bucketsText(buckets)} here; the other site's half must be removed there`,
     );
     return EXIT.ok;
   })
@@ -141,40 +186,43 @@ function addSetUp(define: Define): void {
 }
 
 function addChecks(define: Define): void {
-  define("ls", async ({ client, output }) => {
-    const { mirrors } = await client.list();
-    await output.list({ mirrors }, mirrors, () => showMirrors(output, mirrors));
-    return EXIT.ok;
-  })
-    .summary("list the mirrors")
-    .description("Lists this site's mirrors with their role, state and lag.")
-    .examples("kv mirror ls");
-  define("status <BUCKET>", async ({ bucket, client, output }) => {
-    await showDetails(output, await client.status(bucket));
+  define("status", async (context, { all }) => {
+    const { buckets, client, isSingle, output } = context;
+    if (all === true) return list(context);
+    const statuses = await client.statuses(buckets);
+    if (!isSingle) return statuses;
+    for (const status of statuses) await showDetails(output, status);
     return EXIT.ok;
   })
     .summary("show the details of a mirror")
-    .description("Shows a mirror as this site sees it. Exit code 3: the bucket has no mirror.")
+    .description(
+      "Shows a mirror as this site sees it, or a table of several. Exit code 3: a bucket has no mirror.",
+    )
     .examples("kv mirror status orders -o json");
-  define("verify <BUCKET>", verify)
+  define("verify", verify)
     .summary("compare all keys at both sites")
     .description(
       "Compares all keys while clients keep writing. Keys that differ are compared again once the mirror has caught " +
         "up, for which it waits up to --timeout (60 s). Those that have changed by then count as changing, and the " +
         "others are listed; -o json lists the first 1,000. Exit code 9: keys differ.",
     )
-    .examples("kv mirror verify orders");
+    .examples("kv mirror verify orders", "kv mirror verify --all");
 }
 
 function addFailover(define: Define): void {
-  define("promote <BUCKET>", (context, { cancel, force, yes }) => {
-    if (cancel === true) return cancelPromotion(context);
-    return force === true ? forcePromotion(context, yes === true) : promote(context);
-  })
+  define(
+    "promote",
+    async (context, { all, cancel, force, yes }) => {
+      if (cancel === true) return cancelPromotion(context);
+      if (all === true) await warnOfUnmirrored(context);
+      return force === true ? forcePromotion(context, yes === true) : promote(context);
+    },
+    mirrorsWhere("one-way mirror", ({ role }) => role !== "two-way"),
+  )
     .summary("make this site the source")
     .description(
       "Run it at the target. The source becomes read-only, this site catches up, and the roles swap without losing " +
-        "a write. The promotion is cancelled on Ctrl-C, or when --timeout (60 s) has passed.",
+        "a write. Several buckets switch together, or not at all. The promotion is cancelled on Ctrl-C, or when --timeout (60 s) has passed.",
     )
     .option(
       "--force",
@@ -182,20 +230,26 @@ function addFailover(define: Define): void {
     )
     .option("--yes", "confirm --force")
     .addOption(new Option("--cancel", "cancel an unfinished promotion").conflicts("force"))
-    .examples("kv mirror promote orders", "kv mirror promote orders --force --yes");
-  define("reseed <BUCKET>", async (context, flags) => {
-    confirm(
-      flags,
-      `this replaces this site's copy of '${context.bucket}' with the peer's; it is unavailable here meanwhile`,
-    );
-    const { status, saved } = await reseed(context, flags.save ?? "");
-    return { ...(flags.wait === true ? await waitForCopy(context, status) : status), saved };
-  })
+    .examples("kv mirror promote --all", "kv mirror promote orders --force --yes");
+  define(
+    "reseed",
+    async (context, flags) => {
+      if (flags.yes === true) return reseed(context, flags);
+      const preview = await previewReseed(context).catch((error: unknown) => {
+        if (error instanceof Interrupted) throw error;
+        return `what it would discard is unknown (${errorLine(error)})`;
+      });
+      throw unconfirmed(
+        `this replaces this site's copy of ${bucketsText(context.buckets)} with the peer's, which is unavailable here meanwhile; ${preview}`,
+      );
+    },
+    mirrorsWhere("mirror that needs a reseed", needsReseed),
+  )
     .summary("replace this site's copy with the peer's")
     .description(
       "For a diverged or detached mirror. Makes the bucket read-only here, saves every key that could be lost, and " +
         "then deletes this copy and copies the peer's. Each line of the file has a kind (unreplicated, conflict, " +
-        "superseded, local-only or peer-only), a row for `kv import`, and the versions of both sites.",
+        "superseded, local-only or peer-only), a row for `kv import`, and the versions of both sites. Without --yes, it only counts what it would discard.",
     )
     .requiredOption("--save <FILE>", "new file for the keys that differ")
     .option("--yes", "confirm: the bucket is unavailable here until it is copied")
@@ -203,39 +257,29 @@ function addFailover(define: Define): void {
     .examples("kv mirror reseed orders --save orders.jsonl --yes --wait");
 }
 
-async function add(context: MirrorContext, flags: MirrorFlags): Promise<MirrorStatus> {
-  const { bucket, client, output } = context;
-  const { to, from, twoWay, replace, retainedBytesMax } = flags;
-  const peerUrls = to ?? from;
-  if (peerUrls === undefined) {
-    const advice = "Use --to at the site that has the data, and then --from at the other.";
-    throw new CliError(EXIT.usage, "--to or --from is required", advice);
-  }
-  if (endpointsOf(flags).some((endpoint) => peerUrls.includes(endpoint)))
-    throw new CliError(
-      EXIT.usage,
-      "the peer's URL is an endpoint of this site; give that of the other site",
-    );
-  const direction = to === undefined ? "from" : "to";
-  const settings = { peerUrls, twoWay, replace, retainedBytesMax };
-  const status = await client.apply(bucket, { action: "add", direction, ...settings });
-  if (flags.wait === true && status.state === "active" && status.problem !== null)
-    throw new CliError(
-      EXIT.conflict,
-      `the mirror exists, but makes no progress: ${status.problem}`,
-    );
-  if (status.state === "waiting") {
-    const own = shellWord(endpointsOf(flags).join(","));
-    const command = `kv mirror add ${bucket} --from ${own}${twoWay === true ? " --two-way" : ""} --wait`;
-    await output.note(
-      `now run this at the other site, with URLs that its nodes can reach:\n  ${command}`,
-    );
-  }
-  return flags.wait === true ? waitForCopy(context, status) : status;
+async function list({ client, output }: MirrorContext): Promise<number> {
+  const [{ mirrors }, names] = await Promise.all([client.list(), client.bucketNames()]);
+  await output.list({ mirrors, unmirrored: unmirroredOf(names, mirrors) }, mirrors, async () => {
+    await showMirrors(output, mirrors);
+    for (const note of unmirroredNotes(names, mirrors)) await output.note(note);
+  });
+  return EXIT.ok;
 }
 
-function confirm({ yes }: MirrorFlags, consequence: string): void {
-  if (yes !== true) throw new CliError(EXIT.usage, consequence, "To confirm, add --yes.");
+async function warnOfUnmirrored({ client, output }: MirrorContext): Promise<void> {
+  const [{ mirrors }, names] = await Promise.all([client.list(), client.bucketNames()]);
+  for (const note of unmirroredNotes(names, mirrors)) await output.warn(note);
+}
+
+function applyToEach(
+  context: MirrorContext,
+  action: MirrorAction,
+): Promise<readonly MirrorStatus[]> {
+  return forEachBucket(context, (bucket) => context.client.apply(bucket, action));
+}
+
+function unconfirmed(consequence: string): CliError {
+  return new CliError(EXIT.usage, consequence, "To confirm, add --yes.");
 }
 
 /** The nodes validate them. */

@@ -94,6 +94,8 @@ test.for([
   "add b --to x --from y",
   "add b --to SELF_URL",
   "set b",
+  "pause",
+  "pause b --all",
   "set b --retained-bytes-max 1Gb",
   "rm b",
   "promote b --force",
@@ -186,6 +188,70 @@ describe("kv mirror promote (failover to the target cluster)", () => {
     ]);
     expect(result.stderr).toMatch(/complete up to 1970-01-01T00:01:40.000Z.*merely partitioned/);
   });
+});
+
+describe("several buckets", () => {
+  const list = (...mirrors: Partial<MirrorStatus>[]): Behaviour =>
+    json({ mirrors: mirrors.map((changes) => ({ ...TARGET, ...changes })) });
+  const names = json({ buckets: ["a", "b", "c", "d"].map((name) => ({ name })) });
+  /** Responds by the request's method and path, in any order. */
+  const routes =
+    (table: Readonly<Record<string, Behaviour>>): Behaviour =>
+    (request) =>
+      (table[`${request.method} ${request.path}`] ?? (() => problem("forbidden")))(request);
+
+  test("kv mirror promote --all sends one request for the one-way mirrors, and names the buckets without one", async () => {
+    const both = list(
+      { bucket: "a", ...SOURCE },
+      { bucket: "b", ...SOURCE },
+      { bucket: "c", role: "two-way" },
+    );
+    const result = await mirror("promote --all -o json", [
+      routes({ "GET /v1/mirrors": both, "POST /v1/mirrors": both, "GET /v1/buckets": names }),
+    ]);
+    expect(result.actions).toEqual([{ action: "promote", buckets: ["a", "b"] }]);
+    expect(result.stderr).toContain("a failover does not move: d");
+    expect(JSON.parse(result.stdout)).toMatchObject({
+      mirrors: [{ bucket: "a" }, { bucket: "b" }],
+    });
+  });
+
+  test("a command continues after a bucket has failed, and names that bucket", async () => {
+    const result = await mirror("pause a b c", [
+      routes({ "POST /v1/mirrors/a": status(), "POST /v1/mirrors/c": status() }),
+    ]);
+    expect([result.exitCode, result.actions.length]).toEqual([7, 3]);
+    expect(result.stderr).toMatch(/1 of 3 buckets failed\. b: /);
+  });
+
+  test("kv mirror reseed --all leaves healthy mirrors alone, and starts none if one cannot be saved", async () => {
+    const diverged = { role: "source", state: "diverged" } as const;
+    const result = await mirror(`reseed --all --yes --save ${join(temporaryFolder(), "saved")}`, [
+      routes({
+        "GET /v1/mirrors": list(
+          { bucket: "a", ...diverged },
+          { bucket: "b", ...diverged },
+          { bucket: "c" },
+        ),
+        "POST /v1/mirrors/a": status({ bucket: "a", ...diverged }),
+        "POST /v1/mirrors/b": status({ bucket: "b", ...diverged }),
+        "GET /v1/mirrors/a/differences": page(null),
+      }),
+    ]);
+    expect(result).toMatchObject({
+      exitCode: 7,
+      actions: [{ action: "freeze" }, { action: "freeze" }],
+    });
+  });
+});
+
+test("kv mirror reseed without --yes counts what it would discard", async () => {
+  const result = await mirror("reseed b --save f", [
+    status(),
+    page(null, difference("a", [50], []), difference("b", [50], [120])),
+  ]);
+  expect(result).toMatchObject({ exitCode: 2, actions: [] });
+  expect(result.stderr).toContain("would discard this site's version of 1 of 10 keys");
 });
 
 describe("kv mirror verify", () => {
