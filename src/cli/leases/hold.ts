@@ -115,6 +115,19 @@ export function notReleased(name: string, { ttl }: LeaseFlags): string {
   return `the release of '${name}' was not confirmed; its lease ends within ${ttl} s`;
 }
 
+/** An `onRetry` that reports each error code once. */
+export function noteEachCause(
+  output: Output,
+  lineOf: (why: string) => string,
+): (error: KvError) => void {
+  const reported = new Set<string>();
+  return ({ code, message }) => {
+    if (reported.has(code)) return;
+    reported.add(code);
+    void output.note(lineOf(message));
+  };
+}
+
 async function acquire(
   { name, value }: Wanted,
   flags: HoldFlags,
@@ -137,12 +150,10 @@ async function acquire(
     await output.note(`${held}${end}; waiting`);
   }
   const limit = wait === undefined ? " (--wait sets a limit)" : "";
-  const reported = new Set<string>();
-  const onRetry = ({ code, message }: KvError): void => {
-    if (reported.has(code)) return;
-    reported.add(code);
-    void output.note(`cannot acquire '${name}' (${message}); waiting${limit}`);
-  };
+  const onRetry = noteEachCause(
+    output,
+    (why) => `cannot acquire '${name}' (${why}); waiting${limit}`,
+  );
   try {
     const timeoutMs = wait && Math.max(1, Math.ceil(startedAt + wait * 1000 - performance.now()));
     return await client.lock(name, { ...options, timeoutMs, onRetry });

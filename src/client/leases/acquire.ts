@@ -2,7 +2,7 @@ import { excerpt, hasCode, KvError } from "../../core/errors.ts";
 import type { WriteId } from "../../core/ids.ts";
 import { timestampOfEtag } from "../../core/version/etag.ts";
 import { gatewayWaitMs, loopPauseMs } from "../responses/retry-after.ts";
-import { isTemporary, withBucketAdvice } from "./lease-errors.ts";
+import { FAILOVER_PAUSE_MS, isFailover, isTemporary, withBucketAdvice } from "./lease-errors.ts";
 import type { LeaseKey, LeaseModules, Sending, Version } from "./lease-key.ts";
 import { instant, isFresh, type Grant, type Instant, type LastGrant } from "./lease.ts";
 import { settleWithin } from "./settle-within.ts";
@@ -100,7 +100,8 @@ class Acquisition {
         if (now() >= this.#deadline) throw hasCode(error, "condition-unmet") ? this.#held() : error;
         if ((gatewayWaitMs(error) ?? -Infinity) >= this.remainingMs()) throw error;
         if (isTemporary(error)) this.#attempt.onRetry?.(error);
-        const nextAt = Math.min(startedAt + INTERVAL_MS, this.#deadline);
+        const intervalMs = isFailover(error) ? FAILOVER_PAUSE_MS : INTERVAL_MS;
+        const nextAt = Math.min(startedAt + intervalMs, this.#deadline);
         await sleep(loopPauseMs(error, Math.max(0, nextAt - now())), signal);
       }
     }

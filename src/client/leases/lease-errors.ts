@@ -4,8 +4,16 @@ import { hasCode, KvError } from "../../core/errors.ts";
 /** Whether the same request may succeed later. */
 export function isTemporary(error: unknown): error is KvError {
   if (!(error instanceof KvError)) return false;
-  return error.retry !== "no" && error.code !== "certificate-untrusted";
+  return isFailover(error) || (error.retry !== "no" && error.code !== "certificate-untrusted");
 }
+
+/** Whether a mirror has closed the bucket at this site. For a lease that is an outage, which a failover ends. */
+export function isFailover(error: unknown): boolean {
+  return hasCode(error, "bucket-read-only", "bucket-not-ready");
+}
+
+/** The pause between the requests to a closed bucket. */
+export const FAILOVER_PAUSE_MS = 250;
 
 /** Adds the command that fixes the bucket, if the bucket is the cause. */
 export function withBucketAdvice(error: unknown, bucket: string = DEFAULT_BUCKET): unknown {

@@ -10,6 +10,7 @@ import type { ClientLimits, ClientModules } from "../options.ts";
 import { interpretReading, UNTYPED } from "../responses/reading.ts";
 import type { Call } from "../sending/call.ts";
 import { labelled } from "../../core/version/strong/lease-label.ts";
+import { FAILOVER_PAUSE_MS, isFailover } from "./lease-errors.ts";
 import { LEASE_SECONDS, type LeaseOptions } from "./lease-options.ts";
 
 export interface LeaseModules extends ClientModules {
@@ -97,12 +98,19 @@ export class LeaseKey {
     const call = deleteCall(this.name, { options, writeId: this.newWriteId(), timeoutMs });
     // The label puts a release ahead of other deletes in the user's rate limit.
     call.headers["content-type"] = labelled(UNTYPED, { ttlSeconds: this.ttlMs / 1000 });
-    try {
-      await this.#perform(call);
-      return true;
-    } catch (error) {
-      if (hasCode(error, "condition-unmet")) return false;
-      throw error;
+    const { now, sleep } = this.#modules;
+    const deadline = now() + timeoutMs;
+    for (let attempt: Call<unknown> = call; ;) {
+      try {
+        await this.#perform(attempt);
+        return true;
+      } catch (error) {
+        if (hasCode(error, "condition-unmet")) return false;
+        const leftMs = deadline - now() - FAILOVER_PAUSE_MS;
+        if (!isFailover(error) || leftMs < FAILOVER_PAUSE_MS) throw error;
+        attempt = { ...call, isRetry: true, timeoutMs: leftMs };
+        await sleep(FAILOVER_PAUSE_MS, undefined);
+      }
     }
   }
 

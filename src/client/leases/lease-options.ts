@@ -18,19 +18,19 @@ export interface LeaseOptions {
   readonly timeoutMs?: number | undefined;
   /** Aborts the attempt to acquire. It has no effect on a lease that is already held. */
   readonly signal?: AbortSignal | undefined;
+  /** Receives the errors that the call waits out, such as an outage or a full disk, but not that the key is held. */
+  readonly onRetry?: ((error: KvError) => void) | undefined;
 }
 
 export interface LockOptions extends LeaseOptions {
   /** Describes the holder to those who read the key, for example by its host name. Default: empty. */
   readonly value?: Value | undefined;
-  /** Receives the errors that the call waits out, such as an outage or a full disk, but not that the lock is held. */
-  readonly onRetry?: ((error: KvError) => void) | undefined;
 }
 
 export const LEASE_SECONDS = { min: 1, usual: 10, max: 86_400 } as const;
 
 export const OBSERVE_OPTIONS = ["bucket", "signal"];
-export const LEASE_OPTIONS = [...OBSERVE_OPTIONS, "ttlSeconds", "timeoutMs"];
+export const LEASE_OPTIONS = [...OBSERVE_OPTIONS, "ttlSeconds", "timeoutMs", "onRetry"];
 
 /** @throws TypeError for an option that is not among `names` or has the wrong type; RangeError for the lease length */
 export function checkLeaseOptions(options: LockOptions, names: readonly string[]): void {

@@ -1,7 +1,7 @@
 import { excerpt, hasCode, KvError, messageOf } from "../../core/errors.ts";
 import type { WriteId } from "../../core/ids.ts";
 import { loopPauseMs } from "../responses/retry-after.ts";
-import { isTemporary } from "./lease-errors.ts";
+import { FAILOVER_PAUSE_MS, isFailover, isTemporary } from "./lease-errors.ts";
 import type { LeaseKey, LeaseModules } from "./lease-key.ts";
 
 /** A held lock or leadership. It is renewed in the background, and keeps the process alive until it ends. */
@@ -185,7 +185,8 @@ export class HeldLease implements Lease {
       } catch (error) {
         if (!isTemporary(error)) throw error;
         this.#lastFailure = error;
-        await this.#modules.sleep(loopPauseMs(error, this.#modules.limits.backoffMs), signal);
+        const pauseMs = isFailover(error) ? FAILOVER_PAUSE_MS : this.#modules.limits.backoffMs;
+        await this.#modules.sleep(loopPauseMs(error, pauseMs), signal);
       }
     }
   }

@@ -105,7 +105,7 @@ export class Leases {
 
   #lockKey(name: string, options: LockOptions): LeaseKey {
     checkName("a lock's name", name);
-    checkLeaseOptions(options, [...LEASE_OPTIONS, "value", "onRetry"]);
+    checkLeaseOptions(options, [...LEASE_OPTIONS, "value"]);
     const { value = "" } = options;
     return new LeaseKey({ ...options, name, value }, this.#modules);
   }

@@ -9,6 +9,7 @@ import { settleWithin } from "./settle-within.ts";
 interface Limits {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
+  readonly onRetry?: Attempt["onRetry"];
 }
 
 interface Modules extends Pick<LeaseModules, "now" | "sleep"> {
@@ -50,12 +51,13 @@ export class Registrations {
   async #replaceAfter(
     earlier: Promise<unknown>,
     key: LeaseKey,
-    { timeoutMs, signal }: Limits,
+    limits: Limits,
   ): Promise<Registration> {
+    const { timeoutMs, signal } = limits;
     const { now } = this.#modules;
     const deadline = now() + timeoutMs;
     if (await settleWithin(earlier, { ms: timeoutMs, signal }, this.#modules)) {
-      return this.#replace(key, { timeoutMs: deadline - now(), signal });
+      return this.#replace(key, { ...limits, timeoutMs: deadline - now() });
     }
     signal?.throwIfAborted();
     const detail = `an earlier call to register ${excerpt(key.name)} did not finish within ${timeoutMs} ms; nothing was sent`;
@@ -69,7 +71,7 @@ export class Registrations {
     // Closing has then released the lease.
     this.#closing.throwIfAborted();
     const registration = new RenewedRegistration(first, (resumes, signal) =>
-      take(key, { ifHeld: "wait", timeoutMs: Infinity, signal, resumes }),
+      take(key, { ifHeld: "wait", timeoutMs: Infinity, signal, resumes, onRetry: limits.onRetry }),
     );
     const id = idOf(key);
     const replaced = this.#current.get(id);

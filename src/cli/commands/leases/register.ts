@@ -4,6 +4,7 @@ import type { KvCommand } from "../../kv-command.ts";
 import {
   addLeaseOptions,
   checkedWord,
+  noteEachCause,
   notReleased,
   openLeaseClient,
   untilInterrupted,
@@ -28,13 +29,14 @@ export function addRegister(program: KvCommand, shell: Shell): void {
   command.run(async (output, ...[service, instance, value, , self]: Arguments) => {
     const flags = self.optsWithGlobals<LeaseFlags>();
     await using client = await openLeaseClient(flags);
+    const name = `${service}/${instance}`;
+    const onRetry = noteEachCause(output, (why) => `cannot register '${name}' (${why}); retrying`);
     const registration = await client.register(
       checkedWord("SERVICE", service),
       checkedWord("INSTANCE", instance),
       checkedWord("VALUE", value),
-      { bucket: flags.bucket, ttlSeconds: flags.ttl, signal: shell.signal },
+      { bucket: flags.bucket, ttlSeconds: flags.ttl, signal: shell.signal, onRetry },
     );
-    const name = `${service}/${instance}`;
     if (output.forPrograms) await output.json({ bucket: flags.bucket, service, instance });
     await output.note(`'${name}' is registered until interrupted`);
     await untilInterrupted(registration.signal, shell);

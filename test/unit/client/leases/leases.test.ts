@@ -423,3 +423,74 @@ describe("the client", () => {
     expect(node.requests).toEqual([]);
   });
 });
+
+describe.each(["bucket-read-only", "bucket-not-ready"] as const)(
+  "during a failover (%s)",
+  (code) => {
+    const closed = () => new KvError(code, "closed");
+
+    test("a held lease keeps renewing, and is lost only at its usual deadline", async () => {
+      const fixture = new LeaseFixture();
+      const lease = await fixture.held();
+      await fixture.runUntil(4_000);
+      await fixture.last.fail(closed());
+      await fixture.runUntil(7_000);
+      await fixture.last.respond({ etag: '"b-1"' });
+      await fixture.runUntil(11_000);
+      await fixture.last.fail(closed());
+      expect(lease.remainingMs()).toBe(1_000);
+      await fixture.runUntil(12_000);
+      expect(lease.signal.reason).toMatchObject({ code: "lease-lost", cause: { code } });
+    });
+
+    test("a candidate keeps waiting, and reports why", async () => {
+      const fixture = new LeaseFixture();
+      const causes: string[] = [];
+      const electing = fixture.leases.elect("boss", "me", {
+        onRetry: (it) => causes.push(it.code),
+      });
+      await fixture.last.fail(closed());
+      await fixture.runUntil(250);
+      await fixture.last.respond({ etag: '"a-1"' });
+      expect([(await electing).token, causes]).toEqual([10, [code]]);
+    });
+
+    test.each(["lock", "tryLock"] as const)(
+      "%s() fails with that cause at its timeout",
+      async (method) => {
+        const fixture = new LeaseFixture();
+        const failure = errorOf(fixture.leases[method]("job", { timeoutMs: 1_000 }));
+        await fixture.last.fail(closed());
+        await fixture.runUntil(1_000);
+        await fixture.last.fail(closed());
+        expect([(await failure).code, fixture.sent.length]).toEqual([code, 2]);
+      },
+    );
+
+    test("a registration outlasts its lease, and reports why", async () => {
+      const fixture = new LeaseFixture();
+      const causes: string[] = [];
+      const instance = { service: "api", instance: "a", value: "" };
+      const registering = fixture.leases.register(instance, {
+        onRetry: (it) => causes.push(it.code),
+      });
+      await fixture.last.respond({ etag: '"a-1"' });
+      const { signal } = await registering;
+      await fixture.runUntil(20_000);
+      await fixture.last.fail(closed());
+      const sent = fixture.sent.length;
+      await fixture.runUntil(20_250);
+      expect([signal.aborted, fixture.sent.length - sent, causes]).toEqual([false, 1, [code]]);
+    });
+
+    test("a release is repeated until its timeout", async () => {
+      const fixture = new LeaseFixture();
+      const releasing = (await fixture.held()).release();
+      await nextTurn();
+      await fixture.last.fail(closed());
+      await fixture.runUntil(60_000);
+      await fixture.last.fail(closed());
+      expect([await releasing, fixture.sent.length]).toEqual([false, 3]);
+    });
+  },
+);
