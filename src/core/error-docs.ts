@@ -173,7 +173,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-too-old": {
     title: "The change feed cannot resume from this cursor",
-    doc: "There are three causes. The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days); the bucket's change feed was interrupted; or another cluster issued the cursor, for example before a rebuild from a backup. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
+    doc: "There are three causes. The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days); the bucket's change feed was interrupted; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
   },
   "session-invalid": {
     title: "The session does not belong to this cluster",

@@ -59,7 +59,7 @@ export class Coordination {
       highestWatermark: (key) => keyWatermark(clusterConfig(), key, tombstoneGc.highestWatermark),
       tokens: new ContextTokens(secrets, signer, identity),
       cursors: new CursorTokens(secrets, signer, identity),
-      sessions: new SessionTokens(secrets, signer, identity),
+      sessions: new SessionTokens(secrets, signer, identity, clusterConfig),
       subscribers: this.#subscribers,
       watches: this.watches,
     });

@@ -30,6 +30,7 @@ import {
 import { readLogs } from "./read-logs.ts";
 import { SharedResponses } from "./shared-responses.ts";
 import { LogTailers } from "./log-tailers.ts";
+import { handedOverCursor } from "../../core/changes/handover.ts";
 import { bucketWatermark, checkReadable } from "../../core/mirror/mirror.ts";
 
 /** Limit on concurrent change feed requests on this node. */
@@ -154,6 +155,8 @@ export class ChangeFeed {
       if (isNow) return { changes: [], cursor, isCurrent: true };
       return { ...(await this.#firstPage(cursor, plan)), start: cursor };
     }
+    const handedOver = handedOverCursor(plan, since);
+    if (handedOver !== undefined) return this.#restartSnapshot(handedOver, plan);
     const cursor = parseCursor(plan, since);
     if (cursor.since !== plan.since)
       throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");

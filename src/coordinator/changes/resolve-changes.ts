@@ -8,6 +8,7 @@ import {
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
+import { hasLapsed, type Mirror } from "../../core/mirror/mirror.ts";
 import { keyOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { withoutValue } from "../../core/version/record-metadata.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -26,6 +27,7 @@ interface ResolvePlan {
   readonly replicasOf: (partition: number) => ReplicaSet;
   /** The highest clock reading among the responding replicas. */
   readonly now: HlcTimestamp;
+  readonly mirror?: Mirror | undefined;
 }
 
 export interface ResolvedChanges {
@@ -40,7 +42,7 @@ export interface ResolvedChanges {
  */
 export async function resolveChanges(
   replicaVersions: readonly ReplicaVersions[],
-  { replicasOf, now }: ResolvePlan,
+  { replicasOf, now, mirror }: ResolvePlan,
   { settle }: ResolveModules,
 ): Promise<ResolvedChanges> {
   const changes = new Map<RecordKey, Change>();
@@ -51,7 +53,7 @@ export async function resolveChanges(
     return {
       key: keyOfRecordKey(key),
       version: version && withoutValue(version),
-      expired,
+      expired: expired || hasLapsed(mirror, record, now),
       siblings: siblings.map(withoutValue),
     };
   };

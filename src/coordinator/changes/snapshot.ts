@@ -16,7 +16,7 @@ import { queryLogs, queryMembers, isLogStarting } from "./query-members.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { countsIn } from "./read-logs.ts";
 import { resolveChanges } from "./resolve-changes.ts";
-import { bucketWatermark } from "../../core/mirror/mirror.ts";
+import { bucketWatermark, hasLapsed } from "../../core/mirror/mirror.ts";
 
 /** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than its share. */
 const ENTRIES_MIN = 16;
@@ -81,7 +81,7 @@ export async function snapshotPage(
 ): Promise<PageAttempt> {
   const { snapshot, since } = cursor;
   const { bucket, partitionSegments } = plan.followed;
-  const { replicasOf, limit } = plan;
+  const { replicasOf, limit, mirror } = plan;
   const queried = (partition: number): readonly NodeId[] =>
     replicasOf(partition).list.filter((node) => cursor.members.has(node));
   const groups = replicaGroups(queried, (partition) => replicasOf(partition).n);
@@ -104,11 +104,12 @@ export async function snapshotPage(
   // A subscriber without a copy does not need deleted or expired keys.
   const isChanged = (versions: ReplicaVersions): boolean => {
     const merged = mergedOf(versions);
-    return snapshot.hasCopy || (merged !== undefined && isLive(merged, now));
+    if (snapshot.hasCopy) return true;
+    return merged !== undefined && isLive(merged, now) && !hasLapsed(mirror, merged, now);
   };
   const { changes: all, open } = await resolveChanges(
     replicaVersions.filter(isChanged),
-    { replicasOf, now },
+    { replicasOf, now, mirror },
     modules,
   );
   const [failure] = open.values();

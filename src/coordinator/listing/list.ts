@@ -7,6 +7,7 @@ import type { ListedMetadata } from "../../core/listing/listed-metadata.ts";
 import { agreedRecord } from "../../core/listing/listed-values.ts";
 import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups, type ReplicaGroup } from "../../core/listing/replica-groups.ts";
+import { hasLapsed, type Mirror } from "../../core/mirror/mirror.ts";
 import { isInSegment, type ListSegment } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import { merge } from "../../core/version/merge.ts";
@@ -39,6 +40,7 @@ export interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warms
   readonly rOf: (replicas: ReplicaSet) => number;
   /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
   readonly clock: HlcTimestamp;
+  readonly mirror: Mirror | undefined;
 }
 
 export interface ListModules extends RoundModules {
@@ -182,6 +184,7 @@ class Page implements ListedPage {
       const agreed = agreedRecord(records);
       const merged = agreed ?? this.#merged(key, records);
       if (merged === undefined || !isLive(merged, now)) continue;
+      if (hasLapsed(this.#plan.mirror, merged, now)) continue;
       this.keys.push(key);
       if (sizes !== undefined) this.metadata.push(sizes.metadataOf(key, merged, now));
       if (withValues === true) this.views.push(agreed && viewOf(agreed, now));

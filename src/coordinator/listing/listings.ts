@@ -89,7 +89,9 @@ export class Listings {
     const partitionKey = partitionKeyOfSelection(request, range.partitionSegments);
     const partition = partitionKey && partitionOfPartitionKey(range, partitionKey);
     const { concurrency, modules } = partition === undefined ? this.#scans : this.#rangeReads;
-    const session = request.session === undefined ? undefined : sessions.parse(request.session);
+    const mirror = config.mirrors?.get(request.bucket);
+    const session =
+      request.session === undefined ? undefined : sessions.parse(request.session, mirror);
     const rOf = (replicas: ReplicaSet): number => {
       const requested = quorumOf("r", request.r, { properties, replicas });
       return Math.max(requested, Math.min(session?.reach ?? 1, replicas.n));
@@ -127,6 +129,7 @@ export class Listings {
         sizes,
         withValues,
         clock: aliveAt,
+        mirror,
       };
       const { keys, metadata, views, last, acked, work } = await list(plan, modules);
       if (withValues && needsLease) {

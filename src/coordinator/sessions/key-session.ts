@@ -26,8 +26,8 @@ export class KeySession {
     return session === undefined ? undefined : new KeySession(session, target, sessions);
   }
 
-  private constructor(token: string, { key, replicas }: Target, tokens: SessionTokens) {
-    this.#session = tokens.parse(token);
+  private constructor(token: string, { key, replicas, mirror }: Target, tokens: SessionTokens) {
+    this.#session = tokens.parse(token, mirror);
     this.#key = fingerprintOf(key);
     this.#n = replicas.n;
     this.#tokens = tokens;

@@ -11,7 +11,7 @@ import { KeySession } from "../sessions/key-session.ts";
 import type { Target } from "../target.ts";
 import { confirmRegister, type RegisterRead, type RegisterReadModules } from "./confirm.ts";
 import { queryRegister, type RegisterPlan } from "./query-register.ts";
-import { isWritable } from "../../core/mirror/mirror.ts";
+import { hasLapsed, isWritable } from "../../core/mirror/mirror.ts";
 
 /**
  * Query twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
@@ -55,10 +55,8 @@ function resultOf(
   timestamps: Timestamps,
 ): ReadResult {
   // A proposal has already replaced an expired value with a tombstone, except in a read-only mirror.
-  const { version, expired, siblings } = viewOf(
-    record,
-    isWritable(mirror) ? NO_TIMESTAMP : timestamps.reading(),
-  );
+  const { version, siblings } = viewOf(record, NO_TIMESTAMP);
+  const expired = !isWritable(mirror) && hasLapsed(mirror, record, timestamps.reading());
   const quorum = { needed, acked, epoch };
   return { version, expired, siblings, context: undefined, session: session?.token, quorum };
 }

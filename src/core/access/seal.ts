@@ -25,6 +25,8 @@ export interface SealOptions {
   readonly code: ErrorCode;
   /** Completes "it was issued" in the error for a well-formed token whose MAC does not match. */
   readonly madeFor: string;
+  /** What the holder of a rejected token should do. */
+  readonly advice: string;
   /** All accepted secrets. */
   readonly secrets: readonly [string, ...string[]];
   /** The index of the signing secret, evaluated for each token; default 0. */
@@ -85,7 +87,7 @@ export class Seal {
   }
 
   refusal(why: string): KvError {
-    return new KvError(this.#options.code, why);
+    return new KvError(this.#options.code, `${why}; ${this.#options.advice}`);
   }
 
   #signed(head: Uint8Array, about: readonly Uint8Array[]): readonly Uint8Array[] {
@@ -99,6 +101,14 @@ export class Seal {
       `another cluster issued it (identity ${identity}; this cluster is ${accepted})`,
     );
   }
+}
+
+/** What a token says of itself, which anyone may have forged; undefined if it names no cluster. */
+export function unverified(token: string): { identity: string; body: Uint8Array } | undefined {
+  const bytes = fromBase64url(token);
+  const bodyAt = 1 + IDENTITY_BYTES;
+  if (bytes?.[0] !== BOUND || bytes.length < bodyAt + MAC_BYTES) return undefined;
+  return { identity: hex(bytes.subarray(1, bodyAt)), body: bytes.subarray(bodyAt, -MAC_BYTES) };
 }
 
 function headOf(identity: string | undefined): Uint8Array {

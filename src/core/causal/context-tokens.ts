@@ -22,6 +22,7 @@ export class ContextTokens {
       purpose: "quorate causal context 1",
       code: "context-invalid",
       madeFor: "for another key, or not by this cluster",
+      advice: "read the key again, and write with that context",
       secrets,
       signer,
       identity,

@@ -117,6 +117,15 @@ export function identityOfCursor(text: string): string | undefined {
   return bytes?.[0] === BOUND && bytes.length > end ? hex(bytes.subarray(2, end)) : undefined;
 }
 
+/** The field `since` of a cursor; undefined if the cursor carries no cluster identity. */
+export function sinceOfCursor(text: string): number | undefined {
+  const bytes = fromBase64url(text);
+  const at = 2 + IDENTITY_BYTES;
+  return bytes?.[0] === BOUND && bytes.length > at + 8
+    ? new ByteReader(bytes, at).u64()
+    : undefined;
+}
+
 /** The ids of the data directories that a cursor names; none if it is malformed or in the middle of a snapshot. */
 export function directoriesOfCursor(text: string): readonly string[] {
   const bytes = fromBase64url(text);

@@ -28,6 +28,7 @@ export class CursorTokens {
       purpose: "quorate list cursor 1",
       code: "cursor-invalid",
       madeFor: "for another bucket, prefix or direction, or not by this cluster",
+      advice: "list again without the cursor",
       secrets,
       signer,
       identity,

@@ -1,5 +1,5 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
-import type { Mirror } from "./mirror.ts";
+import type { Handover, Mirror } from "./mirror.ts";
 
 /** A mirror's progress within one epoch. It is stored after its data, so a worker may resume from any checkpoint. */
 export interface Checkpoint {
@@ -33,6 +33,8 @@ export interface Drained {
   /** For the fields of `Mirror` with these names. */
   readonly startCursor: string;
   readonly timestampFloor: HlcTimestamp;
+  readonly peerIdentity?: string | undefined;
+  readonly handover?: Handover | undefined;
 }
 
 /** A copy has every write that was acknowledged before this moment. */

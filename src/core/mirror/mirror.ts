@@ -2,6 +2,9 @@ import { KvError, type Outcome } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { BucketName } from "../ids.ts";
 import { bucketOfRecordKey, type RecordKey } from "../record-key.ts";
+import type { KvRecord } from "../version/record.ts";
+import { leasedIn } from "../version/strong/lease.ts";
+import { isExpired } from "../version/version.ts";
 
 export type MirrorRole = "source" | "target" | "two-way";
 
@@ -43,6 +46,16 @@ export interface CollectedDeletes {
   readonly directories: readonly string[];
 }
 
+/** What a planned promotion has recorded about the old source's change feed. */
+export interface Handover {
+  /** The epoch that the promotion began. */
+  readonly epoch: number;
+  /** As in the feed's cursors. */
+  readonly since: number;
+  /** The old source had collected no tombstone above this timestamp. */
+  readonly collectedUpTo: HlcTimestamp;
+}
+
 /** One site's half of a mirror, as stored in its cluster configuration. See docs/design/015-mirrors.md. */
 export interface Mirror {
   /** Random, so that a rebuilt cluster or a mirror that was added again is not mistaken for the peer. */
@@ -55,6 +68,9 @@ export interface Mirror {
   readonly epoch: number;
   readonly peerUrls: readonly string[];
   readonly peerId?: string | undefined;
+  /** The identity of the peer's cluster, once this site has been its target. */
+  readonly peerIdentity?: string | undefined;
+  readonly handover?: Handover | undefined;
   /** The peer's revision to which the current phase responds. */
   readonly peerRevision: number;
   /** The peer has every tombstone up to this timestamp. */
@@ -113,6 +129,20 @@ export function promotedWith(
 export function isWritable(mirror: Mirror | undefined): boolean {
   if (mirror === undefined || mirror.phase === "removed") return true;
   return mirror.role !== "target" && (mirror.phase === "active" || mirror.phase === "waiting");
+}
+
+/**
+ * Whether a read-only site must hide this record's value by its wall clock. Elsewhere a requested lease is visible until
+ * its tombstone is written, but only a source writes that, and it may be gone. Hiding stores nothing, so after a
+ * promotion the lease still lasts until its timers end.
+ */
+export function hasLapsed(
+  mirror: Mirror | undefined,
+  record: KvRecord | undefined,
+  clock: HlcTimestamp,
+): boolean {
+  const version = isWritable(mirror) ? undefined : leasedIn(record);
+  return version !== undefined && isExpired(version, clock);
 }
 
 export function isSending({ role, phase, isDetached }: Mirror): boolean {

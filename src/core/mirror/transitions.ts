@@ -152,6 +152,8 @@ export function promoted(own: Mirror, { drained, complete }: Checkpoint): Mirror
     ...newEpoch(own.epoch + 1, { id: own.peerId, revision: drained.peerRevision }),
     role: "source",
     startCursor: drained.startCursor,
+    peerIdentity: drained.peerIdentity ?? own.peerIdentity,
+    handover: drained.handover,
     completeUpToMs: complete?.localMs,
     timestampFloor: highest(own.timestampFloor, drained.timestampFloor),
   });

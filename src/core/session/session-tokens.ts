@@ -1,6 +1,9 @@
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { Seal, type SealOptions } from "../access/seal.ts";
+import { Seal, unverified, type SealOptions } from "../access/seal.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
+import { majority } from "../buckets/bucket.ts";
+import { isWritable, type Mirror } from "../mirror/mirror.ts";
 import { FRESH_SESSION, SEEN_MAX, Session, type Fingerprint, type Seen } from "./session.ts";
 
 /** Sent in place of a token to begin a session. */
@@ -18,16 +21,21 @@ const SEEN_BYTES = FINGERPRINT_BYTES + 8 + 4 + 2;
  */
 export class SessionTokens {
   readonly #seal: Seal;
+  readonly #clusterConfig: (() => ClusterConfig) | undefined;
 
   constructor(
     secrets: SealOptions["secrets"],
     signer?: SealOptions["signer"],
     identity?: SealOptions["identity"],
+    clusterConfig?: () => ClusterConfig,
   ) {
+    this.#clusterConfig = clusterConfig;
     this.#seal = new Seal({
       purpose: "quorate session 1",
       code: "session-invalid",
       madeFor: "by another cluster",
+      advice:
+        "start a new session (only the source of a one-way mirror continues those of its peer)",
       secrets,
       signer,
       identity,
@@ -48,17 +56,46 @@ export class SessionTokens {
     return this.#seal.seal(body, [body]);
   }
 
-  /** @throws KvError `session-invalid` */
-  parse(token: string): Session {
+  /**
+   * @param mirror that of the request's bucket
+   * @throws KvError `session-invalid`
+   */
+  parse(token: string, mirror?: Mirror): Session {
     if (token === NEW_SESSION) return FRESH_SESSION;
-    const body = this.#seal.open(token, (bytes) => [bytes]);
     try {
-      return decode(body);
+      return this.#handedOver(token, mirror) ?? decode(this.#seal.open(token, (bytes) => [bytes]));
     } catch (error) {
       if (error instanceof DecodeError) throw this.#seal.refusal("it contains no session");
       throw error;
     }
   }
+
+  /** The session of a token from a mirror's peer, if it may continue here. @throws DecodeError */
+  #handedOver(token: string, mirror: Mirror | undefined): Session | undefined {
+    const config = this.#clusterConfig?.();
+    const claimed = config?.mirrors && unverified(token);
+    if (!claimed || claimed.identity === config.finality?.identity) return undefined;
+    const lacking = lackingAfterHandover(config, claimed.identity, mirror);
+    return lacking === undefined ? undefined : decode(claimed.body).handedOver(lacking);
+  }
+}
+
+/**
+ * Whether a session that another cluster issued may continue in a bucket. That cluster must be a mirror's peer, and must
+ * not be accepting writes to the bucket, which a read here could miss.
+ *
+ * @returns how many replicas may lack a mirrored write; undefined if the session must be rejected
+ */
+function lackingAfterHandover(
+  { mirrors, buckets }: Pick<ClusterConfig, "mirrors" | "buckets">,
+  identity: string,
+  mirror: Mirror | undefined,
+): number | undefined {
+  if (mirror?.role === "two-way" || !isWritable(mirror)) return undefined;
+  const sizes = [...(mirrors ?? [])]
+    .filter(([, { peerIdentity }]) => peerIdentity === identity)
+    .map(([name]) => buckets.get(name)?.n ?? 1);
+  return sizes.length === 0 ? undefined : Math.max(...sizes.map((n) => n - majority(n)));
 }
 
 /** @throws DecodeError */

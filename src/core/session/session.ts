@@ -131,6 +131,24 @@ export class Session {
     return clock > this.state.clock ? new Session({ ...this.state, clock }) : this;
   }
 
+  /**
+   * The session at the other site of a mirror. That site cannot verify the token, so it keeps only how many replicas to
+   * read, and no timestamp. A promotion puts the site's writes above the old source's anyway.
+   *
+   * @param lacking the maximum number of replicas that may be missing a mirrored write
+   */
+  handedOver(lacking: number): Session {
+    return new Session({
+      clock: NO_TIMESTAMP,
+      lacking: Math.max(lacking, this.state.lacking),
+      seen: this.state.seen.map((seen) => ({
+        ...seen,
+        ...SEVERAL,
+        lacking: Math.max(lacking, seen.lacking),
+      })),
+    });
+  }
+
   #saw(seen: Seen): Session {
     const others = this.state.seen.filter(({ key }) => key !== seen.key);
     if (others.length < SEEN_MAX) return new Session({ ...this.state, seen: [...others, seen] });

@@ -1,3 +1,4 @@
+import { peerIdentityOf } from "../../core/changes/handover.ts";
 import type { PeerPage } from "../../coordinator/mirror/record-writer.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import { hasCode } from "../../core/errors.ts";
@@ -105,7 +106,10 @@ export class Controller {
       case "cancel-demotion":
         return enter(own, "active");
       case "follow":
-        return following(own, peer);
+        return {
+          ...following(own, peer),
+          peerIdentity: peerIdentityOf(own, peer.mirror.startCursor),
+        };
       case "diverge":
         return diverged(own, peer.mirror);
       case undefined: {

@@ -1,4 +1,5 @@
 import { propertiesOf } from "../../coordinator/target.ts";
+import { peerIdentityOf } from "../../core/changes/handover.ts";
 import { hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
@@ -60,7 +61,8 @@ export async function forcePromotion(
     if (!needsPromotion(own)) return undefined;
     const { checkpoint } = await local.quorum(own, { bucket: name });
     const next = forced(own, checkpoint, extrapolatedFloor(name, own, checkpoint, modules));
-    return { name, expected: own, next };
+    const peerIdentity = peerIdentityOf(own, checkpoint.cursor);
+    return { name, expected: own, next: { ...next, peerIdentity } };
   });
   await local.changeAll(updates);
 }

@@ -4,6 +4,7 @@ import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { handoverFrom, peerIdentityOf } from "../../core/changes/handover.ts";
 import { promotedWith, type Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteResponse } from "../../core/mirror/site-messages.ts";
 import {
@@ -164,11 +165,16 @@ export class Puller {
     const own = local.mirror(bucket);
     if (!this.isFor(own)) return;
     if (isDrained) {
-      const drained = drainedFrom(own, page, checkpoint.ceiling, cursor);
+      const drained = {
+        ...drainedFrom(own, page, checkpoint.ceiling, cursor),
+        peerIdentity: peerIdentityOf(own, checkpoint.cursor),
+        handover: handoverFrom(page, checkpoint),
+      };
       return this.#promote(member.updateCheckpoint(bucket, own, () => ({ drained })));
     }
     const copied = {
       completeUpToMs: page.end?.wallMs,
+      peerIdentity: peerIdentityOf(own, checkpoint.cursor),
       startCursor: own.role === "two-way" ? cursor : undefined,
     };
     await local.change(bucket, own, enter(own, "active", copied));
