@@ -1559,6 +1559,25 @@ paths:
       - $ref: "#/components/parameters/Bucket"
       - $ref: "#/components/parameters/RequestId"
       - $ref: "#/components/parameters/Traceparent"
+    get:
+      operationId: getMirrorSite
+      tags: [mirrors]
+      summary: Show whether this site accepts a bucket's writes, for a client with two sites
+      description: |
+        Requires read access to the bucket, and no quorum. The supplied proxies forward it. A request with the header
+        `Quorate-Mirror: BUCKET ID EPOCH`, even a read, gets `bucket-read-only` unless the bucket is writable at this
+        site, with this mirror id and at least this epoch.
+      responses:
+        "200": { $ref: "#/components/responses/MirrorSite" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     post:
       operationId: replicateMirror
       tags: [mirrors]
@@ -2470,6 +2489,16 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/MirrorDifferences" }
+    MirrorSite:
+      description: This site's half of the mirror
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/MirrorSite" }
     MirrorReplication:
       description: At most 64 MiB
       headers:
@@ -3478,6 +3507,12 @@ components:
         retainedBytesMax: { type: integer, description: The site detaches above this. }
         clockOffsetMs: { type: [number, "null"], description: How far the peer's clock is ahead. }
         worker: { type: [string, "null"], description: The member that runs the mirror. }
+        id: { type: string, description: The random id of this site's half of the mirror. }
+        peerId:
+          {
+            type: [string, "null"],
+            description: The id of the peer's half; null until the peer has joined.,
+          }
         propertyDifferences:
           description: The bucket properties that clients would notice after a failover.
           type: array
@@ -3534,6 +3569,24 @@ components:
           properties:
             action: { const: list-peer }
             peerUrls: { $ref: "#/components/schemas/PeerUrls" }
+    MirrorSite:
+      type: object
+      required: [cluster]
+      additionalProperties: false
+      properties:
+        cluster:
+          { type: string, description: "The cluster's identity, or its name until it has one." }
+        mirror:
+          description: Absent if the bucket has no mirror, or does not exist.
+          type: object
+          required: [id, role, epoch, writable]
+          additionalProperties: false
+          properties:
+            id: { type: string }
+            peerId: { type: string }
+            role: { enum: [source, target, two-way] }
+            epoch: { type: integer }
+            writable: { type: boolean }
     MirrorAction:
       oneOf:
         - description: Add the mirror with `to` at the site that has the data, and then with `from` at the other.

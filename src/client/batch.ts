@@ -93,7 +93,7 @@ export type BatchUpdate =
 /** A touch of a key without a value is `absent`. */
 export type BatchUpdateResult = Touched | Counted | Limited;
 
-type Operation = BatchOperation<Value> | BatchUpdate;
+export type Operation = BatchOperation<Value> | BatchUpdate;
 
 interface Failed {
   readonly kind: "failed";
@@ -109,13 +109,20 @@ export type BatchResult =
   | Failed;
 
 /** One operation in its wire format. */
-interface Item {
+export interface Item {
   readonly op: KeyOperation;
+  readonly bucket?: string | undefined;
   readonly writeId?: string;
   readonly value64?: string;
   /** Set for each attempt, on writes. */
   attempt?: number;
   readonly [field: string]: unknown;
+}
+
+/** An operation, and how many attempts earlier calls may have made. */
+export interface Pending {
+  readonly item: Item;
+  readonly earlier: number;
 }
 
 interface BatchBodies {
@@ -153,15 +160,21 @@ export function isWritten(result: ReceivedResult): result is ReceivedWrite {
  * Validates the operations and gives every write a write id.
  * @throws KvError if there are too many operations, or a key, value, bucket or write id is invalid; nothing is sent
  */
-export function batchBodies(operations: readonly Operation[], modules: BatchModules): BatchBodies {
+export function pendingOf(
+  operations: readonly Operation[],
+  modules: BatchModules,
+): readonly Pending[] {
   if (!Array.isArray(operations)) {
     throw new TypeError(`a batch takes a list of operations, not ${shown(operations)}`);
   }
   if (operations.length > BATCH_ITEMS_MAX) throw tooLarge(`${BATCH_ITEMS_MAX} operations`);
-  const items = operations.map((operation) => {
+  return operations.map((operation) => {
     const item = itemOf(operation, modules);
     return { item, earlier: item.attempt === 2 || isMarkedRetry(operation) ? 1 : 0 };
   });
+}
+
+export function batchBodies(items: readonly Pending[]): BatchBodies {
   const bodyOf = (attempt: number): Uint8Array => {
     for (const { item, earlier } of items) if ("writeId" in item) item.attempt = earlier + attempt;
     const body = textBytes(JSON.stringify({ operations: items.map(({ item }) => item) }));
@@ -286,7 +299,11 @@ function resultOf(item: unknown, sent: Item): ReceivedResult | undefined {
 }
 
 /** @param reading `absent` if the error is `key-not-found` */
-function unappliedOf(error: KvError, sent: Item, reading: ReadResult | undefined): ReceivedResult {
+export function unappliedOf(
+  error: KvError,
+  sent: Item,
+  reading: ReadResult | undefined,
+): ReceivedResult {
   if (sent.writeId === undefined) return { kind: "failed", error };
   const { writeId = sent.writeId } = error.data;
   // A node can reject an operation before it looks at the attempt number, for example for its user's rights.

@@ -1,6 +1,5 @@
 import { KvError } from "../core/errors.ts";
 import { parseWriteId } from "../core/ids.ts";
-import type { KeyOperation } from "../core/key-operations.ts";
 import { refusalOf } from "./responses/response.ts";
 import type { Call } from "./sending/call.ts";
 import { CallRunner, type ReadBody } from "./sending/call-runner.ts";
@@ -45,15 +44,8 @@ import {
   type UpdateOptions,
   type WatchOptions,
 } from "./calls/call-options.ts";
-import {
-  batchBodies,
-  interpretBatch,
-  isWritten,
-  type BatchOperation,
-  type BatchResult,
-  type BatchUpdate,
-  type BatchUpdateResult,
-} from "./batch.ts";
+import type { BatchOperation, BatchResult, BatchUpdate, BatchUpdateResult } from "./batch.ts";
+import { sendBatch } from "./send-batch.ts";
 import type {
   Bucket,
   BucketExpectation,
@@ -78,9 +70,7 @@ import {
 import { waitingPut } from "./updating/waiting-put.ts";
 import { KeyUpdates } from "./updating/key-updates.ts";
 import {
-  interpretList,
-  interpretMetadata,
-  interpretValues,
+  interpreterOf,
   type KeyMetadata,
   type KeyValue,
   type ListPage,
@@ -101,13 +91,13 @@ import type { Leader } from "./leases/leader.ts";
 import type { Registration } from "./leases/registration.ts";
 import {
   MODULES,
-  credentialsOf,
-  endpointsOf,
   limitsOf,
+  sitesOf,
   type ClientLimits,
   type ClientModules,
   type ClientOptions,
   type ClientSettings,
+  type TwoSiteSettings,
 } from "./options.ts";
 import {
   interpretReading,
@@ -139,6 +129,7 @@ import {
   type DeletePrefixResult,
 } from "./prefix/delete-prefix.ts";
 import { countKeys, type CountOptions } from "./prefix/scan.ts";
+import { ListResumption } from "./prefix/list-resumption.ts";
 import { Session } from "./session.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
 import { subscribe, type ChangeEvent } from "./updating/subscribe.ts";
@@ -174,6 +165,7 @@ export type { Touched, TouchOptions, TouchResult };
 export type { Merge, Merged, Value };
 export type { Absent, Conflict, Found, ReadResult, Sibling, SiblingContent };
 export type { ClientModules, ClientOptions, ClientSettings, Readiness, WriteResult };
+export type { SiteSettings, TwoSiteSettings } from "./options.ts";
 export type { Change, ChangedValue, ChangesPage, ChangeEvent };
 export type { ClusterStatus, ClusterUsage, CompactionStatus, RepairStatus, UpgradeStatus };
 export type { Bucket, BucketExpectation, BucketSettings, BucketList };
@@ -221,6 +213,7 @@ export class KvClient implements AsyncDisposable {
   readonly #updates: KeyUpdates;
   readonly #leases: Leases;
   readonly #increments: IncrementHistory;
+  readonly #listings = new ListResumption();
   readonly #admin = new Admin(
     (call, options) => this[IDEMPOTENT](call, options),
     (...args) => this.#runner.requestOnce(...args),
@@ -230,16 +223,15 @@ export class KvClient implements AsyncDisposable {
   readonly #adapterOperations = new Set<Promise<unknown>>();
   #closed: Promise<void> | undefined;
 
-  constructor(options: ClientSettings, modules: Partial<ClientModules> = {}) {
-    const urls = endpointsOf(options);
+  constructor(options: ClientSettings | TwoSiteSettings, modules: Partial<ClientModules> = {}) {
+    const sites = sitesOf(options);
     const limits = limitsOf(options);
     const allModules = { ...MODULES, ...modules };
     const closing = this.#closing.signal;
-    const credentials = credentialsOf(options);
     this.#limits = limits;
     this.#increments = new IncrementHistory(this.#limits);
     this.#modules = allModules;
-    this.#runner = new CallRunner({ urls, limits, credentials, closing }, allModules);
+    this.#runner = new CallRunner({ sites, limits, closing }, allModules);
     this.#updates = new KeyUpdates(this.#runner.newKeyQueue(), allModules);
     this.#leases = new Leases(closing, {
       ...allModules,
@@ -548,34 +540,9 @@ export class KvClient implements AsyncDisposable {
     options: RequestOptions = {},
   ): Promise<readonly (BatchResult | BatchUpdateResult)[]> {
     checkOptions(options);
-    const { mintWriteId } = this.#modules;
-    // The caller may reuse the array and its operations while the request is in flight.
-    let ops: readonly KeyOperation[] = [];
-    const { value, attempts } = await this.#increments.track(
-      (beginIncrement) => {
-        const { bodyOf, bytes, isRetry, items } = batchBodies(operations, {
-          mintWriteId,
-          beginIncrement,
-        });
-        ops = items.map(({ op }) => op);
-        const writes = ops.some((op) => op !== "get");
-        return this.#runner.perform({
-          method: "POST",
-          target: "/v1/batch",
-          headers: { "content-type": "application/json" },
-          ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
-          writeId: undefined,
-          isRetry,
-          timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
-          signal: options.signal,
-          interpret: (response) => interpretBatch(response, items),
-        });
-      },
-      (sent) => sent.value.filter((_, at) => ops[at] === "increment"),
-    );
-    return value.map((result) =>
-      isWritten(result) ? Object.assign(result, { attempts }) : result,
-    );
+    const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
+    const modules = { ...this.#modules, runner: this.#runner, increments: this.#increments };
+    return sendBatch(operations, { timeoutMs, signal: options.signal }, modules);
   }
 
   /**
@@ -631,13 +598,8 @@ export class KvClient implements AsyncDisposable {
   listPage(options: ListOptions & WithMetadata): Promise<MetadataPage>;
   listPage(options?: ListOptions): Promise<ListPage>;
   async listPage(options: ListOptions = {}): Promise<ListPage> {
-    const target = listTargetOf(options);
-    if (options.values === true) return this.#read(target, options, interpretValues);
-    return this.#read<ListPage>(
-      target,
-      options,
-      options.metadata === true ? interpretMetadata : interpretList,
-    );
+    const fetch = (page: ListOptions) => this.#read(listTargetOf(page), page, interpreterOf(page));
+    return this.#runner.hasSites ? this.#listings.page(options, fetch) : fetch(options);
   }
 
   /**

@@ -41,6 +41,8 @@ export interface ClientOptions {
   readonly rateLimitWaitMs?: number;
   /** How long a failed endpoint is tried last; up to ten times as long if it keeps failing. Default 1,000. */
   readonly endpointRestMs?: number;
+  /** How long connections are used before they are replaced, so that a change in DNS takes effect. Default 300,000. */
+  readonly connectionAgeMaxMs?: number;
   /** Sends concurrent `get`, `put` and `delete` calls together as batch requests. Default true. */
   readonly autoBatch?: boolean | undefined;
   /** Sends a call to an endpoint that stores its key, if the endpoints are members of the cluster. Default true. */
@@ -85,6 +87,17 @@ export interface ClientSettings extends Omit<ClientOptions, "endpoints"> {
   readonly endpoints: string | readonly string[];
 }
 
+/** A site's endpoints, or these with its own credentials. Those that it omits are the client's. */
+export type SiteSettings =
+  | ClientSettings["endpoints"]
+  | (Pick<ClientSettings, "endpoints"> & ClientCredentials);
+
+/** The settings of a client that follows a failover between the two sites of a mirror. */
+export interface TwoSiteSettings extends Omit<ClientOptions, "endpoints"> {
+  /** Each bucket's calls go to the site that accepts its writes. Buckets without a mirror and `admin` use the first. */
+  readonly sites: readonly SiteSettings[];
+}
+
 /** The options with which a client and its endpoints authenticate each other. */
 export type ClientCredentials = Pick<ClientOptions, "ca" | "cert" | "key" | "token">;
 
@@ -124,6 +137,7 @@ const LIMITS: Required<Omit<ClientOptions, Unlimited>> = {
   retryBurst: 100,
   rateLimitWaitMs: 0,
   endpointRestMs: 1_000,
+  connectionAgeMaxMs: 300_000,
   connectionsMax: 64,
   bytesInFlightMax: 8 * MiB,
   waitingMax: 250_000,
@@ -132,6 +146,7 @@ const LIMITS: Required<Omit<ClientOptions, Unlimited>> = {
 };
 const NAMES = [
   "endpoints",
+  "sites",
   "ca",
   "cert",
   "key",
@@ -143,7 +158,7 @@ const NAMES = [
 ];
 
 /** @throws TypeError if an option is unknown, or a limit is not a number */
-export function limitsOf(options: ClientSettings): ClientLimits {
+export function limitsOf(options: ClientSettings | TwoSiteSettings): ClientLimits {
   checkNames(options, NAMES);
   const values = new Map<string, unknown>(Object.entries(options));
   values.set("responseBytesMax", options.responseBytesMax ?? options.answerBytesMax);
@@ -187,8 +202,34 @@ export function credentialsOf({ ca, cert, key, token }: ClientSettings): ClientC
   return { ca: copy(ca), cert: copy(cert), key: copy(key), token };
 }
 
+export interface SiteAddress {
+  readonly urls: readonly string[];
+  readonly credentials: ClientCredentials;
+}
+
+/** @throws TypeError unless there are either endpoints or two sites */
+export function sitesOf(options: ClientSettings | TwoSiteSettings): readonly SiteAddress[] {
+  const addressOf = (site: ClientSettings): SiteAddress => ({
+    urls: endpointsOf(site),
+    credentials: credentialsOf(site),
+  });
+  const { sites, endpoints }: Partial<ClientSettings & TwoSiteSettings> = options ?? {};
+  if (sites === undefined) return [addressOf(options as ClientSettings)];
+  if (endpoints !== undefined) throw new TypeError("a client takes endpoints or sites, not both");
+  if (!Array.isArray(sites) || sites.length !== 2) {
+    const example = '["http://east:7080", "http://west:7080"]';
+    throw new TypeError(`the option sites takes a list of two sites, such as ${example}`);
+  }
+  return sites.map((site: unknown) => {
+    const isPlain = typeof site !== "object" || site === null || Array.isArray(site);
+    const own = isPlain ? { endpoints: site } : site;
+    checkNames(own, ["endpoints", "ca", "cert", "key", "token"]);
+    return addressOf({ ...options, ...own } as ClientSettings);
+  });
+}
+
 /** @throws TypeError unless the endpoints are strings or URLs */
-export function endpointsOf(options: ClientSettings | undefined): readonly string[] {
+function endpointsOf(options: ClientSettings | undefined): readonly string[] {
   const endpoints = options?.endpoints;
   const urls: unknown = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
   if (!Array.isArray(urls)) {

@@ -3,6 +3,7 @@ import { checkNames, shown } from "../arguments.ts";
 import {
   KvClient,
   type ClientSettings,
+  type TwoSiteSettings,
   type KeyValue,
   type PutOptions,
   type ReadResult,
@@ -16,7 +17,7 @@ import { OperationOrder } from "./operation-order.ts";
 /** Where an adapter stores its keys. */
 export interface AdapterOptions {
   /** A client, which you close yourself, or the settings from which the adapter creates and closes its own. */
-  readonly client: KvClient | ClientSettings;
+  readonly client: KvClient | ClientSettings | TwoSiteSettings;
   /** An existing bucket. It has no default, because clearing the adapter deletes all keys under `prefix`. */
   readonly bucket: string;
   /** Prepended to every key, so that several adapters can share a bucket. Default: none. */

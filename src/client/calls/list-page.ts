@@ -10,6 +10,7 @@ import {
 } from "../responses/response.ts";
 import type { Conflict, Found } from "../responses/reading.ts";
 import { readingIn } from "../responses/value-fields.ts";
+import type { ListOptions } from "./call-options.ts";
 
 /** A page of a bucket's keys, in byte order or its reverse. */
 export interface ListPage {
@@ -50,11 +51,20 @@ export interface MetadataPage extends ListPage {
 
 type Interpreted<Page> = { readonly value: Page } | Refusal;
 
-export function interpretList(response: HttpResponse): Interpreted<ListPage> {
+/** The parser for the kind of page that these options request. */
+export function interpreterOf({
+  values,
+  metadata,
+}: Pick<ListOptions, "values" | "metadata">): (response: HttpResponse) => Interpreted<ListPage> {
+  if (values === true) return interpretValues;
+  return metadata === true ? interpretMetadata : interpretList;
+}
+
+function interpretList(response: HttpResponse): Interpreted<ListPage> {
   return interpretPage(response, (keys) => ({ keys }));
 }
 
-export function interpretMetadata(response: HttpResponse): Interpreted<MetadataPage> {
+function interpretMetadata(response: HttpResponse): Interpreted<MetadataPage> {
   return interpretPage(response, (keys, items) => ({
     keys,
     metadata: items.map((item): KeyMetadata => {
@@ -64,7 +74,7 @@ export function interpretMetadata(response: HttpResponse): Interpreted<MetadataP
   }));
 }
 
-export function interpretValues(response: HttpResponse): Interpreted<ValuesPage> {
+function interpretValues(response: HttpResponse): Interpreted<ValuesPage> {
   return interpretPage(response, (keys, items, quorum) => {
     const entries = items.map((item, at): KeyValue | undefined => {
       const found = readingIn(fieldsOf(item) ?? new Map(), quorum);

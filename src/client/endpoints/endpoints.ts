@@ -18,16 +18,20 @@ const BYTES = { start: 2 * 1024 * 1024, min: 1 };
 const COOLDOWN_FACTOR_MAX = 10;
 /** For a rate limit whose response names no time. */
 const RATE_LIMITED_MS = 1_000;
+/** Younger connections are not replaced, or every write to a read-only bucket would cost a handshake for each of them. */
+const CONNECTION_AGE_MS_MIN = 1_000;
 
 export interface Endpoint {
   readonly url: string;
-  readonly pool: Pool;
+  pool: Pool;
   /** A separate pool for long polls, so that they cannot use up the connections for other calls. */
-  readonly watchPool: Pool;
+  watchPool: Pool;
   /** For writes that wait for a lock, so that watches cannot keep a free lock from being acquired. */
-  readonly waiterPool: Pool;
+  waiterPool: Pool;
   /** For lease renewals, releases and health checks, which must wait neither for long polls nor for a burst. */
-  readonly priorityPool: Pool;
+  priorityPool: Pool;
+  /** When these pools were created. */
+  connectedAt: number;
   /** Whether it is in {@link EndpointSet.all}. A routing table may be older than that list. */
   isInUse: boolean;
   /** Other endpoints are preferred until this time. */
@@ -120,7 +124,18 @@ export class EndpointSet {
   /** Closes an endpoint from {@link open}. Its requests in flight may finish. */
   discard(endpoint: Endpoint): void {
     this.use(this.#endpoints.filter((other) => other !== endpoint));
-    const { pool, watchPool, waiterPool, priorityPool } = endpoint;
+    this.#closePools(endpoint);
+  }
+
+  /** Replaces the endpoint's connections, because its address may now lead elsewhere. Requests in flight may finish. */
+  reconnect(endpoint: Endpoint): void {
+    const isYoung = this.#now() - endpoint.connectedAt < CONNECTION_AGE_MS_MIN;
+    if (isYoung || !endpoint.isInUse || this.#isClosed) return;
+    this.#closePools(endpoint);
+    Object.assign(endpoint, this.#openPools(endpoint.url));
+  }
+
+  #closePools({ pool, watchPool, waiterPool, priorityPool }: Endpoint): void {
     for (const each of [pool, watchPool, waiterPool, priorityPool]) {
       each.close(() => this.#pools.delete(each));
     }
@@ -248,6 +263,25 @@ export class EndpointSet {
 
   /** Opens an endpoint that gets no calls until it is passed to {@link use}. */
   open(url: string): Endpoint {
+    const { connectionsMax, callsMax, bytesInFlightMax } = this.#limits;
+    return {
+      url,
+      ...this.#openPools(url),
+      isInUse: false,
+      cooldownUntil: 0,
+      cooldownMs: 0,
+      rateLimitedAt: -Infinity,
+      rateLimitedUntil: 0,
+      requests: new CongestionWindow({ ...REQUESTS, max: connectionsMax }),
+      calls: new CongestionWindow({ ...CALLS, max: callsMax }),
+      bytes: new CongestionWindow({ ...BYTES, max: bytesInFlightMax }),
+      batching: new BatchPolicy(this.#now),
+    };
+  }
+
+  #openPools(
+    url: string,
+  ): Pick<Endpoint, "pool" | "watchPool" | "waiterPool" | "priorityPool" | "connectedAt"> {
     const { token: _, ...credentials } = this.#credentials;
     const options: Pool.Options = {
       maxResponseSize: this.#limits.responseBytesMax,
@@ -261,22 +295,13 @@ export class EndpointSet {
       this.#pools.add(pool);
       return pool;
     };
-    const { connectionsMax, callsMax, bytesInFlightMax, watchesMax } = this.#limits;
+    const { connectionsMax, watchesMax } = this.#limits;
     return {
-      url,
       pool: poolOf(connectionsMax),
       watchPool: poolOf(watchesMax),
       waiterPool: poolOf(watchesMax),
       priorityPool: poolOf(PRIORITY_CONNECTIONS_MAX),
-      isInUse: false,
-      cooldownUntil: 0,
-      cooldownMs: 0,
-      rateLimitedAt: -Infinity,
-      rateLimitedUntil: 0,
-      requests: new CongestionWindow({ ...REQUESTS, max: connectionsMax }),
-      calls: new CongestionWindow({ ...CALLS, max: callsMax }),
-      bytes: new CongestionWindow({ ...BYTES, max: bytesInFlightMax }),
-      batching: new BatchPolicy(this.#now),
+      connectedAt: this.#now(),
     };
   }
 }

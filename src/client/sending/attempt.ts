@@ -21,6 +21,25 @@ export interface CallContext {
   /** Present with the option `discoverNodes`. */
   readonly discovery: Discovery | undefined;
   readonly modules: ClientModules;
+  /** For one mirrored bucket of a client with `sites`: the header that makes any other site refuse the request. */
+  readonly condition?: Readonly<Record<string, string>>;
+}
+
+/** With the option `sites`: where the calls of one bucket go. */
+export interface BucketSite {
+  /** undefined while calls must wait. It is replaced when the bucket moves. */
+  readonly current: CallContext | undefined;
+  /** Checks the sites if that is due. Call it before each attempt. */
+  poll(): void;
+  /** An attempt has failed, so the bucket may have moved. */
+  missed(): void;
+  /** This site has responded with `bucket-read-only`. Calls wait until the next check. */
+  refused(site: CallContext): void;
+  /**
+   * @returns the next `current`, or why there is none in time
+   * @throws the signal's reason
+   */
+  wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<CallContext | KvError>;
 }
 
 export interface Failed extends Refusal {
@@ -78,7 +97,7 @@ export async function attemptAt<T>(
   { timeoutMs, nth, errorsIn }: AttemptPlan<T>,
   callContext: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
-  const { endpoints, discovery } = callContext;
+  const { endpoints, discovery, condition, limits } = callContext;
   const { signal } = call;
   const from = begin();
   let ended: AttemptEnd["end"] = "unsent";
@@ -86,7 +105,8 @@ export async function attemptAt<T>(
     signal?.throwIfAborted();
     const request = requestOf(call, { timeoutMs, attempt: nth });
     discovery?.poll();
-    const { headers } = endpoints;
+    const headers = condition ? { ...endpoints.headers, ...condition } : endpoints.headers;
+    if (from - endpoint.connectedAt > limits.connectionAgeMaxMs) endpoints.reconnect(endpoint);
     const pool = poolFor(call, endpoint);
     const exchanged = await exchange({ pool, headers }, request, {
       timeoutMs,

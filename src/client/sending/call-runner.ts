@@ -1,6 +1,6 @@
 import { KvError } from "../../core/errors.ts";
 import { checkOptions } from "../arguments.ts";
-import type { ClientCredentials, ClientLimits, ClientModules } from "../options.ts";
+import type { ClientLimits, ClientModules, SiteAddress } from "../options.ts";
 import { connectionError } from "../responses/connection-error.ts";
 import type { HttpResponse } from "../responses/response.ts";
 import { activeTraceHeaders, type TraceHeaders } from "./active-trace.ts";
@@ -17,12 +17,13 @@ import { Outage } from "./outage.ts";
 import { perform } from "./perform.ts";
 import { finalError } from "./retries.ts";
 import { RetryBudget } from "./retry-budget.ts";
+import { Sites } from "../sites/sites.ts";
 import { Router } from "../endpoints/router.ts";
 
 interface RunnerOptions {
-  readonly urls: readonly string[];
+  /** One, unless the client has the option `sites`. */
+  readonly sites: readonly SiteAddress[];
   readonly limits: ClientLimits;
-  readonly credentials: ClientCredentials;
   /** Aborts when the client starts to close. Its reason is the error of the calls that are rejected. */
   readonly closing: AbortSignal;
 }
@@ -37,7 +38,10 @@ interface OnceOptions {
 /** Owns a client's connections, queue and retry budget, and counts its operations so that closing can wait for them. */
 export class CallRunner {
   readonly waits: BoundedWaits = new BoundedWaits();
+  /** That of the first site. */
   readonly #callContext: CallContext;
+  readonly #contexts: readonly CallContext[];
+  readonly #sites: Sites | undefined;
   readonly #closing: AbortSignal;
   /** Present with the option `ordered`. */
   readonly #keys: KeyQueue | undefined;
@@ -45,32 +49,35 @@ export class CallRunner {
   #inFlight = 0;
   readonly #onIdle: (() => void)[] = [];
 
-  constructor({ urls, limits, credentials, closing }: RunnerOptions, modules: ClientModules) {
+  constructor({ sites, limits, closing }: RunnerOptions, modules: ClientModules) {
     const { now } = modules;
     const { retryRatio: ratio, retryBurst: burst, callsMax, connectionsMax } = limits;
-    const endpoints = new EndpointSet({ urls, limits, credentials }, modules);
     // The burst grows by the same factor as the calls in flight.
     const reserve = callsMax > connectionsMax ? burst * (callsMax / connectionsMax - 1) : 0;
-    const router = new Router(limits, { endpoints, now });
-    const outage = new Outage(() => queue.resume());
-    const queue: CallQueue = new CallQueue(limits, { endpoints, router, outage, now });
+    const budget = new RetryBudget({ ratio, burst, reserve }, now);
+    this.#contexts = sites.map((site) => {
+      const endpoints = new EndpointSet({ ...site, limits }, modules);
+      const router = new Router(limits, { endpoints, now });
+      const outage = new Outage(() => queue.resume());
+      const queue: CallQueue = new CallQueue(limits, { endpoints, router, outage, now });
+      const discovery = limits.discoverNodes ? new Discovery({ endpoints, now }) : undefined;
+      return { limits, modules, endpoints, queue, budget, outage, discovery };
+    });
+    this.#callContext = this.#contexts[0] as CallContext;
+    this.#sites = sites.length > 1 ? new Sites(this.#contexts) : undefined;
     this.#closing = closing;
-    this.#callContext = {
-      limits,
-      modules,
-      endpoints,
-      queue,
-      budget: new RetryBudget({ ratio, burst, reserve }, now),
-      outage,
-      discovery: limits.discoverNodes ? new Discovery({ endpoints, now }) : undefined,
-    };
     this.#keys = limits.ordered ? this.newKeyQueue() : undefined;
+  }
+
+  get hasSites(): boolean {
+    return this.#sites !== undefined;
   }
 
   /** A queue whose calls keep waiting while this client's endpoints respond. */
   newKeyQueue(): KeyQueue {
-    const { limits, modules, queue } = this.#callContext;
-    return new KeyQueue(limits, { now: modules.now, respondedAt: () => queue.respondedAt });
+    const { limits, modules } = this.#callContext;
+    const respondedAt = () => Math.max(...this.#contexts.map(({ queue }) => queue.respondedAt));
+    return new KeyQueue(limits, { now: modules.now, respondedAt });
   }
 
   /** Runs an operation that closing waits for as a whole. Its calls must have a `sharedStart`. */
@@ -99,7 +106,7 @@ export class CallRunner {
 
   /** Performs a call of the client itself, which may also run while it closes. */
   performOwn<T>(call: Call<T>): Promise<Performed<T>> {
-    return perform({ ...call, hasPriority: call.waitMs === undefined }, this.#callContext);
+    return this.#send({ ...call, hasPriority: call.waitMs === undefined });
   }
 
   /** Waits for a streamed body. A slow stream times out only if it can hold up other calls, or the client closes. */
@@ -149,8 +156,12 @@ export class CallRunner {
     if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#onIdle.push(resolve));
   }
 
-  disconnect(): Promise<void> {
-    return this.#callContext.endpoints.close();
+  async disconnect(): Promise<void> {
+    await Promise.all(this.#contexts.map(({ endpoints }) => endpoints.close()));
+  }
+
+  #send<T>(call: Call<T>): Promise<Performed<T>> {
+    return perform(call, this.#callContext, this.#sites?.of(call));
   }
 
   #perform<T>(
@@ -171,10 +182,10 @@ export class CallRunner {
     const trace = activeTraceHeaders();
     const traced = trace === undefined ? call : withTrace(call, trace);
     if (readBody === undefined) {
-      return this.#tracked(inOrder(call, keys, () => perform(traced, this.#callContext)));
+      return this.#tracked(inOrder(call, keys, () => this.#send(traced)));
     }
     const reading = this.bodyOf(call, readBody);
-    const send = async () => perform({ ...traced, body: await reading }, this.#callContext);
+    const send = async () => this.#send({ ...traced, body: await reading });
     if (keys !== undefined) return this.#tracked(inOrder(call, keys, send));
     // The stream may itself make calls in the session, so it must not hold the session while it has no time limit.
     return this.#tracked(reading.then(() => inOrder(call, keys, send)));

@@ -14,6 +14,8 @@ export interface Call<T> {
   readonly method: HttpRequest["method"];
   /** Path and query, without `timeout`. */
   readonly target: string;
+  /** For a batch of a client with `sites`: the bucket of all its operations. */
+  readonly bucket?: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string | undefined;
   /** Whether it changes the cluster; undefined: a PUT or DELETE without a write id does. */

@@ -68,6 +68,11 @@ export class Outage {
   /** Call it when a node has responded to a request that was sent at this time. */
   end(sentAt: number): void {
     if (sentAt > this.#reachedAt) this.#reachedAt = sentAt;
+    this.releaseAll();
+  }
+
+  /** Lets all calls try again, for example because some now belong to another site. */
+  releaseAll(): void {
     if (this.#retrying.size > 0) for (const call of this.#retrying) this.leave(call);
     if (this.#interval === undefined) return;
     clearTimeout(this.#interval);

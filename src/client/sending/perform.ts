@@ -1,5 +1,5 @@
 import { KvError } from "../../core/errors.ts";
-import { attemptAt, attemptMs, type CallContext, type Failed } from "./attempt.ts";
+import { attemptAt, attemptMs, type BucketSite, type CallContext, type Failed } from "./attempt.ts";
 import { isWrite, type Call, type Performed } from "./call.ts";
 import type { Admission, AdmissionFailure, QueueRequest, Reservation } from "./call-queue.ts";
 import { leadBatch } from "./coalesced-batch.ts";
@@ -8,16 +8,29 @@ import { Retries } from "./retries.ts";
 /**
  * Makes attempts until one succeeds or {@link Retries} gives up. The timeout starts with the first attempt. Only that
  * attempt may be coalesced with other calls, so the calls of a batch have the same deadline, and none of them is a retry.
+ * @param bucketSite replaces `first` with the site of the call's bucket
  */
-export async function perform<T>(call: Call<T>, callContext: CallContext): Promise<Performed<T>> {
-  const { limits, endpoints, budget, modules } = callContext;
+export async function perform<T>(
+  call: Call<T>,
+  first: CallContext,
+  bucketSite?: BucketSite,
+): Promise<Performed<T>> {
+  const { limits, budget, modules } = first;
   const sharedStart = call.sharedStart ?? { begunAt: undefined };
-  const retries = new Retries(call, sharedStart, callContext);
+  const retries = new Retries(call, sharedStart, first, bucketSite);
   budget.earn();
   for (;;) {
+    bucketSite?.poll();
+    const callContext = bucketSite
+      ? (bucketSite.current ?? (await retries.awaitSite(bucketSite)))
+      : first;
+    retries.useSite(callContext);
+    const { endpoints } = callContext;
     const { tried, attempt, lastError, mayBeApplied } = retries;
     const queuedAt = lastError?.code === "rate-limited" ? modules.now() : Infinity;
     let admission = await reserve(call, { tried, begunAt: sharedStart.begunAt }, callContext);
+    if (bucketSite && bucketSite.current !== callContext && withdraw(admission, modules.now()))
+      continue;
     if (typeof admission !== "string" && admission.kind === "batch") {
       admission = await leadBatch(call, admission, callContext);
     }
@@ -53,6 +66,18 @@ export async function perform<T>(call: Call<T>, callContext: CallContext): Promi
     const isCoalesced = admission.kind === "coalesced";
     await retries.pauseAfter({ ...result, endpoint, sentAt, isCoalesced });
   }
+}
+
+/** Gives up the capacity at a site that the bucket has left meanwhile. @returns false if there is a result already */
+function withdraw<T>(admission: Admission<T>, sentAt: number): boolean {
+  if (typeof admission === "string") return admission === "silence";
+  if (admission.kind === "coalesced") return false;
+  const { endpoint, end } = admission.kind === "batch" ? admission.reservation : admission;
+  for (const follower of admission.kind === "batch" ? admission.followers : []) {
+    follower.resolve({ kind: "coalesced", endpoint, sentAt, result: undefined });
+  }
+  end();
+  return true;
 }
 
 function sentAtOf<T>(admission: Admission<T>): number | undefined {

@@ -2,7 +2,7 @@ import { RETRY_HORIZON_MS } from "../../core/attempts/attempt.ts";
 import { KvError } from "../../core/errors.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import { gatewayWaitMs, loopPauseMs } from "../responses/retry-after.ts";
-import { NODE_LOCAL_ERRORS, type CallContext, type Failed } from "./attempt.ts";
+import { NODE_LOCAL_ERRORS, type BucketSite, type CallContext, type Failed } from "./attempt.ts";
 import { isWrite, type Call, type SharedStart } from "./call.ts";
 
 /** Shared by all calls to save memory, because many may be queued. */
@@ -36,8 +36,11 @@ export class Retries {
   marginMs = 0;
   readonly #call: Call<unknown>;
   readonly #start: SharedStart;
-  readonly #context: CallContext;
+  readonly #bucketSite: BucketSite | undefined;
+  #context: CallContext;
+  /** The attempts that only time limits: those that met a rate limit or a read-only site, or were made at another site. */
   #limitedAttempts = 0;
+  #hasReconnected = false;
   #outageAttempts = 0;
   #extendedMs = 0;
   /** When the first attempt that may have been applied was sent. */
@@ -45,7 +48,13 @@ export class Retries {
   /** The gateways that have sent this call a `Retry-After`, and when it ends. */
   #heldUntil: Map<Endpoint, number> | undefined;
 
-  constructor(call: Call<unknown>, start: SharedStart, context: CallContext) {
+  constructor(
+    call: Call<unknown>,
+    start: SharedStart,
+    context: CallContext,
+    bucketSite?: BucketSite,
+  ) {
+    this.#bucketSite = bucketSite;
     this.#call = call;
     this.#start = start;
     this.#context = context;
@@ -67,6 +76,23 @@ export class Retries {
     return this.#heldMs(endpoint) > 0;
   }
 
+  /** Call it before each attempt. The failures at one site say nothing about another. */
+  useSite(context: CallContext): void {
+    if (context.endpoints !== this.#context.endpoints) {
+      this.tried = NONE;
+      this.#heldUntil = undefined;
+      this.#limitedAttempts = this.attempt - 1 - this.#outageAttempts;
+    }
+    this.#context = context;
+  }
+
+  /** @throws KvError if no site accepts the bucket's writes in time */
+  async awaitSite(bucketSite: BucketSite): Promise<CallContext> {
+    const site = await bucketSite.wait(this.#leftMs(true), this.#call.signal);
+    if (site instanceof KvError) throw this.failure(site);
+    return site;
+  }
+
   /** The error with which the call ends. */
   failure(error: KvError): KvError {
     const { writeId } = this.#call;
@@ -82,8 +108,10 @@ export class Retries {
     const { endpoints, outage, modules } = this.#context;
     const { isLongPoll = false, signal } = this.#call;
     const error = this.#record(failed);
-    if (failed.retry === "no") throw this.failure(error);
     const hasUntried = endpoints.untried(this.tried) > 0;
+    if (failed.error.code === "bucket-read-only") return this.#afterReadOnly(failed, hasUntried);
+    if (failed.retry === "no") throw this.failure(error);
+    if (failed.error.code !== "rate-limited") this.#bucketSite?.missed();
     // Failing over is free if nothing was sent.
     if (failed.unsent && hasUntried) return;
 
@@ -102,6 +130,25 @@ export class Retries {
     if (!isOutage || hasUntried || isLongPoll || !outage.hasLastedSince(failed.sentAt)) {
       await modules.sleep(pauseMs, signal);
     } else if (!(await this.#waitOut(failed, pauseMs))) throw this.failure(error);
+  }
+
+  /**
+   * With `sites`, the call waits for a site that accepts writes. Otherwise another endpoint may be at that site, or a
+   * new connection may lead there.
+   */
+  #afterReadOnly(failed: FailedAttempt, hasUntried: boolean): void {
+    const { endpoints, limits } = this.#context;
+    endpoints.reconnect(failed.endpoint);
+    if (this.#bucketSite === undefined) {
+      const isLimited = limits.isAttemptsMaxSet && this.attempt >= limits.attemptsMax;
+      const mayReconnect = !this.#hasReconnected && failed.endpoint.connectedAt > failed.sentAt;
+      if (isLimited || !(hasUntried || mayReconnect)) throw this.failure(failed.error);
+      this.#hasReconnected ||= !hasUntried;
+    }
+    this.#bucketSite?.refused(this.#context);
+    this.marginMs = marginMs(this.#call, { error: failed.error, isOutage: true });
+    this.#limitedAttempts += 1;
+    this.attempt += 1;
   }
 
   /** Pauses, and then waits for the end of the outage or a turn as its probe. @returns false if time ran out */

@@ -4,6 +4,9 @@ import type { PropertyDifference } from "./properties.ts";
 /** One site's view of a mirror. It is the JSON of `/v1/mirrors/{bucket}`. */
 export interface MirrorStatus {
   readonly bucket: string;
+  /** The ids of the mirror's halves here and at the peer, which is null until it has joined. Releases up to 0.7.0 omit them. */
+  readonly id?: string;
+  readonly peerId?: string | null;
   readonly role: MirrorRole;
   /** An `active` or `copying` mirror shows as `detached` or `paused` if either site is. */
   readonly state: Exclude<MirrorPhase, "removed"> | "detached" | "paused";

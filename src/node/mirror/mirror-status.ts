@@ -35,6 +35,8 @@ export function statusOf(
   ];
   return {
     bucket,
+    id: mirror.id,
+    peerId: mirror.peerId ?? null,
     role,
     state,
     writable: isWritable(mirror),

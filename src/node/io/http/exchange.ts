@@ -259,7 +259,7 @@ export class Exchange {
     this.onceSent(() => this.#clientBytes.releaseResponse(socket, bytes, this.user));
   }
 
-  /** Closes the connection after this response, because the input after this request is invalid. */
+  /** Closes the connection after this response, for example because the input after this request is invalid. */
   closeAfterwards(): void {
     this.#closes = true;
   }
@@ -400,6 +400,8 @@ export class Exchange {
     const body = problemBody(error, this.requestId);
     // The rest of this request is discarded, so the connection cannot be reused.
     if (!this.#isRequestComplete) this.#closes = true;
+    // After a failover, the address may lead a new connection to the other site.
+    if (error.code === "bucket-read-only") this.#closes = true;
     this.respond(error.status, headers, body);
   }
 

@@ -83,6 +83,9 @@ export async function handleBatch(
     const isInDoubt = result.kind === "failed" && isRepeated(requested[at], attempt);
     return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
   });
+  // As after a single request: a new connection may lead to the other site.
+  if (ended.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
+    exchange.closeAfterwards();
   exchange.respond(
     207,
     [

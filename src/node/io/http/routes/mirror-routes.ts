@@ -3,6 +3,7 @@ import { base64, base64url, fromBase64url } from "../../../../core/encoding/byte
 import { KvError } from "../../../../core/errors.ts";
 import { msOfTimestamp } from "../../../../core/hlc.ts";
 import { parseBucketName, parseKey, type BucketName, type Key } from "../../../../core/ids.ts";
+import { halfOf, type SiteReport } from "../../../../core/mirror/site-report.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
 import type { KvRecord } from "../../../../core/version/record.ts";
 import {
@@ -11,6 +12,7 @@ import {
   type MirrorDifference,
   type Mirrors,
 } from "../../../../ports/mirrors.ts";
+import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Operations } from "../../../../ports/operations.ts";
 import type { LogFields, Telemetry } from "../../../../ports/telemetry.ts";
 import type { Exchange } from "../exchange.ts";
@@ -28,7 +30,8 @@ const PREFIX = "/v1/mirrors/";
 
 export interface MirrorRouteModules {
   readonly mirrors: Omit<Mirrors, "latest">;
-  readonly operations: Pick<Operations, "checkNotDelayed">;
+  readonly operations: Pick<Operations, "caughtUp" | "checkNotDelayed">;
+  readonly view: Pick<NodeView, "clusterConfig" | "clusterId">;
   readonly telemetry: Pick<Telemetry, "log">;
 }
 
@@ -107,13 +110,22 @@ export async function showDifferences(
   exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
 }
 
-/** `POST /v1/mirrors/{bucket}/replication`: a request of the other site. */
+/** `/v1/mirrors/{bucket}/replication`: a POST is a request of the other site, and a GET one of a client with `sites`. */
 export async function handleReplication(
   exchange: Exchange,
-  { mirrors }: MirrorRouteModules,
+  { mirrors, operations, view }: MirrorRouteModules,
 ): Promise<void> {
   const { bucket, query } = authorizedTarget(exchange, "reader", "/replication");
   parseQuery(query, "plain");
+  if (exchange.request.method === "GET") {
+    await operations.caughtUp("not-applied");
+    const { clusterConfig, clusterId } = view;
+    const cluster = clusterConfig.finality?.identity ?? clusterId;
+    return respondJson(exchange, {
+      cluster,
+      mirror: halfOf(clusterConfig, bucket),
+    } satisfies SiteReport);
+  }
   const request = await readBody(exchange, { bytesMax: MIRROR_REQUEST_BYTES_MAX });
   checkDigests(exchange.request, request);
   exchange.access.charge(1);

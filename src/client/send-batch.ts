@@ -1,0 +1,105 @@
+import { DEFAULT_BUCKET } from "../core/buckets/bucket.ts";
+import { KvError } from "../core/errors.ts";
+import {
+  batchBodies,
+  interpretBatch,
+  isWritten,
+  pendingOf,
+  unappliedOf,
+  type BatchResult,
+  type BatchUpdateResult,
+  type Item,
+  type Operation,
+  type Pending,
+} from "./batch.ts";
+import type { IncrementHistory } from "./calls/increment-history.ts";
+import type { ClientModules } from "./options.ts";
+import type { Call } from "./sending/call.ts";
+import type { CallRunner } from "./sending/call-runner.ts";
+
+type Result = BatchResult | BatchUpdateResult;
+type Options = Pick<Call<unknown>, "timeoutMs" | "signal" | "bucket" | "sharedStart">;
+
+interface Modules extends Pick<ClientModules, "mintWriteId"> {
+  readonly runner: CallRunner;
+  readonly increments: IncrementHistory;
+}
+
+/** Performs `KvClient.batch`. */
+export function sendBatch(
+  operations: readonly Operation[],
+  options: Options,
+  { runner, increments, mintWriteId }: Modules,
+): Promise<readonly Result[]> {
+  // The caller may reuse the array and its operations while the request is in flight.
+  let all: readonly Pending[] = [];
+  return increments.track(
+    async (beginIncrement) => {
+      all = pendingOf(operations, { mintWriteId, beginIncrement });
+      if (runner.hasSites && all.length > 0) return sendByBucket(all, options, runner);
+      return (await send(all, options, runner)).results;
+    },
+    (results) => results.filter((_, at) => all[at]?.item.op === "increment"),
+  );
+}
+
+/** Each bucket may be at another site, and so gets its own request. */
+async function sendByBucket(
+  all: readonly Pending[],
+  options: Options,
+  runner: CallRunner,
+): Promise<readonly Result[]> {
+  const parts = new Map<string, Pending[]>();
+  for (const each of all) {
+    const bucket = each.item.bucket ?? DEFAULT_BUCKET;
+    parts.set(bucket, [...(parts.get(bucket) ?? []), each]);
+  }
+  const results = new Map<Item, Result>();
+  const sendPart = async (part: readonly Pending[], own: Options): Promise<KvError | undefined> => {
+    try {
+      const sent = await send(part, own, runner);
+      for (const [at, { item }] of part.entries()) results.set(item, sent.results[at] as Result);
+      // The bucket may have become read-only while the batch ran.
+      const refused = part.flatMap(({ item }) => refusedIn(results.get(item), item));
+      const sharedStart = { begunAt: sent.sentAt };
+      if (refused.length > 0 && !own.sharedStart) await sendPart(refused, { ...own, sharedStart });
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof KvError) || error === options.signal?.reason) throw error;
+      for (const { item } of part) results.set(item, unappliedOf(error, item, undefined) as Result);
+      return error;
+    }
+  };
+  const errors = await Promise.all(
+    [...parts].map(([bucket, part]) => sendPart(part, { ...options, bucket })),
+  );
+  if (!errors.includes(undefined))
+    throw errors.find((error) => error?.outcome === "unknown") ?? errors[0];
+  return all.map(({ item }) => results.get(item) as Result);
+}
+
+function refusedIn(result: Result | undefined, item: Item): readonly Pending[] {
+  if (result?.kind !== "failed" || result.error.code !== "bucket-read-only") return [];
+  return [{ item, earlier: result.error.outcome === "unknown" ? 1 : 0 }];
+}
+
+async function send(
+  pending: readonly Pending[],
+  options: Options,
+  runner: CallRunner,
+): Promise<{ readonly results: readonly Result[]; readonly sentAt: number }> {
+  const { bodyOf, bytes, isRetry, items } = batchBodies(pending);
+  const writes = items.some(({ op }) => op !== "get");
+  const { value, attempts, sentAt } = await runner.perform({
+    ...options,
+    method: "POST",
+    target: "/v1/batch",
+    headers: { "content-type": "application/json" },
+    ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
+    writeId: undefined,
+    isRetry,
+    interpret: (response) => interpretBatch(response, items),
+  });
+  const results = value.map((each) => (isWritten(each) ? Object.assign(each, { attempts }) : each));
+  return { results, sentAt };
+}

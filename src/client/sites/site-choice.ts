@@ -1,0 +1,72 @@
+import type { MirrorHalf, SiteReport } from "../../core/mirror/site-report.ts";
+
+/** A two-way bucket returns to the first site once that has not failed for this long, so that it can catch up first. */
+const RETURN_MS = 60_000;
+
+/** What is known of a bucket at one site. */
+export interface SiteView {
+  /** The latest one, even if the site has failed since. */
+  readonly report: SiteReport | undefined;
+  /** Why the latest check got no report. */
+  readonly problem: string | undefined;
+  readonly failedAt: number;
+}
+
+/**
+ * Decides which site gets a bucket's calls.
+ *
+ * Invariant: once a mirror is known, a site is chosen only if its half is that mirror or its peer, and has the highest
+ * epoch that either has reported. So neither a rebuilt or unrelated cluster nor a source that was replaced by force is
+ * chosen, although each of them accepts writes. The only exception is a cluster whose own mirror has been removed.
+ */
+export class SiteChoice {
+  /** The half with the highest epoch. */
+  #known: MirrorHalf | undefined;
+  /** Where the calls went last while the mirror existed. */
+  #home: { readonly site: number; readonly cluster: string } | undefined;
+
+  /** @returns the index of the site; undefined if calls must wait */
+  choose(views: readonly SiteView[], now: number): number | undefined {
+    const halves = views.map(({ report }) => report?.mirror);
+    // If only one site has a mirror, the other may have been rebuilt, and be empty.
+    this.#known ??= halves.find((half) => half?.peerId !== undefined) ?? halves[0];
+    if (this.#known === undefined) return 0;
+    // Twice, because the second site's half may name a new peer at the first.
+    for (const half of [...halves, ...halves]) {
+      if (this.#isCurrent(half)) this.#known = half;
+    }
+    const writable = halves.flatMap((half, at) =>
+      this.#isCurrent(half) && half.writable ? at : [],
+    );
+    const site = writable.length > 1 ? this.#oneOfBoth(views, now) : writable[0];
+    const report = views[site ?? this.#home?.site ?? -1]?.report;
+    if (report === undefined) return undefined;
+    if (site !== undefined) {
+      this.#home = { site, cluster: report.cluster };
+      return site;
+    }
+    const wasRemoved = report.cluster === this.#home?.cluster && !this.#isOurs(report.mirror);
+    if (!wasRemoved) return undefined;
+    if (report.mirror === undefined) return this.#home?.site;
+    this.#known = report.mirror;
+    return this.choose(views, now);
+  }
+
+  #oneOfBoth([first, second]: readonly SiteView[], now: number): number {
+    const home = this.#home?.site ?? 0;
+    // Both were promoted by force. Staying at least keeps this client's writes together.
+    if (this.#known?.role !== "two-way") return home;
+    if (second?.problem !== undefined) return first?.problem === undefined ? 0 : home;
+    return first?.problem !== undefined || now < (first?.failedAt ?? 0) + RETURN_MS ? 1 : 0;
+  }
+
+  #isCurrent(half: MirrorHalf | undefined): half is MirrorHalf {
+    return half !== undefined && this.#isOurs(half) && half.epoch >= (this.#known?.epoch ?? 0);
+  }
+
+  #isOurs(half: MirrorHalf | undefined): boolean {
+    if (half === undefined || this.#known === undefined) return false;
+    const { id, peerId } = this.#known;
+    return half.id === id || (peerId === undefined ? half.peerId === id : half.id === peerId);
+  }
+}

@@ -1,0 +1,207 @@
+import { KvError } from "../../core/errors.ts";
+import { MIRROR_HEADER, mirrorCondition } from "../../core/mirror/site-report.ts";
+import type { BucketSite, CallContext } from "../sending/attempt.ts";
+import type { Call } from "../sending/call.ts";
+import { checkSite } from "./site-check.ts";
+import { SiteChoice, type SiteView } from "./site-choice.ts";
+
+/** The interval between the checks of a site: usually, and while calls wait or fail. */
+const CHECK_MS = { usual: 3_000, urgent: 100 };
+/** How long a bucket's first calls wait for a site that may have the higher epoch. */
+const FIRST_CHECK_MS = 1_000;
+/** Waiting calls notice their timeouts and signals this often. */
+const TICK_MS = 50;
+/** Above this number, the buckets without a mirror are forgotten. */
+const BUCKETS_MAX = 1_024;
+const BUCKET_TARGET = /^\/v1\/(?:kv64|kv|changes)\/([^/?]+)/;
+
+/** What the buckets of one client share. */
+interface Shared {
+  readonly sites: readonly CallContext[];
+  /** The sites that have missed `FIRST_CHECK_MS` and not reported since. No further bucket waits for them. */
+  readonly silent: Set<CallContext>;
+  waiting: number;
+}
+
+type View = { -readonly [Field in keyof SiteView]: SiteView[Field] } & {
+  readonly site: CallContext;
+  /** When the latest check ended; Infinity during one. */
+  checkedAt: number;
+};
+
+/** With the option `sites`: finds the site of each call's bucket. Calls drive it, so an idle client has no timer. */
+export class Sites {
+  readonly #shared: Shared;
+  readonly #buckets = new Map<string, FollowedBucket>();
+
+  constructor(sites: readonly CallContext[]) {
+    this.#shared = { sites, silent: new Set(), waiting: 0 };
+  }
+
+  /** @returns undefined if the call concerns no bucket's keys */
+  of(call: Call<unknown>): BucketSite | undefined {
+    const name = call.bucket ?? BUCKET_TARGET.exec(call.target)?.[1];
+    if (name === undefined) return undefined;
+    let bucket = this.#buckets.get(name);
+    if (bucket !== undefined) return bucket;
+    if (this.#buckets.size >= BUCKETS_MAX) {
+      for (const [other, { hasMirror }] of this.#buckets)
+        if (!hasMirror) this.#buckets.delete(other);
+    }
+    bucket = new FollowedBucket(name, this.#shared);
+    this.#buckets.set(name, bucket);
+    return bucket;
+  }
+}
+
+class FollowedBucket implements BucketSite {
+  current: CallContext | undefined;
+  hasMirror = false;
+  readonly #name: string;
+  readonly #shared: Shared;
+  readonly #first: CallContext;
+  readonly #views: readonly View[];
+  readonly #choice = new SiteChoice();
+  readonly #createdAt: number;
+  /** As `current`, but it outlasts a refusal, so that the calls in the site's queue can stay there. */
+  #latest: CallContext | undefined;
+  #tick: Promise<void> | undefined;
+  #wake: (() => void) | undefined;
+
+  constructor(name: string, shared: Shared) {
+    this.#name = name;
+    this.#shared = shared;
+    this.#first = shared.sites[0] as CallContext;
+    this.#createdAt = this.#first.modules.now();
+    const unknown = { report: undefined, problem: undefined, failedAt: -Infinity };
+    this.#views = shared.sites.map((site) => ({ ...unknown, site, checkedAt: -Infinity }));
+  }
+
+  poll(): void {
+    this.#checkEvery(CHECK_MS.usual);
+  }
+
+  missed(): void {
+    this.#checkEvery(CHECK_MS.urgent);
+  }
+
+  refused(site: CallContext): void {
+    if (site !== this.current) return;
+    const view = this.#views.find((each) => each.site.endpoints === site.endpoints);
+    if (view?.report?.mirror !== undefined) {
+      view.report = { ...view.report, mirror: { ...view.report.mirror, writable: false } };
+    }
+    this.current = undefined;
+  }
+
+  async wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<CallContext | KvError> {
+    const { modules, limits } = this.#first;
+    if (this.#shared.waiting >= limits.waitingMax) {
+      const detail = `${limits.waitingMax} calls are waiting for a site that accepts writes (waitingMax)`;
+      return new KvError("overloaded", detail);
+    }
+    const until = modules.now() + timeoutMs;
+    // A short timeout must leave time to use the one site that has reported.
+    const decideAt = this.#createdAt + Math.min(FIRST_CHECK_MS, timeoutMs / 2);
+    this.#shared.waiting += 1;
+    try {
+      while (this.current === undefined) {
+        signal?.throwIfAborted();
+        if (modules.now() >= until) return this.#noSite();
+        await (this.#tick ??= this.#nextTick());
+        if (modules.now() >= decideAt) this.#stopAwaitingSites();
+      }
+      return this.current;
+    } finally {
+      this.#shared.waiting -= 1;
+    }
+  }
+
+  async #nextTick(): Promise<void> {
+    this.#checkEvery(CHECK_MS.urgent);
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+      timer = setTimeout(resolve, TICK_MS);
+    });
+    clearTimeout(timer);
+    this.#tick = undefined;
+  }
+
+  #checkEvery(intervalMs: number): void {
+    const dueAt = this.#first.modules.now() - intervalMs;
+    for (const view of this.#views) if (view.checkedAt <= dueAt) void this.#check(view);
+  }
+
+  async #check(view: View): Promise<void> {
+    view.checkedAt = Infinity;
+    const result = await checkSite(view.site, this.#name);
+    view.checkedAt = this.#first.modules.now();
+    if (typeof result === "string") {
+      view.problem = result;
+      view.failedAt = view.checkedAt;
+    } else {
+      const [known, { mirror }] = [view.report?.mirror, result];
+      // A node may respond from an older configuration.
+      const isOld = known !== undefined && mirror?.id === known.id && mirror.epoch < known.epoch;
+      if (!isOld) view.report = result;
+      view.problem = undefined;
+      this.#shared.silent.delete(view.site);
+    }
+    this.#decide();
+  }
+
+  #stopAwaitingSites(): void {
+    if (!this.#views.some(isUnheard) || this.#views.every(({ report }) => !report)) return;
+    for (const view of this.#views.filter(isUnheard)) {
+      view.problem = "has not responded";
+      this.#shared.silent.add(view.site);
+    }
+    this.#decide();
+  }
+
+  #decide(): void {
+    const views = this.#views;
+    const hasReport = views.some(({ report }) => report !== undefined);
+    const { silent } = this.#shared;
+    if (views.some((view) => isUnheard(view) && !(hasReport && silent.has(view.site)))) return;
+    this.hasMirror ||= views.some(({ report }) => report?.mirror !== undefined);
+    const view = views[this.#choice.choose(views, this.#first.modules.now()) ?? -1];
+    if (view === undefined) {
+      this.current = undefined;
+      return;
+    }
+    const half = view.report?.mirror;
+    const condition = half && mirrorCondition(this.#name, half);
+    const latest = this.#latest;
+    if (
+      latest?.endpoints !== view.site.endpoints ||
+      latest.condition?.[MIRROR_HEADER] !== condition
+    ) {
+      this.#latest = {
+        ...view.site,
+        ...(condition && { condition: { [MIRROR_HEADER]: condition } }),
+      };
+      latest?.outage.releaseAll();
+    }
+    this.current = this.#latest;
+    this.#wake?.();
+  }
+
+  #noSite(): KvError {
+    const states = this.#views.map((view, at) => `site ${at + 1}: ${stateOf(view)}`).join("; ");
+    const code = this.hasMirror ? "bucket-read-only" : "unreachable";
+    return new KvError(code, `found no site for the calls of bucket '${this.#name}' (${states})`);
+  }
+}
+
+function isUnheard({ report, problem }: View): boolean {
+  return report === undefined && problem === undefined;
+}
+
+function stateOf({ report, problem }: View): string {
+  if (problem !== undefined || report === undefined) return problem ?? "has not responded";
+  if (report.mirror === undefined) return "the bucket has no mirror";
+  const { id, role, epoch, writable } = report.mirror;
+  return `${writable ? "writable" : "read-only"} ${role}, mirror ${id}, epoch ${epoch}`;
+}
