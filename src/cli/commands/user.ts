@@ -46,6 +46,12 @@ interface AddFlags extends RateFlags {
   readonly token: boolean;
 }
 
+interface SetFlags extends RateFlags {
+  readonly role?: Role;
+  readonly buckets?: readonly BucketName[];
+  readonly allBuckets?: boolean;
+}
+
 export function addUserCommands(program: KvCommand, { env }: Shell): void {
   const group = program
     .command("user")
@@ -74,14 +80,7 @@ function addAdd(group: KvCommand, env: Shell["env"]): void {
       "Adds a user and prints its token, which is never shown again. To replace a token, add another user, and " +
         "remove the old one once no client uses its token.",
     )
-    .addOption(
-      new Option(
-        "--role <ROLE>",
-        "readers read keys, writers also write them, operators do anything",
-      )
-        .choices(ROLES)
-        .makeOptionMandatory(),
-    )
+    .addOption(roleOption().makeOptionMandatory())
     .option(
       "--buckets <NAME,…>",
       "the buckets whose keys it may read or write; all if not given",
@@ -104,12 +103,7 @@ async function addUser(
   { role, buckets: named, token: wanted, ...flags }: AddFlags,
   { output, env }: { readonly output: Output; readonly env: Shell["env"] },
 ): Promise<number> {
-  if (role === "operator" && named !== undefined) {
-    throw new CliError(
-      EXIT.usage,
-      "operators may use every bucket: --buckets does not apply to them",
-    );
-  }
+  checkBuckets(role, named);
   const token = wanted ? randomBytes(TOKEN_BYTES).toString("base64url") : undefined;
   const tokenSha256 = token && createHash("sha256").update(token).digest("hex");
   const user: User = {
@@ -172,23 +166,56 @@ function addSet(group: KvCommand, env: Shell["env"]): void {
   const command = group
     .command("set")
     .argument("<NAME>", "the user")
-    .summary("change a user's rate limit")
-    .description("Changes a user's rate limit. Its token, role and buckets stay the same.")
-    .addOption(rateOption().makeOptionMandatory());
+    .summary("change a user's role, buckets or rate limit")
+    .description("Changes the given properties of a user. Its token stays the same.")
+    .addOption(roleOption())
+    .option("--buckets <NAME,…>", "replace the list of buckets that it may use", buckets)
+    .addOption(
+      new Option("--all-buckets", "allow every bucket, including later ones").conflicts("buckets"),
+    )
+    .addOption(rateOption());
   addFile(command).examples(
+    "kv user set shop --buckets carts,orders --users users.json",
+    "kv user set east --all-buckets --users users.json",
     "kv user set shop --requests-per-second 500 --users users.json",
     "kv user set shop --requests-per-second none --users users.json",
   );
-  command.run(async (output, name: string, flags: RateFlags) => {
+  command.run(async (output, name: string, flags: SetFlags) => {
+    if (
+      (flags.role ?? flags.buckets ?? flags.allBuckets ?? flags.requestsPerSecond) === undefined
+    ) {
+      const advice = "Add --role, --buckets, --all-buckets or --requests-per-second.";
+      throw new CliError(EXIT.usage, "nothing to change", advice);
+    }
     const file = fileOf(flags, env);
     await changeUsers(file, (users) => {
       const user = users.get(name);
       if (user === undefined) throw noSuchUser(name, file);
-      return new Map(users).set(name, { ...user, requestsPerSecond: rateOf(flags) });
+      return new Map(users).set(name, changedUser(user, flags));
     });
     await output.note(`changed '${name}' in ${file}; copy the file to every node`);
     return EXIT.ok;
   });
+}
+
+function changedUser(user: User, flags: SetFlags): User {
+  const { role = user.role, buckets: named, allBuckets } = flags;
+  checkBuckets(role, named);
+  const kept = allBuckets === true || role === "operator" ? undefined : user.buckets;
+  return {
+    ...user,
+    role,
+    buckets: named === undefined ? kept : new Set(named),
+    ...(flags.requestsPerSecond !== undefined && { requestsPerSecond: rateOf(flags) }),
+  };
+}
+
+function checkBuckets(role: Role, named: readonly BucketName[] | undefined): void {
+  if (role !== "operator" || named === undefined) return;
+  throw new CliError(
+    EXIT.usage,
+    "operators may use every bucket: --buckets does not apply to them",
+  );
 }
 
 function addRemove(group: KvCommand, env: Shell["env"]): void {
@@ -213,6 +240,11 @@ function addRemove(group: KvCommand, env: Shell["env"]): void {
 
 function noSuchUser(name: string, file: string): CliError {
   return new CliError(EXIT.notFound, `there is no user '${name}' in ${file}`);
+}
+
+function roleOption(): Option {
+  const doc = "readers read keys, writers also write them, operators do anything";
+  return new Option("--role <ROLE>", doc).choices(ROLES);
 }
 
 function rateOption(): Option {
