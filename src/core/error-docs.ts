@@ -313,7 +313,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "directory-damaged": {
     title: "The data directory cannot be opened",
-    doc: "If a running node found the corruption, start it again: it salvages the database automatically and resyncs. At startup, this error means that the salvage was not possible, and the detail gives the cause: the database does not identify its node (if it is this node's, start once with `--salvage true`), the new copy is corrupt too, or too many corrupt databases are already kept. If the other replicas are in sync, it is safe to start with an empty data directory instead: the node resyncs from them.",
+    doc: "If a running node found the corruption, start it again: it salvages the database automatically and resyncs. At startup, this error means that the salvage was not possible, and the detail gives the cause: the database does not identify its node (if it is this node's, start once with `--salvage true`), the new copy is corrupt too, or too many corrupt databases are already kept. Otherwise move the data directory aside and start with an empty one: the node resyncs from the other replicas. Keep the old directory, which may have the only copy of a write if another node is down or resyncing, or a bucket has N=1 or W=1.",
   },
   "directory-unusable": {
     title: "The data directory cannot be used",

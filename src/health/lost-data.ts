@@ -133,7 +133,7 @@ export function salvageProblems({ members, node, salvageLoss }: ClusterStatus): 
   const accept = `stop ${node}, then start it once with --accept-data-loss true`;
   const restore =
     members.length === 1
-      ? `To return to a backup instead, start ${node} on an empty data directory and run \`kv backup restore\`.`
+      ? `To return to a backup instead, check it with \`kv backup verify\`, move the data directory aside, start ${node} on an empty one and run \`kv backup restore\`.`
       : "If you have a backup, restore those buckets after that with `kv backup restore`.";
   return [
     ...problems,

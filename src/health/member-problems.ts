@@ -4,7 +4,12 @@ import type { Problem } from "./report.ts";
 import { namesText } from "./names.ts";
 import { newestOf } from "./progress.ts";
 import { refusalOf } from "./refusals.ts";
-import { cancelJoinAdvice, canChange, lostMemberAdvice } from "./removal-advice.ts";
+import {
+  cancelJoinAdvice,
+  canChange,
+  lostMemberAdvice,
+  soleCopyWarning,
+} from "./removal-advice.ts";
 
 /** One member's view of another. */
 interface PeerView {
@@ -96,7 +101,8 @@ function unreachable(views: PeerViews, statuses: readonly ClusterStatus[]): Prob
   ];
   const view = bestView(statuses);
   if (view !== undefined && isJoining) advice.push(cancelJoinAdvice(to, view));
-  else if (view !== undefined && !isRunning) advice.push(lostMemberAdvice(to, view));
+  else if (view !== undefined && !isRunning)
+    advice.push(...soleCopyWarning(to, view, statuses), lostMemberAdvice(to, view));
   return { node: to, what: `${cannotReach(views)}${reasons(views)}`, advice: advice.join(" ") };
 }
 

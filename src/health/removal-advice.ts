@@ -25,6 +25,24 @@ export function canChange(status: ClusterStatus): boolean {
   return up >= (supportsPlans(status) ? majority(voters.length) : voters.length);
 }
 
+/** Warns unless the members that are up and in sync have every acknowledged write. */
+export function soleCopyWarning(
+  id: string,
+  status: ClusterStatus,
+  statuses: readonly ClusterStatus[],
+): readonly string[] {
+  const config = clusterConfigOf(status);
+  const unusable = [
+    id,
+    ...status.members.filter(({ state }) => state === "unreachable").map((member) => member.id),
+    ...statuses
+      .filter(({ damaged, resync }) => damaged === true || resync?.cause === "lost")
+      .map(({ node }) => node),
+  ];
+  if (config === undefined || dataAtRisk(config, unusable.map(parseNodeId)).length === 0) return [];
+  return ["It may have the only copy of some writes, so do not erase its disk."];
+}
+
 /** Advice for a permanently lost member. It suggests only a command that the cluster accepts in its current state. */
 export function lostMemberAdvice(id: string, status: ClusterStatus): string {
   const replace =

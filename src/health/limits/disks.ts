@@ -49,14 +49,17 @@ export function diskProblems(status: ClusterStatus, blocksRebalance: boolean): P
           `Free ${amountOf(diskShortfall?.writeBytes)} on the disk that holds the data of ${node}`,
         ];
   const what = `the disk of ${node} ${state}`;
+  // With any other problem the source may be lost, and this may be the only copy.
   const targets = mirrors
-    .filter(({ role }) => role === "target")
+    .filter(
+      ({ role, problem }) => role === "target" && (problem?.includes("has no disk space") ?? true),
+    )
     .map(({ bucket }) => `'${bucket}'`);
   // Its change feed is applied in order, so the first put holds up every later delete.
   const mirrored =
     targets.length === 0
       ? ""
-      : ` Deletes at the source do not free space in ${listed(targets)}. To give up such a copy, run \`kv mirror rm\` at both sites and \`kv bucket rm\` at this one.`;
+      : ` Deletes at the source do not free space in ${listed(targets)}. To give up such a copy, check that the source has the data, and run \`kv mirror rm\` at both sites and \`kv bucket rm\` at this one.`;
   if (stopped.length === 0) {
     const advice = `${remedy}; writes then resume automatically. Meanwhile it still serves reads and coordinates requests.${aboutDeletes(status)}${mirrored}`;
     return [{ what, advice }];

@@ -145,7 +145,7 @@ async function openOrSalvage(
   if (opened instanceof CheckedStorage) return opened;
   throw new KvError(
     "directory-damaged",
-    `${data}: the database that was just salvaged is damaged too (${opened}); replace the disk`,
+    `${data}: the database that was just salvaged is damaged too (${opened}); replace the disk, and keep this directory, which may have the only copy of some writes`,
   );
 }
 

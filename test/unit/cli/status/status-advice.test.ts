@@ -106,6 +106,18 @@ test.each(SITUATIONS.map((it) => [it.name, it] as const))(
   },
 );
 
+test.for([
+  [{ dead: [3] }, false],
+  [{ dead: [3], bucket: { n: 3, r: 3, w: 1 } }, true],
+  [{ dead: [2, 3] }, true],
+] as const)(
+  "with %j, kv status warns against erasing a dead node's disk: %s",
+  async ([state, is]) => {
+    await using served = await arrange({ name: "", advised: [], ...state });
+    expect(String((await served.kv("status")).stdout).includes("do not erase its disk")).toBe(is);
+  },
+);
+
 /** Puts a virtual cluster into the situation, with the real HTTP API in front of each running node. */
 async function arrange({ dead = [], prepare, ...options }: Situation) {
   const cluster = await VirtualCluster.open(options);
