@@ -1,4 +1,5 @@
 import { MIRRORS_MAX } from "../../core/layout/bucket-change.ts";
+import { LOST_SITE_DOC } from "../../core/mirror/obstacles.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { shellWord } from "../output/quoting.ts";
@@ -63,7 +64,8 @@ export async function add(
     const own = shellWord(endpointsOf(flags).join(","));
     const command = `kv mirror add ${selection} --from ${own}${twoWay === true ? " --two-way" : ""} --wait`;
     await output.note(
-      `now run this at the other site, with URLs that its nodes can reach:\n  ${command}`,
+      `now run this at the other site, with URLs that its nodes can reach:\n  ${command}\n` +
+        `if this site has lost the data that the other one has, follow ${LOST_SITE_DOC} instead`,
     );
   }
   return wait === true ? waitForCopy(context, statuses) : statuses;

@@ -4,6 +4,7 @@ import type { Shell } from "../shell.ts";
 import type { MirrorClient } from "./mirror-client.ts";
 
 const CONCURRENT_BUCKETS = 8;
+const COMMAND_BUCKET = /(?<=kv mirror \w+ )[^ ']+/g;
 
 /** What a command needs to work on the mirrors of one site. */
 export interface MirrorContext {
@@ -54,11 +55,16 @@ export async function forEachBucket<T>(
   );
 }
 
-/** One line for each distinct text, which starts with the buckets that it applies to. */
+/** One line for each distinct text, which starts with the buckets that it applies to. Its commands name all of them. */
 export function namesByText(texts: readonly (readonly [string, string])[]): readonly string[] {
   const names = new Map<string, readonly string[]>();
-  for (const [bucket, text] of texts) names.set(text, [...(names.get(text) ?? []), bucket]);
-  return [...names].map(([text, buckets]) => `${buckets.join(", ")}: ${text}`);
+  for (const [bucket, text] of texts) {
+    const common = text.replaceAll(COMMAND_BUCKET, (name) => (name === bucket ? "\0" : name));
+    names.set(common, [...(names.get(common) ?? []), bucket]);
+  }
+  return [...names].map(
+    ([text, buckets]) => `${buckets.join(", ")}: ${text.replaceAll("\0", buckets.join(" "))}`,
+  );
 }
 
 /** The buckets in a sentence. */

@@ -86,7 +86,8 @@ export async function forcePromotion(
   if (forced.length === 0) return statuses;
   await output.warn(riskText(forced));
   await output.note(
-    `when the other site is back, run there: kv mirror reseed ${selection} --save FILE --yes`,
+    `when the other site is back, run there: kv mirror reseed ${selection} --save FILE --yes\n` +
+      `if it has lost its data, run there instead: kv mirror add ${selection} --from URLS`,
   );
   return statuses;
 }

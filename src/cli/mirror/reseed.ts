@@ -1,7 +1,9 @@
 import { existsSync } from "node:fs";
+import { hasCode } from "../../core/errors.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { removeOnExit } from "../backup/remove-on-exit.ts";
-import { CliError, EXIT } from "../exit-code.ts";
+import { CliError, EXIT, Interrupted } from "../exit-code.ts";
+import { errorLine } from "../output/output.ts";
 import { openSink, PART_SUFFIX } from "../rows/sink.ts";
 import { bucketsText, forEachBucket, type MirrorContext } from "./context.ts";
 import type { ComparedPage } from "./mirror-client.ts";
@@ -65,9 +67,17 @@ export async function reseed(
 /** Says what a reseed would discard. It changes nothing, so writes that are still being replicated count too. */
 export async function previewReseed(context: MirrorContext): Promise<string> {
   const until = performance.now() + PREVIEW_MS;
-  const found = await forEachBucket(context, async (bucket) =>
-    compare(await context.client.status(bucket), context, { until }),
-  );
+  const found: Frozen[] = [];
+  const failures: string[] = [];
+  await forEachBucket(context, async (bucket) => {
+    try {
+      found.push(await compare(await context.client.status(bucket), context, { until }));
+    } catch (error) {
+      if (error instanceof Interrupted || hasCode(error, "mirror-refused")) throw error;
+      failures.push(errorLine(error));
+    }
+  });
+  if (failures.length > 0) return `what it would discard is unknown (${failures[0]})`;
   const isPartial = performance.now() >= until;
   return `it would discard ${discardedText(found)}${isPartial ? `, in the first ${PREVIEW_MS / 1_000} s of the comparison` : ""}`;
 }

@@ -38,7 +38,10 @@ export async function verify(context: MirrorContext): Promise<number> {
   const buckets = await forEachBucket(context, (bucket) => verifyBucket({ ...context, bucket }));
   if (output.format === "json") await output.json(isSingle ? buckets[0] : { buckets });
   if (buckets.every(({ different }) => different === 0)) return EXIT.ok;
-  await output.note("write these keys again, or run `kv mirror reseed` at the site to replace");
+  await output.note(
+    "write these keys again at the site that accepts writes. A reseed here would discard the local-only keys, and " +
+      "one at the peer the peer-only keys, which may be their only copy",
+  );
   return EXIT.checkFailed;
 }
 

@@ -1,14 +1,17 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../core/errors.ts";
+import { SOURCE_IS_TAKEN } from "../../core/mirror/obstacles.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
-import type { MirrorContext } from "./context.ts";
+import { namesByText, type MirrorContext } from "./context.ts";
 
 const POLL_INTERVAL_MS = 250;
 const PROGRESS_EVERY_MS = 5_000;
 const WAIT_MS_MAX = 60_000;
 const COPY_MS_MAX = 24 * 3_600_000;
+/** A source notices within this time that a new cluster has taken the address of its lost peer. */
+const ACCEPT_MS_MAX = 15_000;
 const COPY_CONTINUES = "The copy continues in the background; `kv mirror ls` shows its state.";
 
 interface Goal {
@@ -66,15 +69,23 @@ export async function waitForCopy(
   context: MirrorContext,
   started: readonly MirrorStatus[],
 ): Promise<readonly MirrorStatus[]> {
-  const isReached = (status: MirrorStatus): boolean =>
-    isAfter(status, started) && !isCopying(status);
+  const acceptedBy = performance.now() + ACCEPT_MS_MAX;
+  const isReached = (status: MirrorStatus, at: number): boolean => {
+    const isIgnored = at > acceptedBy && status.problem?.startsWith(SOURCE_IS_TAKEN) === true;
+    return isAfter(status, started) && (!isCopying(status) || isIgnored);
+  };
   const statuses = await waitFor(
     { ...context, waitMs: context.waitMs ?? COPY_MS_MAX },
     { what: "the copy", isReached, advice: COPY_CONTINUES },
   ).catch((error: unknown) => {
     throw withConsequence(error, COPY_CONTINUES);
   });
-  for (const status of statuses) checkActive(status, "the copy cannot continue");
+  const stopped = statuses.filter(({ state }) => state !== "active");
+  if (stopped.length > 1) {
+    const causes = namesByText(stopped.map((each) => [each.bucket, each.problem ?? each.state]));
+    throw new CliError(EXIT.conflict, `the copy cannot continue. ${causes.join(". ")}`);
+  }
+  for (const status of stopped) checkActive(status, "the copy cannot continue");
   return statuses;
 }
 

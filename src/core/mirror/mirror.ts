@@ -60,6 +60,8 @@ export interface Handover {
 export interface Mirror {
   /** Random, so that a rebuilt cluster or a mirror that was added again is not mistaken for the peer. */
   readonly id: string;
+  /** The cluster's identity and the bucket's generation, which outlast this half. Absent if release 0.7.0 added it. */
+  readonly site?: string | undefined;
   readonly role: MirrorRole;
   readonly phase: MirrorPhase;
   /** Counts the changes of `phase` and `isDetached`. */
@@ -71,6 +73,7 @@ export interface Mirror {
   /** The identity of the peer's cluster, once this site has been its target. */
   readonly peerIdentity?: string | undefined;
   readonly handover?: Handover | undefined;
+  readonly peerSite?: string | undefined;
   /** The peer's revision to which the current phase responds. */
   readonly peerRevision: number;
   /** The peer has every tombstone up to this timestamp. */

@@ -39,6 +39,8 @@ export interface SiteState {
   readonly checkpoint: Checkpoint;
   /** The last failure of the site's worker. */
   readonly problem?: string | undefined;
+  /** The site's last poll reached the half to which it is pinned. Releases up to 0.7.0 omit it. */
+  readonly reachesPeer?: boolean | undefined;
 }
 
 export interface RecordPage {

@@ -61,11 +61,12 @@ export function enter(mirror: Mirror, phase: MirrorPhase, changes: Partial<Mirro
 /** The fields with which a site begins to exchange records with its peer. */
 function newEpoch(
   epoch: number,
-  peer: { readonly id: string | undefined; readonly revision: number },
+  peer: Pick<Mirror, "site" | "revision"> & { readonly id: string | undefined },
 ): Partial<Mirror> {
   return {
     epoch,
     peerId: peer.id,
+    peerSite: peer.site,
     peerRevision: peer.revision,
     peerFence: NO_TIMESTAMP,
     isDetached: false,
@@ -149,7 +150,11 @@ export function drainedFrom(
 export function promoted(own: Mirror, { drained, complete }: Checkpoint): Mirror | undefined {
   if (own.phase !== "promoting" || drained?.revision !== own.revision) return undefined;
   return enter(own, "active", {
-    ...newEpoch(own.epoch + 1, { id: own.peerId, revision: drained.peerRevision }),
+    ...newEpoch(own.epoch + 1, {
+      id: own.peerId,
+      site: own.peerSite,
+      revision: drained.peerRevision,
+    }),
     role: "source",
     startCursor: drained.startCursor,
     peerIdentity: drained.peerIdentity ?? own.peerIdentity,
@@ -171,7 +176,7 @@ export function following(own: Mirror, peer: SiteState): Mirror {
 
 /** Also pins the peer, so that a reseed copies from the site with which the differences were saved. */
 export function diverged(own: Mirror, peer: Mirror): Mirror {
-  const pinned = { peerId: peer.id, peerRevision: 0 };
+  const pinned = { peerId: peer.id, peerSite: peer.site, peerRevision: 0 };
   if (own.role !== "source") return enter(own, "diverged", pinned);
   const wasReplaced = peer.id === own.peerId && peer.epoch > own.epoch;
   return enter(own, "diverged", {
@@ -190,26 +195,4 @@ export function forced(own: Mirror, checkpoint: Checkpoint, timestampFloor: HlcT
       own.role === "target" ? (checkpoint.complete?.senderMs ?? own.completeUpToMs) : undefined,
     timestampFloor,
   });
-}
-
-/** Why the two states keep records from flowing until an operator acts. */
-export function obstacleOf(own: Mirror, peer: Mirror | undefined): string | undefined {
-  const reseed = "run 'kv mirror reseed'";
-  if (own.phase === "diverged")
-    return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer, or 'kv mirror rm' to continue without it`;
-  if (peer?.id === own.id) return "the peer's address is this cluster's own";
-  if (own.phase === "joining" && peer?.id === own.peerId) return undefined;
-  if (peer?.phase === "joining") return undefined;
-  if (peer?.phase === "diverged") return `the peer has diverged; ${reseed} there`;
-  const where = own.role === "two-way" ? "at one of the sites" : "at the target";
-  if (own.isDetached || peer?.isDetached === true) {
-    const site = own.isDetached ? "this site" : "the peer";
-    return `${site} has discarded tombstones that the other one lacks; ${reseed} ${where}`;
-  }
-  if (peer === undefined) return undefined;
-  if (own.peerId !== peer.id || peer.peerId !== own.id)
-    return `the peer's mirror is not paired with this one; check both addresses. If a site was rebuilt, see 'Replace a lost site' in docs/operate/failover.md; otherwise ${reseed} ${where}`;
-  if (own.role === "source" && peer.role === "source" && own.epoch === peer.epoch)
-    return `both sites were promoted; ${reseed} at the one that should follow`;
-  return undefined;
 }

@@ -1,13 +1,24 @@
 import { propertiesOf } from "../../coordinator/target.ts";
-import { EMPTY_BYTES, hex } from "../../core/encoding/bytes.ts";
+import { generationOf } from "../../core/buckets/removals.ts";
+import { EMPTY_BYTES, fromBase64url, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { BucketName } from "../../core/ids.ts";
+import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
+import type { BucketName, Key } from "../../core/ids.ts";
+import { liveVersions } from "../../core/mirror/differences.ts";
 import { isWritable, mirrorOf, refused, type Mirror } from "../../core/mirror/mirror.ts";
+import {
+  isOrigin,
+  isTaken,
+  readdedText,
+  reseedAdvice,
+  strangerText,
+  takenText,
+} from "../../core/mirror/obstacles.ts";
 import { copiedProperties } from "../../core/mirror/properties.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import type { MirrorAction } from "../../core/mirror/status.ts";
 import { enter } from "../../core/mirror/transitions.ts";
+import { sleep } from "../../ports/clock.ts";
 import type { ActionModules } from "./action-modules.ts";
 
 const RETAINED_BYTES_MAX = 1024 ** 3;
@@ -15,6 +26,8 @@ const PEER_URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
 /** A peer message holds the siblings of this many replicas. */
 const SIBLINGS_REPLICAS_MAX = 7;
+/** A site has polled its peer's current address, and reported the result, within this time. */
+const PEER_POLL_MS_MAX = 2_000;
 
 type Add = Extract<MirrorAction, { action: "add" }>;
 
@@ -22,8 +35,10 @@ export async function add(bucket: BucketName, action: Add, modules: ActionModule
   const { clusterConfig, local, rng } = modules;
   const config = clusterConfig();
   const before = config.mirrors?.get(bucket);
+  const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;
   const mirror: Mirror = {
     id: hex(rng.bytes(8)),
+    site: config.finality && `${config.finality.identity}/${generation}`,
     role: action.twoWay === true ? "two-way" : action.direction === "to" ? "source" : "target",
     phase: "waiting",
     revision: 1,
@@ -47,13 +62,11 @@ export async function add(bucket: BucketName, action: Add, modules: ActionModule
       throw refused(
         `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
       );
-    if (
-      action.direction === "from" &&
-      (await modules.peer.request(bucket, existing)).mirror.id !== existing.peerId
-    )
-      throw refused(
-        `bucket '${bucket}' follows an earlier mirror of the peer; run 'kv mirror reseed'`,
-      );
+    if (action.direction === "from") {
+      const { mirror: peer } = await modules.peer.request(bucket, existing);
+      await checkOrigin(bucket, { own: existing, peer }, modules);
+      if (peer.id !== existing.peerId) throw refused(readdedText(bucket, existing, "here"));
+    }
     if (action.retainedBytesMax !== undefined)
       await local.change(bucket, existing, { ...existing, ...settingsOf(action, existing) });
     return joinIfEmpty(bucket, modules);
@@ -65,18 +78,67 @@ export async function add(bucket: BucketName, action: Add, modules: ActionModule
       );
     return local.change(bucket, before, mirror);
   }
-  const source = await writablePeer(bucket, mirror, modules);
-  const paired = { ...mirror, peerId: source.mirror.id };
+  const source = await availableSource(bucket, mirror, modules);
+  const paired = { ...mirror, peerId: source.mirror.id, peerSite: source.mirror.site };
   const properties = copiedProperties(source.properties);
   if (!config.buckets.has(bucket))
     return local.change(bucket, before, enter(paired, "joining"), { create: properties });
   if (action.replace !== true && (await hasKeys(bucket, modules)))
-    throw refused(
-      `bucket '${bucket}' already has keys at this site; add the mirror with --replace, and then run 'kv mirror reseed' to save them`,
-    );
+    throw refused(await hasKeysText(bucket, mirror, modules));
   await local.barrier(bucket, mirror);
   await local.change(bucket, before, enter(paired, "diverged"), { adopt: properties });
   await joinIfEmpty(bucket, modules);
+}
+
+/**
+ * Invariant: a site deletes its keys only in favour of the half that `peerId` names, and while it has any, `peerId`
+ * moves only to another half of the same site. The exceptions are `add --replace`, and a peer that is copied from this
+ * site. Otherwise a source that returns with empty disks, and is added again, would replace the only copy with nothing.
+ *
+ * A reseed pins the peer in `freeze`. The later steps, up to the last request before the purge, require that same half.
+ */
+export async function checkOrigin(
+  bucket: BucketName,
+  { own, peer }: { readonly own: Mirror; readonly peer: Mirror },
+  { local }: Pick<ActionModules, "local">,
+): Promise<void> {
+  if (isOrigin(own, peer)) return;
+  if ((await local.barrier(bucket, own, "check")).isEmpty !== true)
+    throw refused(strangerText(bucket, own));
+}
+
+/** A source that has lost its peer may be joined by a replacement, and one that still has it would never respond. */
+async function availableSource(
+  bucket: BucketName,
+  own: Mirror,
+  modules: ActionModules,
+): Promise<SiteState> {
+  const isInUse = ({ mirror, reachesPeer }: SiteState): boolean =>
+    reachesPeer === true && isTaken(mirror, own);
+  const first = await writablePeer(bucket, own, modules);
+  if (!isInUse(first)) return first;
+  await sleep(modules.clock, PEER_POLL_MS_MAX);
+  const second = await writablePeer(bucket, own, modules);
+  if (!isInUse(second)) return second;
+  throw refused(`${takenText(bucket, second.mirror)}, and repeat this command`);
+}
+
+async function hasKeysText(
+  bucket: BucketName,
+  own: Mirror,
+  { peer }: ActionModules,
+): Promise<string> {
+  const twoWay = own.role === "two-way" ? " --two-way" : "";
+  const [command, urls] = [`kv mirror add ${bucket}`, `${own.peerUrls.join(",")}${twoWay}`];
+  const keep = `To keep them, run '${command} --to ${urls}' here, and then 'kv mirror rm ${bucket} --yes' and '${command} --from URLS${twoWay}' there`;
+  let after: Key | undefined;
+  do {
+    const { records, next, wallMs } = await peer.scan(bucket, own, after);
+    if (records.some(({ record }) => liveVersions(record, timestampOfMs(wallMs)).length > 0))
+      return `the bucket already has keys at this site. ${keep}. To discard them for the peer's, run '${command} --from ${urls} --replace', and then ${reseedAdvice(bucket)}`;
+    after = next === undefined ? undefined : (fromBase64url(next) as Key);
+  } while (after !== undefined);
+  return `the bucket already has keys at this site, and none at the peer. ${keep}`;
 }
 
 /** An existing bucket is made read-only first, so that no write arrives between the check and the deletion. */
@@ -115,10 +177,13 @@ export async function writablePeer(
   const state = await peer.request(bucket, own);
   const { mirror, properties } = state;
   if (mirror.id === own.id) throw refused("the peer's address is this cluster's own");
-  if (!isWritable(mirror))
+  if (!isWritable(mirror)) {
+    const promote = `. If its source is lost, run 'kv mirror promote ${bucket} --force --yes' there first`;
+    const isCopy = mirror.role === "target" && mirror.phase === "active" && !isOrigin(own, mirror);
     throw refused(
-      `the peer is not a writable source (it is ${mirror.role}, ${mirror.phase}), so this site cannot be copied from it`,
+      `the peer is not a writable source (it is ${mirror.role}, ${mirror.phase}), so this site cannot be copied from it${isCopy ? promote : ""}`,
     );
+  }
   if ((mirror.role === "two-way") !== (own.role === "two-way"))
     throw refused(
       "one site's mirror is two-way and the other's is not; use --two-way at both or at neither",

@@ -6,7 +6,13 @@ import { EMPTY_BYTES, fromBase64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { parseKey, type BucketName, type Key } from "../../core/ids.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
-import { checkReadable, isSending, promotedWith, type Mirror } from "../../core/mirror/mirror.ts";
+import {
+  checkReadable,
+  isSending,
+  isWritable,
+  promotedWith,
+  type Mirror,
+} from "../../core/mirror/mirror.ts";
 import {
   decodeSiteRequest,
   encodePeerBuckets,
@@ -18,7 +24,7 @@ import { keyOfRecordKey } from "../../core/record-key.ts";
 import type { MirrorComparison, Mirrors } from "../../ports/mirrors.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ActionModules } from "./action-modules.ts";
-import { originsOf } from "./add-mirror.ts";
+import { checkOrigin, originsOf } from "./add-mirror.ts";
 import { statusOf } from "./mirror-status.ts";
 import { applyAction, applyPromotion, removeMirror } from "./operator-actions.ts";
 
@@ -101,6 +107,9 @@ export class MirrorService implements Mirrors {
     const page = await this.#limit.run(bucket, () =>
       peer.compare(bucket, local.mirror(bucket), after),
     );
+    // So that the preview of a reseed fails as the reseed would.
+    if (after === undefined && isWritable(page.peer))
+      await checkOrigin(bucket, { own: local.mirror(bucket), peer: page.peer }, this.#modules);
     const differences = page.differences.map((pair) => ({
       ...pair,
       key: keyOfRecordKey(pair.key),
@@ -148,6 +157,7 @@ export class MirrorService implements Mirrors {
         timestamp,
         checkpoint: await this.#forPeer(bucket, checkpoint),
         problem,
+        reachesPeer: report?.peer && report.peer.id === mirror.peerId,
         ...page,
       },
       request,

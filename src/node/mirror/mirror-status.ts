@@ -1,9 +1,10 @@
 import type { BucketName } from "../../core/ids.ts";
 import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
 import { isWritable, type Mirror } from "../../core/mirror/mirror.ts";
+import { obstacleOf } from "../../core/mirror/obstacles.ts";
 import { propertyDifferences } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { arePaired, obstacleOf } from "../../core/mirror/transitions.ts";
+import { arePaired } from "../../core/mirror/transitions.ts";
 import type { ActionModules } from "./action-modules.ts";
 import type { SiteSummary } from "./local-site.ts";
 
@@ -52,7 +53,7 @@ export function statusOf(
     clockOffsetMs: checkpoint.clockOffsetMs ?? null,
     worker: report?.node ?? null,
     problem:
-      obstacleOf(mirror, current?.peer) ??
+      obstacleOf(bucket, mirror, current?.peer) ??
       current?.problem ??
       current?.warning ??
       peerProblem ??

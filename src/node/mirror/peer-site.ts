@@ -39,6 +39,7 @@ interface ComparedPage {
   readonly differences: readonly RecordPair[];
   readonly compared: number;
   readonly next: Key | undefined;
+  readonly peer: Mirror;
 }
 
 /** Reads the state and the records of a mirror's other site. */
@@ -123,7 +124,7 @@ export class PeerSite {
       ({ local, peer }) => liveVersions(local, now).length + liveVersions(peer, now).length > 0,
     );
     const differences = live.filter((pair) => !haveSameValues(pair, now));
-    return { differences, compared: live.length, next };
+    return { differences, compared: live.length, peer: theirs.mirror, next };
   }
 }
 

@@ -7,7 +7,8 @@ import type { BucketName } from "../../core/ids.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
 import { isWritable, promotedWith, refused, type Mirror } from "../../core/mirror/mirror.ts";
-import { canReplicate, enter, forced, highest, obstacleOf } from "../../core/mirror/transitions.ts";
+import { obstacleOf } from "../../core/mirror/obstacles.ts";
+import { canReplicate, enter, forced, highest } from "../../core/mirror/transitions.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import type { ActionModules } from "./action-modules.ts";
 import type { MirrorUpdate } from "./local-site.ts";
@@ -106,7 +107,7 @@ async function checkCaughtUp(
     const why =
       own.isPaused || source.isPaused ? "the mirror is paused" : "another promotion is in progress";
     throw refused(
-      `a planned promotion needs a running mirror, but ${obstacleOf(own, source) ?? why}`,
+      `a planned promotion needs a running mirror, but ${obstacleOf(bucket, own, source) ?? why}`,
     );
   }
   const lagMs = clock.wallMs() - (checkpoint.complete?.localMs ?? clock.wallMs());

@@ -2,7 +2,7 @@ import type { BucketName } from "../../core/ids.ts";
 import { isPurging, refused, type Mirror } from "../../core/mirror/mirror.ts";
 import { diverged, enter } from "../../core/mirror/transitions.ts";
 import type { ActionModules } from "./action-modules.ts";
-import { writablePeer } from "./add-mirror.ts";
+import { checkOrigin, writablePeer } from "./add-mirror.ts";
 
 export async function freeze(
   bucket: BucketName,
@@ -12,6 +12,7 @@ export async function freeze(
   const { local } = modules;
   if (isPurging(own)) throw refused("a reseed is already in progress");
   const { mirror: source } = await writablePeer(bucket, own, modules);
+  await checkOrigin(bucket, { own, peer: source }, modules);
   await local.barrier(bucket, own);
   if (own.phase === "diverged" && own.peerId === source.id) return;
   await local.change(bucket, own, diverged(own, source));

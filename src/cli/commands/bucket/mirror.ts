@@ -4,7 +4,7 @@ import type { MirrorAction, MirrorStatus } from "../../../core/mirror/status.ts"
 import { MIRROR_RESPONSE_BYTES_MAX } from "../../../ports/mirrors.ts";
 import { byteSize } from "../../../core/config/byte-size.ts";
 import { unmirroredNotes, unmirroredOf } from "../../../health/convergence/mirrors.ts";
-import { CliError, EXIT, Interrupted } from "../../exit-code.ts";
+import { CliError, EXIT } from "../../exit-code.ts";
 import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { add, bucketsToAdd, type AddFlags } from "../../mirror/add.ts";
@@ -14,7 +14,6 @@ import { cancelPromotion, forcePromotion, promote } from "../../mirror/promote.t
 import { needsReseed, previewReseed, reseed } from "../../mirror/reseed.ts";
 import { showDetails, showMirrors } from "../../mirror/show.ts";
 import { verify } from "../../mirror/verify.ts";
-import { errorLine } from "../../output/output.ts";
 import { openClient } from "../../open-client.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
 import type { Shell } from "../../shell.ts";
@@ -235,10 +234,7 @@ function addFailover(define: Define): void {
     "reseed",
     async (context, flags) => {
       if (flags.yes === true) return reseed(context, flags);
-      const preview = await previewReseed(context).catch((error: unknown) => {
-        if (error instanceof Interrupted) throw error;
-        return `what it would discard is unknown (${errorLine(error)})`;
-      });
+      const preview = await previewReseed(context);
       throw unconfirmed(
         `this replaces this site's copy of ${bucketsText(context.buckets)} with the peer's, which is unavailable here meanwhile; ${preview}`,
       );

@@ -1,6 +1,7 @@
 import { utf8Text } from "../../../core/encoding/bytes.ts";
 import { fieldsOf, textIn } from "../../../core/encoding/json-fields.ts";
 import { messageOf } from "../../../core/errors.ts";
+import { LOST_SITE_DOC } from "../../../core/mirror/obstacles.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
 
 const CAUSE_LENGTH_MAX = 300;
@@ -23,7 +24,7 @@ export function responseCause(status: number, body: Uint8Array, hasToken: boolea
     case "route-not-found":
       return "the peer does not support mirrors; upgrade it to release 0.7.0 or later, or regenerate its proxy's configuration with 'kv proxy-config'";
     case "mirror-not-found":
-      return "the peer has no mirror of this bucket; run 'kv mirror add' there";
+      return `the peer has no mirror of this bucket. If it has lost its data, follow ${LOST_SITE_DOC}; if it never had this mirror, run 'kv mirror add' there`;
     default:
       return `the peer responded with ${code}: ${detail}`;
   }

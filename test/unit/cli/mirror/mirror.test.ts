@@ -8,6 +8,7 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Interrupted } from "../../../../src/cli/exit-code.ts";
 import type { ComparedVersion, Difference } from "../../../../src/cli/mirror/mirror-client.ts";
 import { savedKindOf } from "../../../../src/cli/mirror/saved-key.ts";
+import { SOURCE_IS_TAKEN } from "../../../../src/core/mirror/obstacles.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
 import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
@@ -243,6 +244,30 @@ describe("several buckets", () => {
       actions: [{ action: "freeze" }, { action: "freeze" }],
     });
   });
+});
+
+test("a refused preview of a reseed does not ask for --yes, and its advice names all refused buckets", async () => {
+  const node: Behaviour = ({ path, ...request }) => {
+    const bucket = path.split("/")[3] ?? "";
+    if (!path.endsWith("/differences")) return status({ bucket })({ path, ...request });
+    if (bucket === "c") return page(null)({ path, ...request });
+    const detail = `run 'kv mirror promote ${bucket} --force'`;
+    return problem("mirror-refused", { detail });
+  };
+  const { exitCode, stderr } = await mirror("reseed a b c --save f", [node]);
+  expect([exitCode, stderr.includes("--yes")]).toEqual([4, false]);
+  expect(stderr).toMatch(/run 'kv mirror promote (a b|b a) --force'/);
+});
+
+test("kv mirror add --wait ends if the source keeps following another site", async () => {
+  const now = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  const ignored: Behaviour = (request) => {
+    now.mockReturnValue(performance.now() + 10_000);
+    return status({ state: "joining", problem: SOURCE_IS_TAKEN })(request);
+  };
+  const { exitCode, stderr } = await mirror("add b --from x --wait --timeout 60000", [ignored]);
+  expect([exitCode, stderr]).toEqual([4, expect.stringContaining(`joining: ${SOURCE_IS_TAKEN}`)]);
 });
 
 test("kv mirror reseed without --yes counts what it would discard", async () => {

@@ -163,10 +163,10 @@ describe("a one-way mirror between two clusters", () => {
     await sites.a.run(sites.a.node(1).mirrors.remove(DEFAULT_BUCKET));
     await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
     await writeAt(sites, "a", { k: "1" });
-    await sites.until("b", ({ problem }) => problem?.includes("not paired") === true);
+    await sites.until("b", ({ problem }) => problem?.includes("removed and added again") === true);
 
     expect(await valuesAt(sites, "b", "k")).toEqual([undefined]);
-    await expect(sites.mirror()).rejects.toThrow("follows an earlier mirror");
+    await expect(sites.mirror()).rejects.toThrow("removed and added again");
     await reseed(sites, "b");
     expect(await valuesAt(sites, "b", "k")).toEqual(["1"]);
   });
