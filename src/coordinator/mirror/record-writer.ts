@@ -97,7 +97,8 @@ export class RecordWriter {
   constructor(options: RecordWriterOptions, modules: RecordWriterModules) {
     // Tombstone GC waits this long for copies in flight.
     this.#timeoutMs = Math.min(TIMEOUT_MS, options.requestTimeoutMaxMs);
-    this.#forgetAfterMs = options.forgetAfterMs;
+    // Zero turns collection off.
+    this.#forgetAfterMs = options.forgetAfterMs || Infinity;
     this.#modules = modules;
   }
 

@@ -16,8 +16,9 @@ export function mirroredRegister(
     const fenced = fence();
     if (held === undefined || held.timestamp <= (prepared.held?.timestamp ?? NO_TIMESTAMP))
       return undefined;
-    // An older version here proves that no newer one was collected, so a value below the fence is a late write.
-    return held.isDeleted || held.timestamp > fenced || prepared.held !== undefined
+    // An older value here proves that no newer version was collected, so a value below the fence is a late write.
+    // An older tombstone proves nothing: a delayed page may have just stored it again.
+    return held.isDeleted || held.timestamp > fenced || prepared.held?.isDeleted === false
       ? { held, ...(window && { window }) }
       : undefined;
   };

@@ -2,14 +2,18 @@
 // inbound fence has passed that write by then. It must take effect at both sites, or at neither.
 
 import { describe, expect, test } from "vitest";
+import { mirroredRegister } from "../../../../src/coordinator/strong/mirrored-register.ts";
+import type { Prepared } from "../../../../src/coordinator/strong/prepared.ts";
 import { DEFAULT_BUCKET, type Mode } from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { decodeSiteRequest } from "../../../../src/core/messages/mirror.ts";
 import type { InboundFence } from "../../../../src/core/mirror/mirror.ts";
+import type { WindowLimits } from "../../../../src/core/version/strong/increment-window.ts";
+import type { StrongRecord } from "../../../../src/core/version/strong/strong-record.ts";
 import type { SiteName } from "../../../support/virtual/site-network.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
-import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
+import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { differingKeys, MODES } from "./support.ts";
 
@@ -151,5 +155,27 @@ test.each(MODES)(
       expect(latin1Text(b.disk.get(storageKeyOf("k")) ?? new Uint8Array())).not.toContain("doomed");
     }
     expect(pages).toEqual([]);
+  },
+);
+
+test.each([
+  { older: "value", isStored: true },
+  { older: "tombstone", isStored: false },
+])(
+  "a strong value below the fence over an older $older: stored is $isStored",
+  async ({ older, isStored }) => {
+    const cluster = await VirtualCluster.open({ nodes: 1, bucket: { mode: "strong" } });
+    const node = cluster.node(1);
+    await cluster.run(node.put("k", "first"));
+    if (older === "tombstone") await cluster.run(node.delete("k"));
+    const prepared = { held: node.register("k")?.held } as Prepared;
+    await cluster.run(node.put("k", "second"));
+    const received = node.register("k") as StrongRecord;
+    const batch = mirroredRegister(
+      received,
+      () => received.timestamp,
+      () => ({}) as WindowLimits,
+    );
+    expect(!batch.changesNothing(prepared, received.timestamp)).toBe(isStored);
   },
 );
