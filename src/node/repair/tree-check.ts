@@ -78,6 +78,9 @@ export function discardWrongTrees(
     "a Merkle tree does not match the stored records, and will be rebuilt; check the disk",
   );
   store.trees.invalidate(partition);
+  // A record that the tree lacks, or that the disk has lost, is wrong in the quota counts too.
+  const { commits } = store;
+  commits.betweenCommits(async () => commits.sizes.recount(partition)).catch(() => {});
 }
 
 function areEqual(a: Trees, b: Trees): boolean {

@@ -135,6 +135,11 @@ export class StoredSizes {
     }
   }
 
+  /** Call this between commits. */
+  recount(partition: number): void {
+    for (const count of this.#buckets.values()) count.reset(partition);
+  }
+
   /** Whether a change of this record must be reported. The scan will find the others. */
   covers(key: RecordKey): boolean {
     if (this.#buckets.size === 0) return false;

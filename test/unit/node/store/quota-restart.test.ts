@@ -4,10 +4,12 @@ import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
+import { discardWrongTrees } from "../../../../src/node/repair/tree-check.ts";
 import { CHECKPOINT_EVERY_MS } from "../../../../src/node/resumable-scan.ts";
 import { QuotaCounter } from "../../../../src/node/usage/quota-counter.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
 
 /** Three pages, so that a cursor can be inside the partition. */
@@ -123,4 +125,14 @@ test("a count from the future of the wall clock is repeated, because its values 
   await first.stop();
   const second = await restart(first, () => Promise.resolve());
   expect(await second.finish()).toEqual({ bytes: BYTES, pages: PAGES });
+});
+
+test("a partition whose Merkle tree was found wrong is counted again", async () => {
+  const node = await startFilled();
+  await node.finish();
+  node.harness.disk.overwrite(storageKeyOf(KEY), undefined);
+  discardWrongTrees(0, node.harness);
+  // The first report after that wakes the counter.
+  await node.finish();
+  expect((await node.finish()).bytes).toBe(BYTES - KEY.length - 1);
 });
