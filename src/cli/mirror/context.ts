@@ -28,6 +28,7 @@ export interface MirrorContext {
 export async function forEachBucket<T>(
   { buckets, isSingle, shell }: MirrorContext,
   step: (bucket: string) => Promise<T>,
+  repeatAdvice = "It is safe to repeat the command for all buckets.",
 ): Promise<readonly T[]> {
   const results: T[] = [];
   const errors = new Map<string, unknown>();
@@ -51,7 +52,7 @@ export async function forEachBucket<T>(
   throw new CliError(
     exitCodeOfAll(new Set([...errors.values()].map(exitCodeOf))),
     `${errors.size} of ${buckets.length} buckets failed. ${causes.join(". ")}`,
-    advice ?? "It is safe to repeat the command for all buckets.",
+    advice ?? repeatAdvice,
   );
 }
 

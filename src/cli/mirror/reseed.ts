@@ -55,11 +55,15 @@ export async function reseed(
   for (const status of due) checkAbsent(file, status);
   const frozen =
     due.length === 0 ? new Map<string, Frozen>() : await freezeAndSave(dueContext, file);
-  const started = await forEachBucket(context, async (bucket) => {
-    const revision = frozen.get(bucket)?.status.revision;
-    if (revision !== undefined) return client.apply(bucket, { action: "reseed", revision });
-    return running.find((status) => status.bucket === bucket) ?? client.status(bucket);
-  });
+  const started = await forEachBucket(
+    context,
+    async (bucket) => {
+      const revision = frozen.get(bucket)?.status.revision;
+      if (revision !== undefined) return client.apply(bucket, { action: "reseed", revision });
+      return running.find((status) => status.bucket === bucket) ?? client.status(bucket);
+    },
+    `Repeat the command with another file, and keep '${file}': it is the only copy of what the other buckets discard.`,
+  );
   const statuses = wait === true ? await waitForCopy(context, started) : started;
   return statuses.map((status) => ({ ...status, saved: frozen.get(status.bucket)?.saved ?? null }));
 }
@@ -155,6 +159,6 @@ function total(found: readonly Frozen[], kinds: readonly SavedKind[]): number {
 
 function checkAbsent(file: string, { state }: MirrorStatus): void {
   if (!existsSync(file)) return;
-  const advice = `The mirror is ${state}. If it still needs a reseed, choose another name with --save.`;
+  const advice = `The mirror is ${state}. If it still needs a reseed, choose another name with --save, and keep both files: the new one will lack the buckets that are already being copied.`;
   throw new CliError(EXIT.usage, `'${file}' already exists, and is not replaced`, advice);
 }

@@ -9,6 +9,7 @@ import type { ClusterConfig } from "./cluster-config.ts";
 import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
 import { mirrorOf, type Mirror } from "../mirror/mirror.ts";
+import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts";
 
 /** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;
@@ -52,11 +53,11 @@ export interface MirrorChange extends Stamped {
   readonly next: Mirror | undefined;
   /** Creates the bucket in the same change, so that it is never writable. */
   readonly create?: Partial<BucketProperties> | undefined;
-  /** Gives the existing bucket these properties in the same change. */
-  readonly adopt?: Partial<BucketProperties> | undefined;
+  /** Gives the existing bucket these properties in the same change, and unsets those that are absent. */
+  readonly adopt?: CopiedProperties | undefined;
 }
 
-/** Changes several mirrors in one version, or none of them. The member that creates it also proposes it. */
+/** Changes several mirrors in one version, or none of them. It needs `site-promotions`. */
 export interface MirrorsChange {
   readonly kind: "mirrors";
   readonly changes: readonly MirrorChange[];
@@ -240,7 +241,7 @@ export function changedMirror(
   if (next === undefined || next.phase === "removed") return { ...changed, version };
   if ([...mirrors.values()].filter(({ phase }) => phase !== "removed").length > MIRRORS_MAX)
     throw new KvError("mirror-refused", `a cluster has at most ${MIRRORS_MAX} mirrors`);
-  const properties = { ...create, ...adopt, changes: "on" } as const;
+  const properties = { ...create, ...(adopt && copiedProperties(adopt)), changes: "on" } as const;
   const expect = create === undefined ? "present" : "absent";
   const buckets = new Map(
     changedBuckets(changed, { kind: "put", name, properties, expect }).buckets,

@@ -209,7 +209,7 @@ export function parseChange(json: unknown): ConfigChange | undefined {
     return { kind, epoch, ...(goneJson !== undefined && { gone: [...gone] }) };
   }
   if (kind === "transfer-limit") return transferLimitChange(bytesPerSecond);
-  if (kind === "mirror") return json as MirrorChange;
+  if (kind === "mirror" || kind === "mirrors") return json as MirrorChange | MirrorsChange;
   if (kind === "plan") return parsePlan(json);
   if (kind === "take-back") return { kind };
   if (kind === "introduce" || kind === "retire" || kind === "settle") return parseVoterChange(json);

@@ -20,7 +20,7 @@ export interface PropertyDifference {
   readonly peer: string | number | null;
 }
 
-export function copiedProperties(source: BucketProperties): CopiedProperties {
+export function copiedProperties(source: CopiedProperties): CopiedProperties {
   return Object.fromEntries(COPIED.map((name) => [name, source[name]])) as CopiedProperties;
 }
 

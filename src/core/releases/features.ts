@@ -94,7 +94,7 @@ export const FEATURES = {
    * can rely on every node to accept the others.
    */
   "list-segments": { since: "0.8.0", sent: "final" },
-  /** Several mirrors are promoted as one. An earlier member would finish the promotion of each separately. */
+  /** Several mirrors change in one version, and are promoted as one: `MirrorsChange` in `layout/bucket-change.ts`. */
   "site-promotions": { since: "0.8.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },

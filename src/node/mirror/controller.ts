@@ -32,6 +32,8 @@ import type { PullerModules } from "./puller.ts";
 const FENCE_STEPS = 4;
 /** A long merge is interrupted this often, so that the worker polls the peer again. */
 const MERGE_MS_MAX = 1_000;
+/** How long a bucket stays read-only at both sites while it waits for the others of its promotion. */
+const DRAINED_MS_MAX = 30_000;
 
 export interface ControllerModules extends PullerModules {
   readonly clusterWatermark: () => HlcTimestamp;
@@ -43,6 +45,7 @@ export class Controller {
   readonly #options: TombstoneGcOptions;
   readonly #modules: ControllerModules;
   readonly #fenceStep: number;
+  #drained: { readonly revision: number; readonly since: number } | undefined;
   #clearing: { readonly id: string; readonly since: number } | undefined;
   #merge:
     | ({ readonly id: string; after: Key | undefined } & Pick<PeerPage, "unknownSince">)
@@ -58,10 +61,8 @@ export class Controller {
   /** Clears the bucket or advances its fence. @returns `own` if none is due, and undefined to delete a removed mirror */
   async advance(own: Mirror): Promise<Mirror | undefined> {
     if (own.phase === "clearing") return this.#clear(own);
-    const { clusterConfig, clusterWatermark, local, member } = this.#modules;
-    // A bucket has left the promotion, for example by force, so the others can no longer finish it.
-    if (promotedWith(clusterConfig(), this.#bucket).size < (own.promotion?.size ?? 0))
-      return enter(own, "active");
+    if (this.#isPromotionStuck(own)) return enter(own, "active");
+    const { clusterWatermark, local, member } = this.#modules;
     const { inbound } = own;
     if (inbound === undefined)
       return own.phase === "removed" && clusterWatermark() >= own.timestampFloor ? undefined : own;
@@ -118,6 +119,17 @@ export class Controller {
         return isDue && isSending(own) ? { ...own, peerFence: watermark } : own;
       }
     }
+  }
+
+  /** Whether the other buckets of the promotion keep this one from finishing. Its cancellation then ends theirs too. */
+  #isPromotionStuck({ promotion, revision }: Mirror): boolean {
+    if (promotion === undefined) return false;
+    const { clock, clusterConfig, member } = this.#modules;
+    // One has left the promotion, for example by force.
+    if (promotedWith(clusterConfig(), this.#bucket).size < promotion.size) return true;
+    if (member.state(this.#bucket).checkpoint?.drained?.revision !== revision) return false;
+    if (this.#drained?.revision !== revision) this.#drained = { revision, since: clock.now() };
+    return clock.now() - this.#drained.since > DRAINED_MS_MAX;
   }
 
   /** Replicas reject every write while they clear, and keep doing so until all operations on the old copy have ended. */

@@ -3,6 +3,7 @@ import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import { stamped, type MirrorChange } from "../../core/layout/bucket-change.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { decodeReportResponse } from "../../core/messages/response.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
@@ -13,6 +14,7 @@ import {
   type CollectedDeletes,
 } from "../../core/mirror/mirror.ts";
 import { highest } from "../../core/mirror/transitions.ts";
+import { FEATURES } from "../../core/releases/features.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import type { ConfigChanges } from "../cluster-config/config-changes.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
@@ -65,7 +67,7 @@ export class LocalSite {
     return this.changeAll([{ name, expected, next, ...properties }]);
   }
 
-  /** Applies all of the updates, or none. @throws KvError as `change` */
+  /** Applies all of the updates or none, once the cluster is finalised at 0.8.0. @throws KvError as `change` */
   async changeAll(updates: readonly MirrorUpdate[]): Promise<void> {
     const { clock, clusterConfig } = this.#modules;
     const changes = updates.map(({ expected, next, ...rest }) => {
@@ -75,7 +77,10 @@ export class LocalSite {
       const change = { kind: "mirror", ...rest, expected, next: dated } as const;
       return stamped(change, clusterConfig(), clock.wallMs());
     });
-    await this.#queue.apply(changes);
+    if (changes.length === 0) return;
+    if (isFinal(clusterConfig(), FEATURES["site-promotions"].since))
+      return this.#queue.apply(changes);
+    for (const change of changes) await this.#modules.changes.change(change);
   }
 
   /** What this member knows without a request; undefined on a coordinator-only node. */

@@ -119,6 +119,12 @@ describe("a planned promotion of several buckets", () => {
       expect([writableAt(sites, "a"), writableAt(sites, "b")]).toEqual([3, 0]);
     });
 
+    test("is cancelled without an operator after 30 s", async () => {
+      const sites = await stuck();
+      await sites.time.advance(32_000);
+      expect([writableAt(sites, "a"), writableAt(sites, "b")]).toEqual([3, 0]);
+    });
+
     test("is cancelled for the others if one bucket is forced at the source", async () => {
       const sites = await stuck();
       await sites.apply("a", { action: "promote", force: true }, THIRD);
@@ -170,6 +176,18 @@ test("a forced promotion of several buckets makes all of them writable without t
   sites.network.cut();
   await act(sites, { action: "promote", force: true });
   expect(writableAt(sites, "b")).toBe(3);
+});
+
+test("a coordinator-only node forwards changes of mirrors, with the properties to adopt", async () => {
+  const sites = await TwoSites.open({ nodes: 1 });
+  await put(sites, "b", DEFAULT_BUCKET, { ttlSeconds: 60 });
+  await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
+  const { mirrors } = await sites.b.coordinator();
+  const add = { action: "add", direction: "from", peerUrls: sites.urls("a") } as const;
+  await sites.time.settled(mirrors.apply(DEFAULT_BUCKET, add));
+  await sites.until("b", ({ state }) => state === "active");
+  const status = await sites.time.settled(mirrors.apply(DEFAULT_BUCKET, { action: "pause" }));
+  expect(status).toMatchObject({ state: "paused", propertyDifferences: [] });
 });
 
 test("a site lists the mirrors of its peer", async () => {
