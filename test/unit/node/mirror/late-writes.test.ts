@@ -176,6 +176,6 @@ test.each([
       () => received.timestamp,
       () => ({}) as WindowLimits,
     );
-    expect(!batch.changesNothing(prepared, received.timestamp)).toBe(isStored);
+    expect(!batch.changesNothing(prepared, undefined)).toBe(isStored);
   },
 );
