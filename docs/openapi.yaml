@@ -1572,7 +1572,6 @@ paths:
         "400": { $ref: "#/components/responses/Problem400" }
         "401": { $ref: "#/components/responses/Problem401" }
         "403": { $ref: "#/components/responses/Problem403" }
-        "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }

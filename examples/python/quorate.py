@@ -136,7 +136,11 @@ class Client:
                 request.unknown = was_unknown and code != "condition-unmet"
             if code != "unreachable" or not reported:
                 reported = result
-            if result.get("retry", "no") == "no":
+            # After a mirror's failover, another endpoint may be at the site that accepts writes.
+            if code == "bucket-read-only":
+                if failures + 1 >= len(self._endpoints):
+                    break
+            elif result.get("retry", "no") == "no":
                 break
             now, asked = time.monotonic(), result.get("retryAfterMs", 0) / 1000
             if code.startswith("gateway-"):  # Its wait does not apply to the other endpoints.

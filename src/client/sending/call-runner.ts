@@ -17,7 +17,7 @@ import { Outage } from "./outage.ts";
 import { perform } from "./perform.ts";
 import { finalError } from "./retries.ts";
 import { RetryBudget } from "./retry-budget.ts";
-import { Sites } from "../sites/sites.ts";
+import { Sites } from "./sites.ts";
 import { Router } from "../endpoints/router.ts";
 
 interface RunnerOptions {

@@ -29,6 +29,17 @@ describeEachProxy("mirrors", (program) => {
     },
   );
 
+  test("a client with two sites can check the mirror, and name it in a request", async () => {
+    const { port, forwarded } = await startProxyWithStubs(program, () => ({
+      status: 200,
+      body: "",
+    }));
+    const check = { target: REPLICATION_REQUEST.target };
+    const read = { target: "/v1/kv/b/k", headers: { "quorate-mirror": "b 0123 2" } };
+    for (const request of [check, read]) await send({ ...request, port });
+    expect(forwarded).toMatchObject([check, read]);
+  });
+
   test("only failed replication requests are logged", async () => {
     const { port, proxy } = await startProxyWithStubs(program, ({ headers }) => ({
       status: headers["authorization"] === undefined ? 401 : 200,

@@ -110,6 +110,26 @@ def test_refused() -> None:
             dead.put("a", "b", write_id="earlier")
 
 
+def test_read_only_site() -> None:
+    """tries each endpoint once after bucket-read-only, and stays at the one that accepts writes"""
+    refused: list[str] = []
+
+    def target(exchange: Exchange) -> None:
+        refused.append(exchange.path)
+        body = '{"code": "bucket-read-only", "outcome": "not-applied", "retry": "no"}'
+        head = f"Content-Type: application/problem+json\r\nContent-Length: {len(body)}"
+        exchange.wfile.write(f"HTTP/1.1 409 X\r\n{head}\r\n\r\n{body}".encode())
+
+    with proxy(target) as url:
+        both = bucket(url, *URLS)
+        both.delete("moved")
+        both.delete("moved")
+        equal(len(refused), 1)
+        with raises(QuorateError, "bucket-read-only"):
+            bucket(url, url).delete("moved")
+        equal(len(refused), 3)
+
+
 def test_retry_after() -> None:
     """waits as a gateway's Retry-After asks, unless another endpoint can serve the call"""
     later = "Sun, 06 Nov 1994 08:49:37 GMT\r\nDate: Sun, 06 Nov 1994 08:49:30 GMT"

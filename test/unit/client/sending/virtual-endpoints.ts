@@ -48,8 +48,12 @@ export class VirtualEndpoints {
 
   client(ports: readonly number[], options: Partial<ClientOptions> = {}): KvClient {
     const endpoints = ports.map((port) => `127.0.0.1:${port}`);
+    return this.clientWith({ endpoints, ...options });
+  }
+
+  clientWith(settings: ConstructorParameters<typeof KvClient>[0]): KvClient {
     const rng = new SeededRng("1");
-    const client = new KvClient({ endpoints, ...options }, { random: () => rng.fraction() });
+    const client = new KvClient(settings, { random: () => rng.fraction() });
     this.#clients.push(client);
     return client;
   }

@@ -642,6 +642,7 @@ describe("a real node", () => {
     await expectResponse(operationById("finaliseUpgrade"), 200, { on });
     for (const operation of [...reads, change, together, drop])
       await expectResponse(operation, 404, { on });
+    await expectResponse(operationById("getMirrorSite"), 200, { on });
     // The node is its own peer, which is enough for a comparison.
     const add = { action: "add", direction: "to", peerUrls: [`http://127.0.0.1:${on.port}`] };
     await expectResponse(change, 200, { on, body: JSON.stringify(add) });

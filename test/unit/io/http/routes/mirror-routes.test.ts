@@ -15,7 +15,7 @@ import type { Mirrors } from "../../../../../src/ports/mirrors.ts";
 import { RecordingTelemetry } from "../../../../../src/testing/recording-telemetry.ts";
 import { send } from "../../../../support/http/raw-http.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
-import { startApi } from "../api.ts";
+import { fetchFrom, startApi } from "../api.ts";
 
 const statusOf = (bucket: string) => ({ bucket }) as MirrorStatus;
 
@@ -71,6 +71,28 @@ test("a mirror's request for records to replicate needs only the reader role, an
   });
   expect(lines).toEqual([]);
 });
+
+test("a reader can check only its own buckets for a mirror", async () => {
+  const { call } = await open();
+  const own = await call("reader", "GET", "/carts/replication");
+  expect(JSON.parse(own.body)).toEqual({ cluster: expect.any(String) });
+  expect((await call("reader", "GET", "/orders/replication")).status).toBe(403);
+});
+
+test.each([
+  ["default 0123 1", 409, "close"],
+  ["default", 400, "keep-alive"],
+])(
+  "without a mirror, a read with Quorate-Mirror: %s gets %i and Connection: %s",
+  async (condition, status, connection) => {
+    const api = await startApi({});
+    onTestFinished(() => api.drain());
+    const headers = { "quorate-mirror": condition, connection: "keep-alive" };
+    const response = await fetchFrom(api, "/v1/kv/default/k", { headers });
+    await response.text();
+    expect([response.status, response.headers.get("connection")]).toEqual([status, connection]);
+  },
+);
 
 test("a user who is removed during a replication request gets no records", async () => {
   const { call, users } = await open({

@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import { MIRROR_HEADER, mirrorCondition } from "../../core/mirror/site-report.ts";
-import type { BucketSite, CallContext } from "../sending/attempt.ts";
-import type { Call } from "../sending/call.ts";
+import type { BucketSite, CallContext } from "./attempt.ts";
+import type { Call } from "./call.ts";
 import { checkSite } from "./site-check.ts";
 import { SiteChoice, type SiteView } from "./site-choice.ts";
 

@@ -2,7 +2,7 @@ import type { SiteReport } from "../../core/mirror/site-report.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import { probe } from "../endpoints/exchange.ts";
 import { isJsonObject, jsonOf, refusalOf, type HttpResponse } from "../responses/response.ts";
-import type { CallContext } from "../sending/attempt.ts";
+import type { CallContext } from "./attempt.ts";
 
 /** If one endpoint has not reported by then, the others are queried too. */
 const HEDGE_MS = 250;

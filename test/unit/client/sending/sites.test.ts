@@ -1,0 +1,299 @@
+// A client follows a mirror's failover: with the option `sites`, or by reconnecting to its one address.
+import { expect, test } from "vitest";
+import { KvClient, type TwoSiteSettings } from "../../../../src/client/client.ts";
+import type { BucketName } from "../../../../src/core/ids.ts";
+import type { Mirror } from "../../../../src/core/mirror/mirror.ts";
+import { checkMirrorCondition, halfOf } from "../../../../src/core/mirror/site-report.ts";
+import { found, problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
+import { errorOf } from "../support.ts";
+import { VirtualEndpoints, type Arrival } from "./virtual-endpoints.ts";
+
+const [EAST, WEST] = [1, 2];
+const BUCKET = "default" as BucketName;
+const QUORUM = { needed: 2, acked: 2, epoch: 1 };
+
+type Half = Pick<Mirror, "id" | "peerId" | "role" | "epoch" | "phase">;
+const east = (role: Half["role"], epoch: number, phase: Half["phase"] = "active"): Half => ({
+  id: "e",
+  peerId: "w",
+  role,
+  epoch,
+  phase,
+});
+const west = (...args: Parameters<typeof east>): Half => ({
+  ...east(...args),
+  id: "w",
+  peerId: "e",
+});
+const UNRELATED: Half = { ...east("source", 9), id: "x", peerId: "y" };
+
+interface Site {
+  cluster: string;
+  mirror: Half | undefined;
+  hangs?: boolean;
+}
+
+const isCheck = ({ url }: Arrival): boolean => url.pathname.endsWith("/replication");
+
+function respond({ cluster, mirror, hangs }: Site, request: Arrival): Reply | "hang" {
+  if (hangs === true) return "hang";
+  const config = { mirrors: new Map(mirror && [[BUCKET, mirror as Mirror]]) };
+  if (isCheck(request)) {
+    const half = halfOf(config, request.url.pathname.split("/")[3] as BucketName);
+    return { status: 200, body: JSON.stringify({ cluster, mirror: half }) };
+  }
+  const condition = request.headers.get("quorate-mirror");
+  try {
+    if (condition !== undefined) checkMirrorCondition(config, condition);
+  } catch {
+    return problem("bucket-read-only");
+  }
+  if (request.method !== "POST") return request.method === "GET" ? found(cluster) : WRITTEN;
+  const { operations } = JSON.parse(request.body) as { operations: { writeId: string }[] };
+  const results = operations.map(({ writeId }) => ({
+    status: 204,
+    writeId,
+    etag: cluster,
+    quorum: QUORUM,
+  }));
+  return { status: 207, body: JSON.stringify({ results }) };
+}
+
+async function open(
+  first: Half | undefined,
+  second: Half | undefined,
+  options: Partial<TwoSiteSettings> = {},
+) {
+  const a: Site = { cluster: "east", mirror: first };
+  const b: Site = { cluster: "west", mirror: second };
+  const net = await VirtualEndpoints.open((request) =>
+    respond(request.port === EAST ? a : b, request),
+  );
+  const kv = net.clientWith({ sites: [`127.0.0.1:${EAST}`, `127.0.0.1:${WEST}`], ...options });
+  const read = async (bucket?: string): Promise<string> => {
+    const result = await net.run(kv.get("k", { bucket }));
+    return result.kind === "value" ? String(result.value) : result.kind;
+  };
+  /** The site that serves reads after the next periodic check. */
+  const settled = async (): Promise<string> => {
+    await net.pass(3_100);
+    await read();
+    await net.pass(100);
+    return read();
+  };
+  return { a, b, net, kv, read, settled };
+}
+
+test("a client that only reads moves with its first read after a promotion, and other buckets stay", async () => {
+  const { a, b, read } = await open(east("source", 1), west("target", 1));
+  expect(await read()).toBe("east");
+  [a.mirror, b.mirror] = [east("target", 2), west("source", 2)];
+  expect([await read(), await read("plain")]).toEqual(["west", "east"]);
+});
+
+test("500 writes wait 4 s for a promotion with one attempt each and no retry budget, and none is marked as a retry", async () => {
+  const { a, b, net, kv, read } = await open(east("source", 1), west("target", 1), {
+    attemptsMax: 1,
+    retryBurst: 0,
+  });
+  await read();
+  a.mirror = east("source", 1, "demoting");
+  const writes = Promise.all(Array.from({ length: 500 }, (_, at) => kv.put(`k${at}`, "v")));
+  await net.pass(4_000);
+  expect(net.requests.length).toBeLessThan(100);
+  b.mirror = west("source", 2);
+  const [, ms] = await net.timed(writes);
+  expect(ms).toBeLessThan(300);
+  expect(net.requests.filter(({ headers }) => headers.has("kv-attempt"))).toEqual([]);
+});
+
+test("a call that finds no writable site fails at its timeout with both states, or when its signal aborts", async () => {
+  const { net, kv } = await open(east("source", 1, "demoting"), west("target", 1, "promoting"), {
+    waitingMax: 1,
+  });
+  const waiting = errorOf(kv.put("k", "v"));
+  expect((await errorOf(kv.put("k", "v"))).code).toBe("overloaded");
+  const [error, ms] = await net.timed(waiting);
+  expect([error.code, error.outcome, Math.round(ms / 500)]).toEqual([
+    "bucket-read-only",
+    "not-applied",
+    10,
+  ]);
+  expect(error.message).toMatch(/site 1: read-only source.*site 2: read-only target/);
+  const controller = new AbortController();
+  const aborted = kv.get("k", { signal: controller.signal });
+  controller.abort(new Error("stop"));
+  await expect(net.run(aborted)).rejects.toThrow("stop");
+});
+
+test("a write without a response is retried at the promoted site with its write id", async () => {
+  const { a, b, net, kv, read } = await open(east("source", 1), west("target", 1), {
+    timeoutMs: 15_000,
+    attemptTimeoutMs: 2_000,
+  });
+  await read();
+  a.hangs = true;
+  b.mirror = west("source", 2, "waiting");
+  const { writeId } = await net.run(kv.put("k", "v"));
+  const sent = net.requests.filter(({ method }) => method === "PUT");
+  expect(sent.map(({ headers }) => headers.get("kv-write-id"))).toEqual(sent.map(() => writeId));
+  expect(sent.at(-1)?.port).toBe(WEST);
+  expect(Number(sent.at(-1)?.headers.get("kv-attempt"))).toBeGreaterThanOrEqual(2);
+});
+
+test("2,000 writes that wait out a dead site all move when the other is promoted", async () => {
+  const { b, net, kv, read } = await open(east("source", 1), west("target", 1));
+  await read();
+  net.stop(EAST);
+  const writes = Promise.all(Array.from({ length: 2_000 }, (_, at) => kv.put(`k${at}`, "v")));
+  await net.pass(1_000);
+  b.mirror = west("source", 2, "waiting");
+  expect((await net.timed(writes))[1]).toBeLessThan(2_000);
+});
+
+test("of two writable sites the client uses the higher epoch, and does not return when that site fails", async () => {
+  const { b, net, kv, read, settled } = await open(east("source", 1), west("target", 1));
+  await read();
+  b.mirror = west("source", 2, "waiting");
+  expect(await settled()).toBe("west");
+  net.stop(WEST);
+  expect((await net.run(errorOf(kv.put("k", "v")))).code).toBe("unreachable");
+  [b.cluster, b.mirror] = ["rebuilt", undefined];
+  net.start(WEST);
+  expect((await net.run(errorOf(kv.put("k", "v")))).code).toBe("bucket-read-only");
+});
+
+test.each([undefined, UNRELATED])(
+  "a client does not move to a cluster whose mirror is %j",
+  async (mirror) => {
+    const { a, net, kv, read } = await open(east("source", 1), mirror);
+    await read();
+    a.mirror = east("target", 2);
+    expect((await net.run(errorOf(kv.put("k", "v")))).code).toBe("bucket-read-only");
+    expect(net.requests.filter((each) => each.port === WEST && !isCheck(each))).toEqual([]);
+  },
+);
+
+test("a new client avoids a rebuilt first site, and follows a failback once that is the peer", async () => {
+  const { a, b, read } = await open(undefined, west("source", 2, "waiting"));
+  expect(await read()).toBe("west");
+  a.mirror = { ...east("source", 4), id: "new" };
+  b.mirror = { ...west("target", 4), peerId: "new" };
+  expect(await read()).toBe("east");
+});
+
+test("a client stays at its site when the mirror is removed there, or added again", async () => {
+  const { a, b, read } = await open(east("target", 2), west("source", 2));
+  await read();
+  a.mirror = b.mirror = undefined;
+  expect(await read()).toBe("west");
+  b.mirror = { ...west("source", 0, "waiting"), id: "new", peerId: undefined };
+  expect(await read()).toBe("west");
+});
+
+test.each([
+  [EAST, "west"],
+  [WEST, "east"],
+])(
+  "a client that starts while site %i hangs waits 1 s, and only for its first bucket",
+  async (port, other) => {
+    const { a, b, net, read } = await open(east("source", 1), west("source", 2));
+    (port === EAST ? a : b).hangs = true;
+    const from = performance.now();
+    expect(await read()).toBe(other);
+    if (port === WEST) await read("plain");
+    expect(Math.round((performance.now() - from) / 200)).toBe(5);
+    await net.pass(5_000);
+    expect(net.requests.filter(({ at }) => at > from + 2_000)).toEqual([]);
+  },
+);
+
+test("a two-way bucket uses the second site from the failure of the first until a minute after its return", async () => {
+  const { net, read, settled } = await open(east("two-way", 1), west("two-way", 1));
+  expect(await read()).toBe("east");
+  net.stop(EAST);
+  expect(await read()).toBe("west");
+  net.start(EAST);
+  expect(await settled()).toBe("west");
+  await net.pass(60_000);
+  expect(await settled()).toBe("east");
+});
+
+test("a batch goes to the site of each bucket, and a site's failure fails only its operations", async () => {
+  const { net, kv } = await open(east("target", 2), west("source", 2));
+  const batch = () =>
+    net.run(
+      kv.batch(
+        ["default", "plain", "default"].map((bucket) => ({ op: "delete", key: "k", bucket })),
+      ),
+    );
+  expect(await batch()).toMatchObject([{ etag: "west" }, { etag: "east" }, { etag: "west" }]);
+  net.stop(EAST);
+  expect(await batch()).toMatchObject([{ etag: "west" }, { kind: "failed" }, { etag: "west" }]);
+  net.stop(WEST);
+  await expect(batch()).rejects.toMatchObject({ name: "KvError" });
+});
+
+test("only the operations that a demotion interrupts are sent again", async () => {
+  const { a, b, net, kv, read } = await open(east("source", 1), west("target", 1));
+  await read();
+  const { serve } = net;
+  net.serve = () => {
+    net.serve = serve;
+    [a.mirror, b.mirror] = [east("target", 2), west("source", 2)];
+    const refused = { status: 409, error: { code: "bucket-read-only" } };
+    const results = [{ status: 204, writeId: "1", etag: "east", quorum: QUORUM }, refused];
+    return { status: 207, body: JSON.stringify({ results }) };
+  };
+  const results = await net.run(kv.batch(["1", "2"].map((key) => ({ op: "delete", key }))));
+  expect(results).toMatchObject([{ etag: "east" }, { etag: "west" }]);
+});
+
+test("each site gets its own token, or else the client's", async () => {
+  const sites = [`127.0.0.1:${EAST}`, { endpoints: `127.0.0.1:${WEST}`, token: "own" }];
+  const { net, read } = await open(east("source", 1), west("target", 1), {
+    sites,
+    token: "shared",
+  });
+  await read();
+  const seen = net.requests.map(({ port, headers }) => `${port} ${headers.get("authorization")}`);
+  expect(new Set(seen)).toEqual(new Set(["1 Bearer shared", "2 Bearer own"]));
+});
+
+test.each([
+  [{ sites: ["a:1", "b:1"], endpoints: "a:1" }, "not both"],
+  [{ sites: ["a:1"] }, "two sites"],
+  [{ sites: "a:1,b:1" }, "two sites"],
+  [{ sites: ["a:1", { endpoints: "b:1", tokn: "t" }] }, "tokn"],
+  [{ sites: ["a:1", null] }, "needs endpoints"],
+])("the settings %j are rejected", (settings, message) => {
+  expect(() => new KvClient(settings as never)).toThrow(message);
+});
+
+test("without sites, a refused write tries each endpoint and one new connection, and reconnects once a second", async () => {
+  const net = await VirtualEndpoints.open(() => problem("bucket-read-only"));
+  const [one, both] = [net.client([EAST]), net.client([EAST, WEST])];
+  const refused = async (kv: KvClient): Promise<readonly number[]> => {
+    const [requests, connects] = [net.requests.length, net.connects];
+    expect((await net.run(errorOf(kv.put("k", "v")))).code).toBe("bucket-read-only");
+    await net.pass(10);
+    return [net.requests.length - requests, net.connects - connects];
+  };
+  await refused(one);
+  await net.pass(1_000);
+  expect([await refused(one), await refused(one)]).toEqual([
+    [2, 1],
+    [1, 0],
+  ]);
+  expect((await refused(both))[0]).toBe(3);
+});
+
+test("a busy connection is replaced after connectionAgeMaxMs", async () => {
+  const net = await VirtualEndpoints.open(() => found("v"));
+  const kv = net.client([EAST], { connectionAgeMaxMs: 5_000 });
+  for (let second = 0; second < 9; second++) {
+    await net.run(kv.get("k"));
+    await net.pass(1_000);
+  }
+  expect(net.connects).toBe(2);
+});
