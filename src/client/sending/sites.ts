@@ -6,7 +6,7 @@ import { checkSite } from "./site-check.ts";
 import { SiteChoice, type SiteView } from "./site-choice.ts";
 
 /** The interval between the checks of a site: usually, and while calls wait or fail. */
-const CHECK_MS = { usual: 3_000, urgent: 100 };
+const CHECK_MS = { usual: 3_000, urgent: 250 };
 /** How long a bucket's first calls wait for a site that may have the higher epoch. */
 const FIRST_CHECK_MS = 1_000;
 /** Waiting calls notice their timeouts and signals this often. */

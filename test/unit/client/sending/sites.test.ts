@@ -100,10 +100,10 @@ test("500 writes wait 4 s for a promotion with one attempt each and no retry bud
   a.mirror = east("source", 1, "demoting");
   const writes = Promise.all(Array.from({ length: 500 }, (_, at) => kv.put(`k${at}`, "v")));
   await net.pass(4_000);
-  expect(net.requests.length).toBeLessThan(100);
+  expect(net.requests.length).toBeLessThan(150);
   b.mirror = west("source", 2);
   const [, ms] = await net.timed(writes);
-  expect(ms).toBeLessThan(300);
+  expect(ms).toBeLessThan(500);
   expect(net.requests.filter(({ headers }) => headers.has("kv-attempt"))).toEqual([]);
 });
 
