@@ -91,9 +91,11 @@ export function requestLogs(
   modules: ChangesModules,
   {
     stragglerMs,
+    isEnough = (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
     ...wanted
   }: Pick<LogRequest, "entriesMax" | "withMetadata" | "withoutMirrored"> & {
     readonly stragglerMs?: number;
+    readonly isEnough?: ((responses: ReadonlyMap<NodeId, LogResponse>) => boolean) | undefined;
   },
 ): Promise<ReadonlyMap<NodeId, LogResponse>> {
   const request = { ...followed, since, fence: cursor.fence, ...wanted };
@@ -107,7 +109,7 @@ export function requestLogs(
         const position = cursor.members.get(node);
         replica.log({ ...request, position }, deadline.at, onResponse);
       },
-      isEnough: (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
+      isEnough,
     },
     modules,
   );

@@ -4,14 +4,15 @@ import { without, type LogShare } from "../../core/changes/share.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { LOG_NAMES_MAX, type LogResponse } from "../../core/messages/changes.ts";
+import { LOG_NAMES_MAX } from "../../core/messages/changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { keyOfRecordKey, recordKey, type RecordKey } from "../../core/record-key.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { countsIn, positionsAfter, requestLogs } from "../changes/read-logs.ts";
 import { snapshotStart } from "../changes/snapshot.ts";
-import { readRecords } from "./read-records.ts";
+import { deliveredRecords, type Logs } from "./delivered-records.ts";
+import { readRecords, type ReplicaRecords } from "./read-records.ts";
 
 /** A member that is skipped falls behind the others, and its keys are then sent a second time. */
 const STRAGGLER_MS = 1_000;
@@ -32,12 +33,7 @@ export async function readLogRecords(
 ): Promise<PageAttempt> {
   const { members: queried, mirror, replicasOf } = plan;
   const watermark = bucketWatermark(mirror, modules.clusterWatermark());
-  const responses = await requestLogs(cursor, plan, modules, {
-    entriesMax: Math.ceil(LOG_NAMES_MAX * Math.min(1, replicasOf(0).n / queried.length)),
-    withMetadata: false,
-    withoutMirrored: mirror?.role === "two-way",
-    ...(queried.every((node) => modules.replicas.isPrompt(node)) && { stragglerMs: STRAGGLER_MS }),
-  });
+  const responses = await requestNames(cursor, plan, modules);
   const silent = queried.filter((node) => !responses.has(node));
   const counts = countsIn(responses);
   if (partitionsMissed(replicasOf, counts).length > 0) return { page: undefined, queried, silent };
@@ -49,7 +45,7 @@ export async function readLogRecords(
   if (missed.length > 0 && haveResponded && (await areInSync(plan, completeQuorums, modules)))
     return { page: undefined, queried, silent };
 
-  const { done, unreadable } = await readEntries(responses, plan, records, modules);
+  const { done, unreadable } = await readEntries(cursor, responses, plan, records, modules);
   const ended = new Map([...counts].filter(([node]) => done.get(node)?.ended === true));
   const isAtEnd = partitionsMissed(replicasOf, ended).length === 0;
   const isCurrent = isAtEnd && partitionsMissed(completeQuorums, ended).length === 0;
@@ -61,6 +57,51 @@ export async function readLogRecords(
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
   const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, done) };
   return { page: { changes: [], cursor: next, isCurrent, missingMembers }, queried, silent };
+}
+
+/**
+ * Appends the next changes to `records` while the cursor is in a snapshot, or has too few logs. Whichever logs respond
+ * advance, because the cursor's guarantee holds for each member separately. No member enters or leaves the cursor: a
+ * snapshot relies on having read the same members throughout.
+ *
+ * @throws KvError as a read does
+ */
+export async function readAvailableLogs(
+  cursor: ChangeCursor,
+  plan: ChangesPlan,
+  records: KeyedRecord[],
+  modules: ChangesModules,
+): Promise<ChangeCursor> {
+  const logs = new Map(await requestNames(cursor, plan, modules, isAny));
+  for (const [node, log] of logs) {
+    if (log.directory !== cursor.members.get(node)?.directory)
+      logs.set(node, { ...log, through: undefined, entries: [] });
+  }
+  const { done } = await readEntries(cursor, logs, plan, records, modules);
+  return {
+    ...cursor,
+    members: new Map([...cursor.members, ...positionsAfter(cursor, logs, done)]),
+  };
+}
+
+function requestNames(
+  cursor: ChangeCursor,
+  plan: ChangesPlan,
+  modules: ChangesModules,
+  isEnough?: (logs: Logs) => boolean,
+): Promise<Logs> {
+  const { members, mirror, replicasOf } = plan;
+  return requestLogs(cursor, plan, modules, {
+    entriesMax: Math.ceil(LOG_NAMES_MAX * Math.min(1, replicasOf(0).n / members.length)),
+    withMetadata: false,
+    withoutMirrored: mirror?.role === "two-way",
+    isEnough,
+    ...(members.every((node) => modules.replicas.isPrompt(node)) && { stragglerMs: STRAGGLER_MS }),
+  });
+}
+
+function isAny({ size }: Logs): boolean {
+  return size > 0;
 }
 
 async function areInSync(
@@ -77,9 +118,10 @@ async function areInSync(
   }
 }
 
-/** @returns the part of each log whose records were appended. It ends before a key that its member could not read. */
+/** @returns the part of each log whose records the peer has, or were appended. It ends before a key that its member could not read. */
 async function readEntries(
-  responses: ReadonlyMap<NodeId, LogResponse>,
+  cursor: ChangeCursor,
+  responses: Logs,
   plan: ChangesPlan,
   records: KeyedRecord[],
   modules: ChangesModules,
@@ -104,9 +146,10 @@ async function readEntries(
   }
 
   const first = records.length;
+  const stored = new Map<RecordKey, ReplicaRecords>();
   const count = await readRecords(
     keys(),
-    { ...plan, queried: [...responses.keys()], onUnreadable },
+    { ...plan, queried: [...responses.keys()], onRead: stored.set.bind(stored), onUnreadable },
     records,
     modules,
   );
@@ -124,6 +167,15 @@ async function readEntries(
     );
     records.push(...records.splice(first).filter(({ key }) => passed.has(idOf(key))));
   }
+  const page = records.splice(first);
+  const readLogs = (members: ChangeCursor["members"]): Promise<Logs> =>
+    requestNames({ ...cursor, members }, { ...plan, members: [...members.keys()] }, modules, isAny);
+  const delivered = await deliveredRecords(
+    { logs: responses, records: page, stored, readLogs },
+    plan,
+    modules.clock,
+  );
+  for (const each of page) if (!delivered.has(each)) records.push(each);
   return { done, unreadable: unreadable.keys() };
 }
 

@@ -22,6 +22,9 @@ const REPLICA_MS_MAX = 2_000;
 
 type Found = ReplicaResponse<ReadResponse | DigestResponse>;
 
+/** What each replica that responded stores for one key. */
+export type ReplicaRecords = Map<NodeId, KvRecord | undefined>;
+
 interface KeyRead {
   readonly key: RecordKey;
   readonly responses: Map<NodeId, Found>;
@@ -29,6 +32,7 @@ interface KeyRead {
 
 interface RecordsPlan extends ChangesPlan {
   readonly queried: readonly NodeId[];
+  readonly onRead?: (key: RecordKey, stored: ReplicaRecords) => void;
   readonly onUnreadable?: (node: NodeId, key: RecordKey) => void;
 }
 
@@ -68,12 +72,13 @@ export async function readRecords(
     );
     await Promise.all(singles);
     const versions = reads.map(({ key, responses }) => {
-      const stored: (KvRecord | undefined)[] = [];
+      const stored: ReplicaRecords = new Map();
       for (const [node, found] of responses) {
-        if (found.kind === "ok" && "record" in found.value) stored.push(found.value.record);
+        if (found.kind === "ok" && "record" in found.value) stored.set(node, found.value.record);
         else plan.onUnreadable?.(node, key);
       }
-      return { key, records: stored };
+      plan.onRead?.(key, stored);
+      return { key, records: [...stored.values()] };
     });
     const resolved = await resolveRecords(versions, plan, modules);
     records.push(...resolved);

@@ -1,8 +1,13 @@
-import { cursorText, parseCursor, type ChangeCursor } from "../../core/changes/change-cursor.ts";
+import {
+  cursorText,
+  isSnapshotCursor,
+  parseCursor,
+  type ChangeCursor,
+} from "../../core/changes/change-cursor.ts";
 import { membersNeeded } from "../../core/changes/coverage.ts";
 import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
-import type { BucketName, Key } from "../../core/ids.ts";
+import type { BucketName, Key, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
@@ -17,7 +22,7 @@ import { Deadline } from "../rounds/deadline.ts";
 import { partitionSnapshotPage, type PartitionSnapshotModules } from "./partition-snapshot.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { PAGE_BYTES_MAX, readRecords, sizeOf } from "./read-records.ts";
-import { readLogRecords } from "./log-records.ts";
+import { readAvailableLogs, readLogRecords } from "./log-records.ts";
 import { recordKey } from "../../core/record-key.ts";
 
 /** A response combines pages of the change feed up to these limits, so that round trips do not limit its throughput. */
@@ -30,6 +35,8 @@ export interface RecordFeedModules
   readonly changeFeed: Pick<ChangeFeed, "resume">;
   readonly clusterConfig: () => ClusterConfig;
 }
+
+type FeedPage = Pick<ChangesPage, "isCurrent" | "missingMembers"> & { readonly next: string };
 
 /** The change feed as a mirror reads it: with full records, and with every tombstone. */
 export class RecordFeed {
@@ -46,7 +53,10 @@ export class RecordFeed {
     );
   }
 
-  /** A missing or unusable cursor starts a snapshot, which misses no delete because the tombstones are retained. */
+  /**
+   * A missing or unusable cursor starts a snapshot, which misses no delete because the tombstones are retained. Each
+   * response of a snapshot has one page of new changes, and then at least one page of the snapshot.
+   */
   async changes(
     bucket: BucketName,
     mirror: Mirror,
@@ -59,12 +69,17 @@ export class RecordFeed {
     const isUncapped =
       role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
     const records: KeyedRecord[] = [];
-    const until = clock.now() + RESPONSE_MS_MAX;
     let next = since;
+    if (next !== undefined && isInSnapshot(next))
+      next = await this.#newChanges(bucket, next, records);
+    const until = clock.now() + RESPONSE_MS_MAX;
     do {
       const watermark = bucketWatermark(isUncapped ? undefined : mirror, clusterWatermark());
       const end = { wallMs: clock.wallMs(), watermark, isDrain };
       const page = await this.#page(bucket, isDrain, next, records);
+      // A new snapshot starts at the end of the logs, so the latest changes would wait until it reaches their keys.
+      if (next !== undefined && !isInSnapshot(next) && isInSnapshot(page.next))
+        await this.#newChanges(bucket, next, records);
       next = page.next;
       if (page.isCurrent) return { records, next, end };
       if (page.missingMembers) return { records, next, missingMembers: page.missingMembers };
@@ -107,38 +122,59 @@ export class RecordFeed {
     });
   }
 
-  #page(
+  /** The next page of the logs or the snapshot. While that waits for members, the other members' changes are sent. */
+  async #page(
     bucket: BucketName,
     isDrain: boolean,
     since: string | undefined,
     records: KeyedRecord[],
-  ): Promise<ChangesPage & { readonly next: string }> {
-    return this.#run(bucket, async (usual) => {
-      // With an R or W of 1 or N, the bucket's own quorums would stop the mirror when one replica fails.
-      const quorums = (partition: number, isComplete: boolean): ReplicaSet => {
-        const replicas = usual.replicasOf(partition);
-        // A drain reads every replica. An unacknowledged write on one of them would later appear at this site alone.
-        if (isDrain) return { ...replicas, r: replicas.n };
-        const majority = Math.floor(replicas.n / 2) + 1;
-        const needed = isComplete ? membersNeeded(replicas) - replicas.extra : 0;
-        return { ...replicas, r: Math.max(majority, needed), w: majority };
-      };
-      const logPlan = { ...usual, replicasOf: (partition: number) => quorums(partition, false) };
-      const plan: ChangesPlan = {
-        ...usual,
-        replicasOf: (partition) => quorums(partition, true),
-        readPage: ({ snapshot, ...cursor }) =>
-          snapshot === undefined
-            ? readLogRecords(cursor, logPlan, plan.replicasOf, records, this.#modules)
-            : partitionSnapshotPage({ ...cursor, snapshot }, plan, records, this.#modules),
-      };
-      const from =
-        usableCursor(plan, since) ??
-        (await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules));
-      const page = await this.#modules.changeFeed.resume(from, plan);
-      const { cursor } = page;
-      return { ...page, next: `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}` };
-    });
+  ): Promise<FeedPage> {
+    const earlier = records.length;
+    let silent: readonly NodeId[] = [];
+    try {
+      return await this.#run(bucket, async (usual) => {
+        const logPlan = withQuorums(usual, isDrain ? "all" : "majority");
+        const plan: ChangesPlan = {
+          ...withQuorums(usual, isDrain ? "all" : "complete"),
+          readPage: async ({ snapshot, ...cursor }) => {
+            const attempt = await (snapshot === undefined
+              ? readLogRecords(cursor, logPlan, plan.replicasOf, records, this.#modules)
+              : partitionSnapshotPage({ ...cursor, snapshot }, plan, records, this.#modules));
+            if (attempt.page === undefined) silent = attempt.silent;
+            return attempt;
+          },
+        };
+        const from =
+          usableCursor(plan, since) ??
+          (await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules));
+        const page = await this.#modules.changeFeed.resume(from, plan);
+        return { ...page, next: textOf(plan, page.cursor) };
+      });
+    } catch (error) {
+      if (!hasCode(error, "read-unavailable") || silent.length === 0 || since === undefined)
+        throw error;
+      records.length = earlier;
+      const next = isInSnapshot(since) ? since : await this.#newChanges(bucket, since, records);
+      if (records.length === 0) throw error;
+      return { next, isCurrent: false, missingMembers: silent };
+    }
+  }
+
+  /** As `readAvailableLogs`. It leaves the reporting of a failure to the page that it accompanies. @returns the cursor */
+  async #newChanges(bucket: BucketName, since: string, records: KeyedRecord[]): Promise<string> {
+    const earlier = records.length;
+    try {
+      return await this.#run(bucket, async (usual) => {
+        const plan = withQuorums(usual, "majority");
+        const cursor = usableCursor(plan, since);
+        if (cursor === undefined) return since;
+        return textOf(plan, await readAvailableLogs(cursor, plan, records, this.#modules));
+      });
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      records.length = earlier;
+      return since;
+    }
   }
 
   async #run<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
@@ -163,6 +199,31 @@ export class RecordFeed {
       deadline.cancel();
     }
   }
+}
+
+/**
+ * With an R or W of 1 or N, the bucket's own quorums would stop the mirror when one replica fails.
+ *
+ * @param quorum `complete` includes every acknowledged write. A drain needs `all`, because an unacknowledged write on
+ * one replica would later appear at this site alone.
+ */
+function withQuorums(usual: ChangesPlan, quorum: "majority" | "complete" | "all"): ChangesPlan {
+  const replicasOf = (partition: number): ReplicaSet => {
+    const replicas = usual.replicasOf(partition);
+    if (quorum === "all") return { ...replicas, r: replicas.n };
+    const majority = Math.floor(replicas.n / 2) + 1;
+    const needed = quorum === "complete" ? membersNeeded(replicas) - replicas.extra : 0;
+    return { ...replicas, r: Math.max(majority, needed), w: majority };
+  };
+  return { ...usual, replicasOf };
+}
+
+function textOf(plan: ChangesPlan, cursor: ChangeCursor): string {
+  return `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}`;
+}
+
+function isInSnapshot(since: string): boolean {
+  return isSnapshotCursor(since.split(".", 1).join());
 }
 
 /** @param since a cursor of the change feed, optionally followed by a dot and the partition of its snapshot */

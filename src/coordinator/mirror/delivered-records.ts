@@ -1,0 +1,79 @@
+import { membersNeeded } from "../../core/changes/coverage.ts";
+import { equalBytes, latin1Text } from "../../core/encoding/bytes.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { LogPosition, LogResponse } from "../../core/messages/changes.ts";
+import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
+import { keyOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { ChangesPlan } from "../changes/plan.ts";
+import type { ReplicaRecords } from "./read-records.ts";
+
+/** Beyond this many pages of key names, proving that a page of records was delivered costs more than sending it. */
+const LOOKAHEAD_PAGES_MAX = 32;
+const LOOKAHEAD_MS_MAX = 1_000;
+
+export type Logs = ReadonlyMap<NodeId, LogResponse>;
+
+interface LogPage {
+  /** The logs from the cursor on. */
+  readonly logs: Logs;
+  /** The records of their keys, which were read after them, and what each replica stored. */
+  readonly records: readonly KeyedRecord[];
+  readonly stored: ReadonlyMap<RecordKey, ReplicaRecords>;
+  /** Reads the logs of these members from these positions. */
+  readonly readLogs: (positions: ReadonlyMap<NodeId, LogPosition>) => Promise<Logs>;
+}
+
+/**
+ * Finds the records of a page that the peer already has. A replica logs what it copies in a rebalance or a resync, so
+ * the mirror would otherwise send all of its partitions again.
+ *
+ * Invariant: a record is left out only if a majority of its replicas are witnesses. A witness stores exactly this record,
+ * and has no entry for the key between the cursor and the end of its log. So it stored the record at the cursor's
+ * position, and the peer has received it, or will with the snapshot that is in progress.
+ *
+ * - The end of the log is read after the record. Otherwise a write in between would look delivered.
+ * - A replica that may have copied the key without an entry is no witness: its log does not count for the partition, or
+ *   it is still copying.
+ * - One witness is too few, because an old disk can hold an undelivered write before the cursor's position.
+ */
+export async function deliveredRecords(
+  { logs: first, records, stored, readLogs }: LogPage,
+  { replicasOf }: Pick<ChangesPlan, "replicasOf">,
+  clock: Clock,
+): Promise<ReadonlySet<KeyedRecord>> {
+  const until = clock.now() + LOOKAHEAD_MS_MAX;
+  const delivered = new Set<KeyedRecord>();
+  let open = records.map((each) => {
+    const partition = partitionOfRecordKey(each.key);
+    const replicas = replicasOf(partition);
+    // The replicas that are copying a partition come last.
+    const witnesses = replicas.list.slice(0, replicas.n).filter((node) => {
+      const record = stored.get(each.key)?.get(node);
+      return record !== undefined && equalBytes(record.bytes, each.record.bytes);
+    });
+    const needed = membersNeeded(replicas) - replicas.extra;
+    return { each, name: latin1Text(keyOfRecordKey(each.key)), partition, witnesses, needed };
+  });
+  for (let pages = 0, logs = first; ; pages++) {
+    const positions = new Map<NodeId, LogPosition>();
+    const names = new Map<NodeId, ReadonlySet<string>>();
+    for (const [node, { directory, entries, through }] of logs) {
+      if (through === undefined || directory !== first.get(node)?.directory) continue;
+      positions.set(node, { directory, number: through });
+      names.set(node, new Set(entries.map(({ key }) => latin1Text(key))));
+    }
+    for (const one of open) {
+      one.witnesses = one.witnesses.filter(
+        (node) =>
+          names.get(node)?.has(one.name) === false && logs.get(node)?.counts.has(one.partition),
+      );
+      const ended = one.witnesses.filter((node) => logs.get(node)?.ended);
+      if (pages > 0 && ended.length >= one.needed) delivered.add(one.each);
+    }
+    open = open.filter((one) => one.witnesses.length >= one.needed && !delivered.has(one.each));
+    const isWorthwhile = open.length > (pages === 0 ? 0 : records.length / 2);
+    if (!isWorthwhile || pages === LOOKAHEAD_PAGES_MAX || clock.now() > until) return delivered;
+    logs = await readLogs(positions);
+  }
+}
