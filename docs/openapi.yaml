@@ -3505,6 +3505,11 @@ components:
         retainedBytes: { type: number, description: The most that a member keeps for the peer. }
         retainedBytesMax: { type: integer, description: The site detaches above this. }
         clockOffsetMs: { type: [number, "null"], description: How far the peer's clock is ahead. }
+        clockOffsetErrorMs:
+          { type: number, description: The true offset is within this of `clockOffsetMs`. }
+        peerPromotedAtMs:
+          type: number
+          description: On a source that was replaced, when the peer began to accept writes, by the peer's clock.
         worker: { type: [string, "null"], description: The member that runs the mirror. }
         id: { type: string, description: The random id of this site's half of the mirror. }
         peerId:
@@ -3637,6 +3642,9 @@ components:
       additionalProperties: false
       properties:
         compared: { type: integer, description: The keys of this page with a value at either site. }
+        hidden:
+          type: integer
+          description: The keys with a value that was not compared, because the sites' clocks differ and it has expired by only one.
         next: { type: [string, "null"], description: The `after` of the next page. }
         differences: { type: array, items: { $ref: "#/components/schemas/MirrorDifference" } }
     MirrorDifference:

@@ -543,6 +543,12 @@ export const METRICS = {
     help: "How far the other site's clock was ahead at the last contact",
     labels: ["bucket"],
   },
+  mirrorClockError: {
+    kind: "gauge",
+    name: "kv_mirror_clock_offset_error_seconds",
+    help: "The maximum error of kv_mirror_clock_offset_seconds: half the round trip",
+    labels: ["bucket"],
+  },
 } as const satisfies Record<string, MetricSpec>;
 
 export type MetricName = keyof typeof METRICS;

@@ -38,6 +38,8 @@ export interface MirrorComparison {
   readonly differences: readonly MirrorDifference[];
   /** The keys in this page that have a value at either site. */
   readonly compared: number;
+  /** The keys with a value that was not compared, because the sites' clocks differ and it has expired by only one. */
+  readonly hidden: number;
   /** The `after` of the next page; undefined at the end. */
   readonly next: Key | undefined;
 }

@@ -34,6 +34,8 @@ export interface Difference {
 
 export interface ComparedPage {
   readonly compared: number;
+  /** Releases up to 0.7.0 omit it. */
+  readonly hidden?: number;
   /** In base64url; null at the end. */
   readonly next: string | null;
   readonly differences: readonly Difference[];

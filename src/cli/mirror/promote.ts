@@ -1,4 +1,5 @@
 import { hasCode, messageOf } from "../../core/errors.ts";
+import { excessiveOffsetMs, promotionRiskText } from "../../core/mirror/clock-offset.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { CliError, EXIT, exitCodeOf, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
@@ -74,17 +75,18 @@ export async function forcePromotion(
   { buckets, client, output, selection }: MirrorContext,
   isConfirmed: boolean,
 ): Promise<readonly MirrorStatus[]> {
+  // The promotion starts an epoch, which has no clock offset until the peer responds.
+  const before = await client.statuses(buckets);
+  const offsetMs = before.map(excessiveOffsetMs).find((ms) => ms !== undefined);
+  const skew =
+    offsetMs === undefined ? "" : ` At the last contact, ${promotionRiskText(offsetMs)}.`;
   if (!isConfirmed)
-    throw new CliError(
-      EXIT.usage,
-      riskText(await client.statuses(buckets)),
-      "To confirm, add --yes.",
-    );
+    throw new CliError(EXIT.usage, riskText(before) + skew, "To confirm, add --yes.");
   const statuses = await client.applyTogether(buckets, { action: "promote", force: true });
   // This site already was the source of the others.
   const forced = statuses.filter(({ state }) => state === "waiting");
   if (forced.length === 0) return statuses;
-  await output.warn(riskText(forced));
+  await output.warn(riskText(forced) + skew);
   await output.note(
     `when the other site is back, run there: kv mirror reseed ${selection} --save FILE --yes\n` +
       `if it has lost its data, run there instead: kv mirror add ${selection} --from URLS`,

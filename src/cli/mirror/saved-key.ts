@@ -25,9 +25,7 @@ export function savedKindOf(
   if (frozen.role === "target" && frozen.epoch > 0) return isNewer ? "conflict" : replicated;
   if (!isNewer && ours.writtenAtMs < sentUpToMs(frozen) - IN_FLIGHT_MS) return replicated;
   if (theirs === undefined) return "unreplicated";
-  return isNewer && theirs.writtenAtMs <= (frozen.completeUpToMs ?? 0)
-    ? "unreplicated"
-    : "conflict";
+  return isNewer && theirs.writtenAtMs <= knownUpToMs(frozen) ? "unreplicated" : "conflict";
 }
 
 /** One line of the file. Its `row` is in the format of `kv import`. */
@@ -36,6 +34,16 @@ export function savedLine(bucket: string, kind: SavedKind, difference: Differenc
   const contents = (kind === "peer-only" ? peer : local).map(contentOf);
   const row: unknown = JSON.parse(rowText({ bucket, key: differenceKey(difference), contents }));
   return `${JSON.stringify({ kind, row, local, peer })}\n`;
+}
+
+/**
+ * This site has seen the peer's versions with timestamps up to this time. An old source has seen none of its successor's
+ * writes, whose timestamps can be below "complete up to" if the successor's clock is behind.
+ */
+function knownUpToMs(frozen: MirrorStatus): number {
+  const { role, completeUpToMs, clockOffsetMs, peerPromotedAtMs } = frozen;
+  if (completeUpToMs === null || role !== "source") return completeUpToMs ?? 0;
+  return Math.min(completeUpToMs, (peerPromotedAtMs ?? completeUpToMs + (clockOffsetMs ?? 0)) - 1);
 }
 
 /** Up to when the peer has this site's writes, by this site's clock; 0 if that is unknown. */

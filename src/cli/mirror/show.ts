@@ -23,7 +23,8 @@ export async function showMirrors(output: Output, mirrors: readonly MirrorStatus
 
 export function showDetails(output: Output, status: MirrorStatus): Promise<void> {
   if (output.forPrograms) return output.json(status);
-  const { completeUpToMs, clockOffsetMs } = status;
+  const { completeUpToMs, clockOffsetMs, clockOffsetErrorMs } = status;
+  const error = clockOffsetErrorMs === undefined ? "" : ` ± ${clockOffsetErrorMs} ms`;
   const rows = Object.entries({
     role: status.role,
     state: status.state,
@@ -34,7 +35,7 @@ export function showDetails(output: Output, status: MirrorStatus): Promise<void>
     "complete up to": completeUpToMs === null ? "-" : new Date(completeUpToMs).toISOString(),
     "records received": `${status.receivedRecords}`,
     "retained for peer": `${bytesText(status.retainedBytes)} of ${bytesText(status.retainedBytesMax)}`,
-    "clock offset": clockOffsetMs === null ? "-" : `${clockOffsetMs} ms`,
+    "clock offset": clockOffsetMs === null ? "-" : `${clockOffsetMs} ms${error}`,
     worker: status.worker ?? "-",
     problem: status.problem ?? "-",
     "differing properties": differencesText(status.propertyDifferences ?? []) || "-",

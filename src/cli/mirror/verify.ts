@@ -1,4 +1,5 @@
 import { hash } from "../../core/encoding/native/hashes.ts";
+import { offsetText } from "../../core/mirror/clock-offset.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { EXIT } from "../exit-code.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
@@ -22,6 +23,7 @@ interface Verified {
   readonly compared: number;
   readonly different: number;
   readonly changing: number;
+  readonly hidden: number;
   readonly differences: readonly object[];
 }
 
@@ -37,6 +39,14 @@ export async function verify(context: MirrorContext): Promise<number> {
   const { isSingle, output } = context;
   const buckets = await forEachBucket(context, (bucket) => verifyBucket({ ...context, bucket }));
   if (output.format === "json") await output.json(isSingle ? buckets[0] : { buckets });
+  const skewed = buckets.find(({ hidden }) => hidden > 0);
+  if (skewed !== undefined) {
+    const { clockOffsetMs } = await context.client.status(skewed.bucket);
+    await output.warn(
+      `${clockOffsetMs === null ? "the sites' clocks differ" : offsetText(clockOffsetMs)}, so the hidden keys have expired at one site only and were not compared; correct the clocks, and verify again`,
+    );
+    return EXIT.checkFailed;
+  }
   if (buckets.every(({ different }) => different === 0)) return EXIT.ok;
   await output.note(
     "write these keys again at the site that accepts writes. A reseed here would discard the local-only keys, and " +
@@ -49,12 +59,13 @@ async function verifyBucket(context: BucketContext): Promise<Verified> {
   const { bucket, isSingle, output } = context;
   const label = isSingle ? "" : `${bucket}: `;
   const differences: object[] = [];
-  let [compared, suspected, different] = [0, 0, 0];
+  let [compared, suspected, different, hidden] = [0, 0, 0, 0];
   let after: string | null = null;
   do {
     const batch: Batch = await scan(context, after);
     compared += batch.compared;
     suspected += batch.suspected;
+    hidden += batch.hidden;
     after = batch.next;
     for await (const difference of recheck(context, batch.pages)) {
       different += 1;
@@ -67,28 +78,30 @@ async function verifyBucket(context: BucketContext): Promise<Verified> {
     }
   } while (after !== null);
   const changing = suspected - different;
-  const summary = `${label}compared ${compared}, different ${different}, changing ${changing}`;
+  const summary = `${label}compared ${compared}, different ${different}, changing ${changing}${hidden > 0 ? `, hidden ${hidden}` : ""}`;
   if (output.format === "table") await output.data(`${summary}\n`);
   else if (output.format === "jsonl") await output.note(summary);
-  return { bucket, compared, different, changing, differences };
+  return { bucket, compared, different, changing, hidden, differences };
 }
 
 interface Batch {
   readonly pages: SuspectPage[];
   compared: number;
   suspected: number;
+  hidden: number;
   next: string | null;
 }
 
 async function scan({ bucket, client }: BucketContext, after: string | null): Promise<Batch> {
-  const batch: Batch = { pages: [], compared: 0, suspected: 0, next: after };
+  const batch: Batch = { pages: [], compared: 0, suspected: 0, hidden: 0, next: after };
   do {
-    const { compared, differences, next } = await client.compare(bucket, batch.next);
+    const { compared, differences, hidden = 0, next } = await client.compare(bucket, batch.next);
     const last = differences.at(-1);
     const digests = new Set(differences.map(digestOf));
     if (last !== undefined)
       batch.pages.push({ after: batch.next, lastKey: differenceKey(last), digests });
     batch.compared += compared;
+    batch.hidden += hidden;
     batch.suspected += differences.length;
     batch.next = next;
   } while (batch.next !== null && batch.suspected < SUSPECTS_MAX);

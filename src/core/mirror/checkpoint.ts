@@ -23,6 +23,8 @@ export interface Checkpoint {
   /** How far the peer's wall clock, and its timestamps, are ahead of this site's wall clock. */
   readonly clockOffsetMs?: number | undefined;
   readonly timestampOffsetMs?: number | undefined;
+  /** The true clock offset is within this of `clockOffsetMs`. */
+  readonly clockOffsetErrorMs?: number | undefined;
 }
 
 /** The source is read-only, and this site has all of its writes. */

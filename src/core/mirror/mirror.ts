@@ -98,6 +98,10 @@ export interface Mirror {
   readonly completeUpToMs?: number | undefined;
   /** When this site last changed from a target to accepting writes, by its wall clock. */
   readonly promotedAtMs?: number | undefined;
+  /** On a diverged source: the `promotedAtMs` of the peer that has replaced it. */
+  readonly peerPromotedAtMs?: number | undefined;
+  /** After a planned promotion: `completeUpToMs` by the old source's clock instead of this site's. */
+  readonly handoverMs?: number | undefined;
   /** While promoting: the id that the buckets of one promotion share, and their number. Absent for a single bucket. */
   readonly promotion?: { readonly id: string; readonly size: number } | undefined;
 }

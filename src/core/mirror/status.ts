@@ -34,6 +34,10 @@ export interface MirrorStatus {
   readonly retainedBytesMax: number;
   /** How far the peer's wall clock is ahead; null before the first contact. */
   readonly clockOffsetMs: number | null;
+  /** The true offset is within this of `clockOffsetMs`: half a round trip. Releases up to 0.7.0 omit it. */
+  readonly clockOffsetErrorMs?: number | undefined;
+  /** On a source that was replaced: when the peer began to accept writes, by the peer's clock. */
+  readonly peerPromotedAtMs?: number | undefined;
   /** The member that runs the mirror. */
   readonly worker: string | null;
   /** Why the mirror makes no progress. */

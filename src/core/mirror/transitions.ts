@@ -72,6 +72,7 @@ function newEpoch(
     isDetached: false,
     startCursor: undefined,
     completeUpToMs: undefined,
+    handoverMs: undefined,
     collected: undefined,
     seededUpTo: undefined,
   };
@@ -160,6 +161,7 @@ export function promoted(own: Mirror, { drained, complete }: Checkpoint): Mirror
     peerIdentity: drained.peerIdentity ?? own.peerIdentity,
     handover: drained.handover,
     completeUpToMs: complete?.localMs,
+    handoverMs: complete?.senderMs,
     timestampFloor: highest(own.timestampFloor, drained.timestampFloor),
   });
 }
@@ -181,7 +183,8 @@ export function diverged(own: Mirror, peer: Mirror): Mirror {
   const wasReplaced = peer.id === own.peerId && peer.epoch > own.epoch;
   return enter(own, "diverged", {
     ...pinned,
-    completeUpToMs: wasReplaced ? peer.completeUpToMs : undefined,
+    completeUpToMs: wasReplaced ? (peer.handoverMs ?? peer.completeUpToMs) : undefined,
+    peerPromotedAtMs: wasReplaced ? peer.promotedAtMs : undefined,
   });
 }
 
@@ -193,6 +196,7 @@ export function forced(own: Mirror, checkpoint: Checkpoint, timestampFloor: HlcT
     isPaused: false,
     completeUpToMs:
       own.role === "target" ? (checkpoint.complete?.senderMs ?? own.completeUpToMs) : undefined,
+    handoverMs: undefined,
     timestampFloor,
   });
 }

@@ -1,4 +1,5 @@
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
+import { excessiveOffsetMs, offsetText } from "../../core/mirror/clock-offset.ts";
 import { differencesText } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import type { Health, Problem } from "../report.ts";
@@ -7,7 +8,6 @@ import { bytesText, durationText } from "../usage-text.ts";
 // The same thresholds as in the alert rules.
 const LAG_SECONDS_MAX = 60;
 const RETAINED_RATIO_MAX = 0.8;
-const CLOCK_OFFSET_MS_MAX = 500;
 
 const NAMES_MAX = 10;
 
@@ -112,7 +112,7 @@ function replicationProblem(mirror: MirrorStatus): Problem | undefined {
 }
 
 function limitProblems(mirror: MirrorStatus): readonly Problem[] {
-  const { bucket, clockOffsetMs, retainedBytes, retainedBytesMax, role, state } = mirror;
+  const { bucket, retainedBytes, retainedBytesMax, role, state } = mirror;
   const problems: Problem[] = [];
   if (state !== "detached" && retainedBytes > RETAINED_RATIO_MAX * retainedBytesMax) {
     problems.push({
@@ -121,12 +121,15 @@ function limitProblems(mirror: MirrorStatus): readonly Problem[] {
         "Restore replication, or raise the limit with `kv mirror set`. At the limit the mirror detaches and needs a reseed.",
     });
   }
-  const offsetMs = Math.abs(clockOffsetMs ?? 0);
-  if (role === "two-way" && offsetMs > CLOCK_OFFSET_MS_MAX) {
+  const offsetMs = excessiveOffsetMs(mirror);
+  if (offsetMs !== undefined) {
+    const risk =
+      role === "two-way"
+        ? "With last-write-wins, an earlier write at one site can replace a later write at the other."
+        : "Values and locks expire early at the site that is ahead, so a failover is unsafe.";
     problems.push({
-      what: `the clocks of the two sites of '${bucket}' differ by ${offsetMs} ms`,
-      advice:
-        "Check NTP at both sites. With last-write-wins, an earlier write at one site can replace a later write at the other.",
+      what: `in the mirror of '${bucket}', ${offsetText(offsetMs)}`,
+      advice: `Check NTP at both sites. ${risk}`,
     });
   }
   return problems;

@@ -10,6 +10,7 @@ const GAUGES: readonly (readonly [MetricName, (mirror: MirrorStatus) => number |
   ["mirrorRetainedBytes", ({ retainedBytes }) => retainedBytes],
   ["mirrorRetainedLimit", ({ retainedBytesMax }) => retainedBytesMax],
   ["mirrorClockOffset", ({ clockOffsetMs: ms }) => (ms === null ? null : ms / 1_000)],
+  ["mirrorClockError", ({ clockOffsetErrorMs: ms }) => (ms === undefined ? null : ms / 1_000)],
 ];
 
 export const MIRROR_METRIC_NAMES: readonly string[] = [

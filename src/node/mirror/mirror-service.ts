@@ -114,7 +114,7 @@ export class MirrorService implements Mirrors {
       ...pair,
       key: keyOfRecordKey(pair.key),
     }));
-    return { differences, compared: page.compared, next: page.next };
+    return { differences, compared: page.compared, hidden: page.hidden, next: page.next };
   }
 
   async serve(

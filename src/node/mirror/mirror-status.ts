@@ -51,6 +51,8 @@ export function statusOf(
     retainedBytes,
     retainedBytesMax,
     clockOffsetMs: checkpoint.clockOffsetMs ?? null,
+    clockOffsetErrorMs: checkpoint.clockOffsetErrorMs,
+    peerPromotedAtMs: wasReplaced ? mirror.peerPromotedAtMs : undefined,
     worker: report?.node ?? null,
     problem:
       obstacleOf(bucket, mirror, current?.peer) ??

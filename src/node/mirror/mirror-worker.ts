@@ -11,6 +11,7 @@ import { Worker } from "../background/worker.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { Controller, type ControllerModules } from "./controller.ts";
 import { TAKEOVER_MS } from "./mirror-member.ts";
+import type { PeerResponse } from "./peer-site.ts";
 import { Puller } from "./puller.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
 
@@ -122,8 +123,9 @@ export class MirrorWorker {
         member.remember(bucket, (await local.quorum(own, { bucket })).checkpoint);
       this.#hasCheckpoint = true;
       const requestedMs = clock.wallMs();
-      this.#peer = await peer.request(bucket, own);
-      this.#notePeer(own, this.#peer, requestedMs);
+      const response = await peer.request(bucket, own);
+      this.#peer = response;
+      this.#notePeer(own, response, requestedMs);
     } catch (error) {
       this.#peer = undefined;
       throw error;
@@ -135,13 +137,13 @@ export class MirrorWorker {
 
   #notePeer(
     own: Mirror,
-    { mirror, checkpoint: { complete }, wallMs, timestamp }: SiteState,
+    { mirror, checkpoint: { complete }, clockOffset, timestamp }: PeerResponse,
     requestedMs: number,
   ): void {
     if (mirror.id !== own.peerId) return;
-    const { clock, member } = this.#modules;
-    member.updateCheckpoint(this.#bucket, own, () => ({
-      clockOffsetMs: Math.round(wallMs - (requestedMs + clock.wallMs()) / 2),
+    this.#modules.member.updateCheckpoint(this.#bucket, own, () => ({
+      clockOffsetMs: clockOffset.offsetMs,
+      clockOffsetErrorMs: clockOffset.errorMs,
       timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
       // This site is the sender, so the point is already by its clock.
       ...(complete &&

@@ -3,9 +3,11 @@ import { DEFAULT_BUCKET, type BucketProperties } from "../../core/buckets/bucket
 import { base64url, compareBytes, fromBase64url } from "../../core/encoding/bytes.ts";
 import { DecodeError } from "../../core/encoding/codec.ts";
 import { KvError } from "../../core/errors.ts";
-import { timestampOfMs } from "../../core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { ClockOffset } from "../../core/membership/peer-clock.ts";
+import { exceeds, SITE_OFFSET_MS_MAX } from "../../core/mirror/clock-offset.ts";
 import {
   haveSameValues,
   liveVersions,
@@ -35,9 +37,15 @@ interface PeerSiteModules {
   readonly mirrorLink: MirrorLink | undefined;
 }
 
+export interface PeerResponse extends SiteResponse {
+  /** The peer read its clock at some time during the request. */
+  readonly clockOffset: ClockOffset;
+}
+
 interface ComparedPage {
   readonly differences: readonly RecordPair[];
   readonly compared: number;
+  readonly hidden: number;
   readonly next: Key | undefined;
   readonly peer: Mirror;
 }
@@ -55,9 +63,12 @@ export class PeerSite {
     bucket: BucketName,
     { peerUrls: urls }: Pick<Mirror, "peerUrls">,
     request: SiteRequest = { kind: "state" },
-  ): Promise<SiteResponse> {
-    const { clusterConfig } = this.#modules;
+  ): Promise<PeerResponse> {
+    const { clock, clusterConfig } = this.#modules;
+    const sentMs = clock.wallMs();
     return this.#send({ bucket, urls }, request, (bytes) => {
+      // By the wall clock, so that a step of it during the request counts as an error.
+      const halfMs = (clock.wallMs() - sentMs) / 2;
       const response = decodeSiteResponse(bytes);
       const own = clusterConfig().buckets.get(bucket) ?? response.properties;
       checkSameKind(bucket, own, response.properties);
@@ -65,7 +76,8 @@ export class PeerSite {
         if (!isInBucket(key, bucket) || !isPlacedBy(key, own) || record.mode !== own.mode)
           throw new DecodeError("a record of another bucket");
       }
-      return response;
+      const offsetMs = Math.round(response.wallMs - sentMs - halfMs);
+      return { ...response, clockOffset: { offsetMs, errorMs: Math.ceil(Math.abs(halfMs)) } };
     });
   }
 
@@ -97,7 +109,7 @@ export class PeerSite {
     }
   }
 
-  scan(bucket: BucketName, mirror: Mirror, after: Key | undefined): Promise<SiteResponse> {
+  scan(bucket: BucketName, mirror: Mirror, after: Key | undefined): Promise<PeerResponse> {
     return this.request(bucket, mirror, { kind: "scan", after: after && base64url(after) });
   }
 
@@ -106,7 +118,7 @@ export class PeerSite {
     bucket: BucketName,
     mirror: Mirror,
     after: Key | undefined,
-    scanned?: SiteResponse,
+    scanned?: PeerResponse,
   ): Promise<ComparedPage> {
     const { clock, feed } = this.#modules;
     const [ours, theirs] = await Promise.all([
@@ -120,12 +132,19 @@ export class PeerSite {
     const clocks = [clock.wallMs(), theirs.wallMs];
     const isFrozen = mirror.phase === "diverged" || theirs.mirror.phase === "joining";
     const now = timestampOfMs(isFrozen ? Math.min(...clocks) : Math.max(...clocks));
-    const live = pairRecords(ours.records, theirs.records, next).filter(
-      ({ local, peer }) => liveVersions(local, now).length + liveVersions(peer, now).length > 0,
-    );
+    const pairs = pairRecords(ours.records, theirs.records, next);
+    const live = pairs.filter((pair) => countValues(pair, now) > 0);
     const differences = live.filter((pair) => !haveSameValues(pair, now));
-    return { differences, compared: live.length, peer: theirs.mirror, next };
+    const slower = timestampOfMs(Math.min(...clocks));
+    const hidden = exceeds(theirs.clockOffset, SITE_OFFSET_MS_MAX)
+      ? pairs.filter((pair) => countValues(pair, slower) > countValues(pair, now)).length
+      : 0;
+    return { differences, compared: live.length, hidden, peer: theirs.mirror, next };
   }
+}
+
+function countValues({ local, peer }: RecordPair, now: HlcTimestamp): number {
+  return liveVersions(local, now).length + liveVersions(peer, now).length;
 }
 
 function checkSameKind(bucket: BucketName, own: BucketProperties, peer: BucketProperties): void {

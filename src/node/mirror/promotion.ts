@@ -6,6 +6,7 @@ import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { exceeds, promotionRiskText } from "../../core/mirror/clock-offset.ts";
 import { isWritable, promotedWith, refused, type Mirror } from "../../core/mirror/mirror.ts";
 import { obstacleOf } from "../../core/mirror/obstacles.ts";
 import { canReplicate, enter, forced, highest } from "../../core/mirror/transitions.ts";
@@ -99,10 +100,10 @@ function needsPromotion(own: Mirror): boolean {
 async function checkCaughtUp(
   bucket: BucketName,
   own: Mirror,
-  { clock, local, peer }: ActionModules,
+  { clock, clockOffsetMaxMs, local, peer }: ActionModules,
 ): Promise<void> {
   const { checkpoint } = await local.quorum(own, { bucket });
-  const { mirror: source } = await peer.request(bucket, own);
+  const { mirror: source, clockOffset } = await peer.request(bucket, own);
   if (!canReplicate(source, own)) {
     const why =
       own.isPaused || source.isPaused ? "the mirror is paused" : "another promotion is in progress";
@@ -110,6 +111,11 @@ async function checkCaughtUp(
       `a planned promotion needs a running mirror, but ${obstacleOf(bucket, own, source) ?? why}`,
     );
   }
+  // Expiry already allows for this offset between the members of one site.
+  if (exceeds(clockOffset, clockOffsetMaxMs))
+    throw refused(
+      `${promotionRiskText(clockOffset.offsetMs)}; correct the clocks to within ${clockOffsetMaxMs} ms, and run 'kv mirror verify' before you retry`,
+    );
   const lagMs = clock.wallMs() - (checkpoint.complete?.localMs ?? clock.wallMs());
   if (lagMs > PROMOTION_LAG_MS_MAX)
     throw refused(

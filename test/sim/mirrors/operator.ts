@@ -1,5 +1,6 @@
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { latin1Text } from "../../../src/core/encoding/bytes.ts";
+import { messageOf } from "../../../src/core/errors.ts";
 import { parseBucketName, type BucketName, type Key } from "../../../src/core/ids.ts";
 import type { MirrorAction, MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { MirrorDifference } from "../../../src/ports/mirrors.ts";
@@ -12,7 +13,13 @@ import type { Monitor } from "./monitor.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { allowMergeLosses, checkSaved, type Saved } from "./saved-differences.ts";
 import { pick, type Episode } from "./scenario.ts";
-import { DELETES_KEPT_SECONDS, SITES, type MirrorWorld } from "./world.ts";
+import {
+  DELETES_KEPT_SECONDS,
+  MEMBER_SKEW_MS_MAX,
+  OFFSET_MS_MAX,
+  SITES,
+  type MirrorWorld,
+} from "./world.ts";
 
 const FIRST_OPERATIONS = 12;
 const THINK_MS_MAX = 1_500;
@@ -130,7 +137,7 @@ export class Operator {
   async #promote({ cancels }: { readonly cancels: boolean }): Promise<void> {
     const world = this.#world;
     const [target, since] = [peerOf(world.source), world.time.now()];
-    await this.#apply(target, { action: "promote" });
+    await this.#startPromotion(target);
     if (cancels) {
       await this.#think();
       const { role } = await this.#apply(target, { action: "cancel-promotion" });
@@ -144,11 +151,31 @@ export class Operator {
     checkHandover(world, since);
   }
 
+  /** Corrects the clocks if the promotion is refused because of them, which it may be only if they differ. */
+  async #startPromotion(target: SiteName): Promise<void> {
+    const world = this.#world;
+    world.log(`operator at ${target}: promote`);
+    await world.retry(target, async ({ mirrors }) => {
+      const aheadMs = world.wallMs("a") - world.wallMs("b");
+      try {
+        await mirrors.apply(world.bucket, { action: "promote" });
+      } catch (error) {
+        if (!messageOf(error).includes("clocks differ")) throw error;
+        if (Math.abs(aheadMs) <= OFFSET_MS_MAX - MEMBER_SKEW_MS_MAX)
+          throw new Violation("clock-offset", `at an offset of ${aheadMs} ms: ${messageOf(error)}`);
+        world.reached("a promotion was refused until the clocks agreed");
+        for (const node of world.machines(aheadMs > 0 ? "b" : "a"))
+          node.wallOffsetMs += Math.abs(aheadMs);
+        throw error;
+      }
+    });
+  }
+
   async #force(): Promise<void> {
     const world = this.#world;
     const { monitor, nemesis } = this.#modules;
     const [old, target] = [world.source, peerOf(world.source)];
-    if (this.#rng.below(4) === 0) await this.#apply(target, { action: "promote" });
+    if (this.#rng.below(4) === 0) await this.#startPromotion(target);
     const split = { from: 0 };
     let status: MirrorStatus | undefined;
     await nemesis.whileCut(pick(this.#rng, [SITES, SITES, [old], [target], []]), async () => {

@@ -24,6 +24,7 @@ const COMMON = [
   "the sites' clocks differed by over an hour",
   "data was older than the GC watermark before add",
   "a promotion was cancelled",
+  "a promotion was refused until the clocks agreed",
   "the source moved back after a failback",
 ];
 

@@ -23,13 +23,14 @@ export const SITES: readonly SiteName[] = ["a", "b"];
 export const DELETES_KEPT_SECONDS = 3_600;
 const WAIT_MS_MAX = 120_000;
 const POLL_MS = 200;
-const MEMBER_SKEW_MS_MAX = 50;
+export const MEMBER_SKEW_MS_MAX = 50;
+export const OFFSET_MS_MAX = 500;
 const SYNC_MS_MAX = 8;
 
 const OPTIONS = {
   antiEntropyKeysPerSecond: 1_000_000,
   antiEntropyEveryMs: 10_000,
-  clockOffsetMaxMs: 500,
+  clockOffsetMaxMs: OFFSET_MS_MAX,
   diskPollMs: 60_000,
   heartbeatEveryMs: 500,
   requestTimeoutMaxMs: 2_000,

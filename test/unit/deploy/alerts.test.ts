@@ -622,10 +622,23 @@ const CASES: Readonly<Record<string, Case>> = {
         at: "11m",
         labels: MIRROR_LABELS,
       },
+      {
+        series: {
+          [mirror("clock_offset_seconds")]: "5x20",
+          [mirror("clock_offset_error_seconds")]: "0.04x20",
+          [mirrorState("active")]: "1x20",
+        },
+        notYet: "9m",
+        at: "11m",
+        labels: MIRROR_LABELS,
+      },
     ],
     quiet: [
       { [mirror("clock_offset_seconds")]: "0.4x100", [mirrorState("active", "two-way")]: "1x100" },
-      { [mirror("clock_offset_seconds")]: "5x100", [mirrorState("active")]: "1x100" },
+      {
+        [mirror("clock_offset_seconds")]: "-1.2x100",
+        [mirror("clock_offset_error_seconds")]: "1x100",
+      },
     ],
   },
   KvRateLimited: {

@@ -364,11 +364,11 @@ groups:
 
       - alert: KvMirrorClockOffset
         expr: >-
-          min by (job, bucket) (abs(kv_mirror_clock_offset_seconds)) > 0.5
-          and on (job, bucket) kv_mirror_state{role="two-way"}
+          min by (job, bucket) (abs(kv_mirror_clock_offset_seconds)
+          - (kv_mirror_clock_offset_error_seconds or 0 * kv_mirror_clock_offset_seconds)) > 0.5
         for: 10m
         labels:
           severity: ticket
         annotations:
-          summary: "Clock skew between the sites of a two-way mirror in {{ $labels.job }} is above 500 ms"
+          summary: "Clock skew between the sites of a mirror in {{ $labels.job }} is above 500 ms"
           runbook_url: docs/runbooks/KvMirrorClockOffset.md

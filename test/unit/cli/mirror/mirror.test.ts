@@ -189,6 +189,18 @@ describe("kv mirror promote (failover to the target cluster)", () => {
     ]);
     expect(result.stderr).toMatch(/complete up to 1970-01-01T00:01:40.000Z.*merely partitioned/);
   });
+
+  test.for([
+    ["", -60_000, /60 s \(this site is ahead\).*granted again/],
+    [" --yes -q", -60_000, /60 s \(this site is ahead\).*granted again/],
+    [" --yes -q", 60_000, /60 s \(the peer is ahead\).*can return/],
+  ] as const)("--force%s names a clock offset of %d ms", async ([flags, clockOffsetMs, text]) => {
+    const result = await mirror(`promote b --force${flags}`, [
+      status({ clockOffsetMs }),
+      status({ ...SOURCE, state: "waiting", clockOffsetMs: null }),
+    ]);
+    expect(result.stderr).toMatch(text);
+  });
 });
 
 describe("several buckets", () => {
@@ -282,6 +294,15 @@ test("kv mirror reseed without --yes counts what it would discard", async () => 
 describe("kv mirror verify", () => {
   const stable = difference("c", [1], []);
 
+  test("fails, and names the offset, if one site's clock hides values", async () => {
+    const result = await mirror("verify b", [
+      json({ compared: 0, hidden: 21, next: null, differences: [] }),
+      status({ clockOffsetMs: 7_200_000 }),
+    ]);
+    expect(result).toMatchObject({ exitCode: 9, stdout: expect.stringContaining("hidden 21") });
+    expect(result.stderr).toContain("differ by 7200 s");
+  });
+
   test("compares again after the mirror has caught up, and reports only the differences that remain", async () => {
     const now = vi.spyOn(performance, "now").mockReturnValue(0);
     onTestFinished(() => now.mockRestore());
@@ -352,6 +373,12 @@ describe("kv mirror reseed (replaces the local bucket with a copy of the other c
       ).toBe(kind);
     },
   );
+
+  test("without the time of the promotion, allows for the current clock offset", () => {
+    const old = { ...TARGET, role: "source", clockOffsetMs: -60_000 } as const;
+    expect(savedKindOf(difference("k", [110], [50]), old)).toBe("conflict");
+    expect(savedKindOf(difference("k", [110], [30]), old)).toBe("unreplicated");
+  });
 
   test("writes all differing values and deletes to the --save file before it starts copying", async () => {
     const file = join(temporaryFolder(), "saved");

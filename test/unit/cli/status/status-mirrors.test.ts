@@ -25,6 +25,8 @@ test.each<Case>([
   [{ state: "demoting", problem: "n3 is down" }, "cannot finish its promotion: n3 is down"],
   [{ state: "paused", retainedBytes: 81 }, "retains 81"],
   [{ role: "two-way", clockOffsetMs: -501 }, "differ by 501 ms"],
+  [{ clockOffsetMs: -7_200_000 }, "differ by 7200 s (this site is ahead)"],
+  [{ role: "source", clockOffsetMs: 541, clockOffsetErrorMs: 40 }, "541 ms (the peer is ahead)"],
 ])("kv status reports a problem for a cross-cluster mirror with the status %j", (fields, text) => {
   expect(mirrorFindings([mirrorStatusOf(fields)]).problems).toMatchObject([
     { what: expect.stringContaining(text) },
@@ -33,7 +35,10 @@ test.each<Case>([
 
 test.each<Case>([
   [{ problem: "no link", lagSeconds: 60 }, "is interrupted: no link"],
-  [{ state: "paused", lagSeconds: 900, clockOffsetMs: 9_000 }, "is paused"],
+  [
+    { state: "paused", lagSeconds: 900, clockOffsetMs: 1_400, clockOffsetErrorMs: 900 },
+    "is paused",
+  ],
   [{ state: "waiting", lagSeconds: null, problem: "no peer" }, "is waiting: no peer"],
   [{ state: "copying", lagSeconds: null }, "is copying"],
   [{ role: "source", lagSeconds: null }, "has no complete copy yet"],

@@ -104,8 +104,8 @@ export async function showDifferences(
   const { bucket, query } = authorizedTarget(exchange, "operator", "/differences");
   const after = parseAfter(parseQuery(query, "differences").after);
   exchange.checkCapacity();
-  const { compared, differences, next } = await mirrors.compare(bucket, after);
-  const rest = { compared, next: next === undefined ? null : base64url(next) };
+  const { compared, differences, hidden, next } = await mirrors.compare(bucket, after);
+  const rest = { compared, hidden, next: next === undefined ? null : base64url(next) };
   const body = await listBody("differences", differences, differenceJson, rest);
   exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
 }

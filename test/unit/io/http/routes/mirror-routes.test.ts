@@ -150,7 +150,7 @@ test("GET …/differences lists every version of a differing key, and tells empt
     peer: undefined,
   };
   const { call } = await open({
-    compare: async (_, next) => ({ compared: 3, next, differences: [difference] }),
+    compare: async (_, next) => ({ hidden: 2, compared: 3, next, differences: [difference] }),
   });
   const local = [
     {
@@ -169,6 +169,7 @@ test("GET …/differences lists every version of a differing key, and tells empt
   const { body } = await call("operator", "GET", "/carts/differences?after=_g");
   expect(JSON.parse(body)).toEqual({
     compared: 3,
+    hidden: 2,
     next: "_g",
     differences: [{ keyBase64: "/w==", local, peer: [] }],
   });

@@ -1,0 +1,37 @@
+import type { ClockOffset } from "../membership/peer-clock.ts";
+import type { MirrorStatus } from "./status.ts";
+
+/** A larger offset between two sites is reported. The alert rule has the same threshold. */
+export const SITE_OFFSET_MS_MAX = 500;
+/** Release 0.7.0 reports no error with its measurement. This is half the timeout of the request. */
+const UNKNOWN_ERROR_MS = 1_500;
+
+/** Whether the true offset is above the limit, however the round trip was divided between request and response. */
+export function exceeds({ offsetMs, errorMs }: ClockOffset, limitMs: number): boolean {
+  return Math.abs(offsetMs) - errorMs > limitMs;
+}
+
+/** The offset at the last contact, if it is certainly too large. */
+export function excessiveOffsetMs(status: MirrorStatus): number | undefined {
+  const { clockOffsetMs: offsetMs, clockOffsetErrorMs, role } = status;
+  // In a two-way mirror, even a small offset decides which write wins.
+  const errorMs = clockOffsetErrorMs ?? (role === "two-way" ? 0 : UNKNOWN_ERROR_MS);
+  if (offsetMs === null || !exceeds({ offsetMs, errorMs }, SITE_OFFSET_MS_MAX)) return undefined;
+  return offsetMs;
+}
+
+/** @param offsetMs how far the peer's clock is ahead */
+export function offsetText(offsetMs: number): string {
+  const ms = Math.abs(offsetMs);
+  const amount = ms < 10_000 ? `${ms} ms` : `${Math.round(ms / 1_000)} s`;
+  return `the sites' clocks differ by ${amount} (${offsetMs < 0 ? "this site" : "the peer"} is ahead)`;
+}
+
+/** The offset, and what it does to values with an expiry when this site is promoted. */
+export function promotionRiskText(offsetMs: number): string {
+  const risk =
+    offsetMs < 0
+      ? "values and locks expire that much early here, and a lock that is still held can be granted again"
+      : "expired values and locks can return here, and correcting this site's clock would end new ones early";
+  return `${offsetText(offsetMs)}, so ${risk}`;
+}
