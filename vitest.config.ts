@@ -67,7 +67,7 @@ const E2E_ALONE = [
   "test/e2e/proxy/failover.test.ts",
   "test/e2e/retries/paused-nodes.test.ts",
   "test/e2e/members-under-load.test.ts",
-  "test/e2e/mirror/{partition,promotion}.test.ts",
+  "test/e2e/mirror/{partition,promotion,site-failover}.test.ts",
   "test/e2e/upgrade.test.ts",
   "test/jepsen-like/one-fault.test.ts",
   "test/jepsen-like/pause-and-kill.test.ts",
